@@ -6,7 +6,8 @@ frames, which frames.py merges; links.py, steps.py and tunnels.py find the IP pa
 reassembles fragments; datagrams.py returns UDP datagrams, without the copies that duplicates.py finds, and divides
 those that Linux joined (joined.py); messages.py selects the messages; contents.py decodes each different one once.
 
-counters.py counts what was lost, live.py captures from an interface, and writing.py writes captures.
+together.py reads the captures of a command as one, counters.py counts what was lost, attribution.py finds the cluster
+of each message, live.py captures from an interface, and writing.py writes captures.
 """
 
 from scapy_chitchat.capture.counters import Counters, notes
@@ -21,10 +22,12 @@ from scapy_chitchat.capture.messages import (
     read_messages,
 )
 from scapy_chitchat.capture.sources import CaptureError, Source, expand
+from scapy_chitchat.capture.together import CaptureSet
 
 __all__ = [
     "CaptureError",
     "CaptureFile",
+    "CaptureSet",
     "CapturedMessage",
     "Counters",
     "Datagram",

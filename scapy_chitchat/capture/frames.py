@@ -16,7 +16,7 @@ from typing import IO, Any, cast
 from scapy_chitchat.capture.frame import Frame, RemarkedFrame
 from scapy_chitchat.capture.pcap import pcap_frames
 from scapy_chitchat.capture.pcapng import pcapng_frames
-from scapy_chitchat.capture.sources import CAPTURE_MAGICS, THROUGH_TERMINAL, CaptureError, Feed, Source
+from scapy_chitchat.capture.sources import CAPTURE_MAGICS, THROUGH_TERMINAL, CaptureError, Feed, Source, is_pipe
 
 __all__ = ["CaptureFile", "Source", "in_time"]
 
@@ -100,12 +100,14 @@ def in_time(
 ) -> Iterator[Frame]:
     """Yield the frames of several captures, merged by time. ``read``: returns the frames of a source.
 
-    Captures without a readable frame come last. ``as_given``: read one after the other, as is always done with streams.
+    Captures without a readable frame come last. ``as_given``: read one after the other, as is always done with open
+    streams of Python.
     """
     listed = list(sources)
-    if as_given or len(listed) < 2 or any(source == "-" or hasattr(source, "read") for source in listed):
+    if as_given or len(listed) < 2 or any(hasattr(source, "read") for source in listed):
         return chain.from_iterable(_with_number(place, read(source)) for place, source in enumerate(listed))
-    first = {place: first_time(source) for place, source in enumerate(listed)}
+    # looking at a pipe would use up its first frames, so it is opened at once
+    first = {place: float("-inf") if is_pipe(source) else first_time(source) for place, source in enumerate(listed)}
     return merged(first, lambda place: read(listed[place]))
 
 

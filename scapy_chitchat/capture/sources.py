@@ -42,6 +42,13 @@ def name_of(source: Source) -> str:
     return "standard input" if source == "-" else str(getattr(source, "name", source))
 
 
+def is_pipe(source: Source) -> bool:
+    """Return True if a source can be read only once: standard input, an open stream, or a pipe with a path."""
+    if source == "-" or not isinstance(source, (str, os.PathLike)):
+        return True
+    return os.path.exists(source) and not (os.path.isfile(source) or os.path.isdir(source))
+
+
 class Feed:
     """Reads the bytes of a file, a URL, standard input or an open stream, decompressed if needed.
 
@@ -74,7 +81,7 @@ class Feed:
             if is_remote(source):
                 return RemoteFile(str(source))
             self._opened = Path(source).open("rb")  # noqa: SIM115
-            self.size = os.fstat(self._opened.fileno()).st_size
+            self.size = os.fstat(self._opened.fileno()).st_size if self._opened.seekable() else None
         except OSError as error:
             raise CaptureError(f"{self.name}: {error.strerror or error}") from None
         return self._opened
@@ -131,7 +138,7 @@ class Feed:
 
     def position(self) -> int:
         """Return how many bytes of the capture file have been read, for a progress bar."""
-        return self._opened.tell() if self._opened else 0
+        return self._opened.tell() if self._opened and self.size else 0
 
     def close(self) -> None:
         """Close the capture file, unless the caller opened it."""

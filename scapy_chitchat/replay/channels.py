@@ -7,6 +7,7 @@ import select
 import socket
 import time
 from collections.abc import Callable
+from functools import lru_cache
 
 from scapy_chitchat.capture import CapturedMessage, Datagram
 from scapy_chitchat.capture.writing import CaptureWriter
@@ -17,6 +18,7 @@ from scapy_chitchat.net.queues import Queue, queue_at
 from scapy_chitchat.net.targets import is_here
 from scapy_chitchat.net.udp import Address, connected_to
 from scapy_chitchat.node import asking
+from scapy_chitchat.node.belonging import ClusterGuard
 from scapy_chitchat.replay.messages import Outgoing, Tally, kind_of
 from scapy_chitchat.replay.rewrite import Rewriting
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
@@ -115,6 +117,8 @@ class ToNode:
     def wait(self, seconds: float) -> None:
         """Wait for ``seconds``, and count the node's answers that arrive meanwhile."""
         until = time.perf_counter() + seconds
+        if not seconds:
+            self._take_answers()
         while (left := until - time.perf_counter()) > 0:
             readable, _, _ = select.select([self.socket], [], [], min(left, LONGEST_SLEEP))
             if readable:
@@ -171,7 +175,9 @@ class ToFile:
         self._writer.datagram(ends, message.data, self._start + round(message.due * 10**9))
 
     def wait(self, seconds: float) -> None:
-        """Return at once: a file needs no pauses."""
+        """Return at once: a file needs no pauses. For 0 seconds, pass on what was written to a program that reads it."""
+        if not seconds:
+            self._writer.flush()
 
     def finish(self, patience: float) -> None:
         """Close the capture file. ``patience`` has no effect, because there are no answers to wait for."""
@@ -222,6 +228,21 @@ class ToInterface:
         self._frames.close()
         if self._packets:
             self._packets.close()
+
+
+def guard_of_listeners(rewriting: Rewriting) -> Callable[[Datagram, str | None], bool]:
+    """Return ``allows`` for ``Messages`` that go to an interface. It asks nodes that listen on this machine."""
+
+    @lru_cache(maxsize=4096)
+    def guard_at(ip: str, port: int) -> ClusterGuard | None:
+        address = _mapped(ip, port, rewriting)
+        return ClusterGuard(address) if is_here(address[0]) and queue_at(address) else None
+
+    def allows(datagram: Datagram, cluster_id: str | None) -> bool:
+        guard = guard_at(datagram.destination, datagram.destination_port)
+        return guard is None or guard.allows(cluster_id) or guard.is_silent
+
+    return allows
 
 
 def is_loopback(interface: str) -> bool:

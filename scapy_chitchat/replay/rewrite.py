@@ -11,6 +11,7 @@ the node has, and lets a section that the node would ignore start there.
 
 from __future__ import annotations
 
+import re
 import time
 from collections import Counter
 from collections.abc import Iterable, Mapping
@@ -83,6 +84,11 @@ class Rewriting:
         new_ip, new_port = split_address(new)
         return join_address(new_ip, port or 0 if new_port is None else new_port)
 
+    @property
+    def differs_by_pass(self) -> bool:
+        """True if the same messages are changed differently when they are sent again."""
+        return bool(self.new_generation or self.heartbeat_offset or self.fill_gaps)
+
     def __bool__(self) -> bool:
         return self != UNCHANGED
 
@@ -98,6 +104,9 @@ def parse_mapping(pairs: Iterable[str]) -> dict[str, str]:
         old, equals, new = pair.partition("=")
         if not (equals and old):
             raise ValueError(f"{pair!r} is not OLD=NEW")
+        if re.search(r"(?<!\\),.*=", new):
+            raise ValueError(f"is {pair} several mappings or one name? Repeat the option for each, or write \\, in a name")
+        old, new = (name.replace("\\,", ",") for name in (old, new))
         if old in mapping:
             raise ValueError(f"{old!r} is mapped twice")
         mapping[old] = new

@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
-from scapy_chitchat.net.text import printable
+from scapy_chitchat.net.text import counted, printable
 from scapy_chitchat.node.members import KeyValue
 from scapy_chitchat.node.told import ToldMember
 from scapy_chitchat.records.classes import KeyValueOp, Syn
@@ -59,6 +59,11 @@ class RecordingChannel:
         for section in sections(delta_of(decoded)):
             self._members.setdefault(id_of(section.node), _SentMember()).take(section)
         self._channel.send(message)
+
+    def extent(self) -> str:
+        """Return how much was sent, such as "3 members, 34 keys"."""
+        keys = sum(len(member.keys) for member in self._members.values())
+        return f"{counted(len(self._members), 'member')}, {counted(keys, 'key')}"
 
     def differences(self, members: Iterable[ToldMember]) -> Iterator[str]:
         """Yield a sentence for each member or key that was sent, but is missing or older in ``members``."""

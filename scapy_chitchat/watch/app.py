@@ -220,8 +220,9 @@ class WatchApp(App[None]):
         if self.live:
             self.say("live traffic cannot be rewound: save it with w, and watch the file")
         else:
+            is_refused = nanoseconds < self.snapshot.now and not self.watcher.can_rewind
             self.watcher.seek(nanoseconds)
-            self.say("")
+            self.say("a pipe cannot be rewound: save it with w, and watch the file" if is_refused else "")
 
     def go_to(self, text: str) -> None:
         """Go to a time of the capture: ``text`` has the seconds from the first message."""

@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 from typing import NamedTuple
 
-from scapy_chitchat.capture import CapturedMessage, CaptureError, Counters, Frame, notes
+from scapy_chitchat.capture import CapturedMessage, CaptureError, CaptureSet, Counters, Frame, notes
 from scapy_chitchat.cluster import Cluster, ClusterState, Event, Settings, Step
 from scapy_chitchat.diagnosis import Diagnosis, Problem
 from scapy_chitchat.sightings import Sightings
@@ -79,7 +79,7 @@ class Snapshot(NamedTuple):
     ended: bool = False
     """True at the end of the files."""
     failure: str = ""
-    """The error that ended the reading, if any."""
+    """The errors of captures that could not be read to their end, if any."""
 
 
 class Watcher:
@@ -104,8 +104,10 @@ class Watcher:
         self.speed = speed
         self._dropped = dropped
         self._captures = captures
-        self.failure: str | None = None
-        """The error that ended the reading."""
+        self.failures: list[str] = []
+        """The errors of captures that could not be read to their end."""
+        self.can_rewind = True
+        """False if the frames come from a pipe."""
         self.at_end = False
         """True at the end of the files, until the user goes back in time."""
         self.latest = Snapshot()
@@ -121,6 +123,19 @@ class Watcher:
         self._wake = threading.Event()
         self._thread = threading.Thread(target=self._run, name="engine", daemon=True)
         self._reset()
+
+    @classmethod
+    def of_captures(cls, captures: CaptureSet, read: Read, settings: Settings, speed: float) -> Watcher:
+        """Return a watcher that plays captures back. It collects their errors in ``failures``."""
+
+        def frames() -> Iterator[Frame]:
+            captures.counters = watcher.counters
+            return captures.frames()
+
+        watcher = cls(frames, read, settings, speed=speed, captures=captures.files)
+        watcher.can_rewind = not captures.has_pipes
+        captures.report = watcher.failures.append
+        return watcher
 
     def _reset(self) -> None:
         """Forget all messages, and begin with an empty engine."""
@@ -152,8 +167,8 @@ class Watcher:
         self._wake.set()
 
     def join(self) -> None:
-        """Wait until the thread has ended."""
-        self._thread.join()
+        """Wait until the thread has ended, but not for a pipe that delivers nothing."""
+        self._thread.join(None if self.can_rewind else LONGEST_PAUSE)
 
     def ask(self, *, with_steps: bool = False) -> Snapshot:
         """Return the latest snapshot at once, and ask for a newer one.
@@ -172,7 +187,7 @@ class Watcher:
 
     def seek(self, time: int) -> None:
         """Go to a time of the files, forward or back, in nanoseconds since 1970."""
-        self._goal = max(time, self._first)
+        self._goal = max(time, self._first if self.can_rewind else self._now)
         self._rewinds = self._rewinds or self._goal < self._now
         self._wake.set()
 
@@ -189,7 +204,7 @@ class Watcher:
                 for message in self._read(self._paced_frames(), self.counters):
                     self._take(message)
             except CaptureError as error:
-                self.failure = str(error)
+                self.failures[:] = [str(error)]
             if not self._rewinds:
                 self._stay_at_end()
             if self._rewinds:
@@ -297,7 +312,7 @@ class Watcher:
             dropped=self._dropped(),
             playing=self._playing,
             ended=self.at_end,
-            failure=self.failure or "",
+            failure="; ".join(self.failures),
         )
         self._next_snapshot = time.monotonic() + min(PAUSE_FACTOR * (time.thread_time() - started), LONGEST_PAUSE)
 

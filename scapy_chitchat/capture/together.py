@@ -1,0 +1,118 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Reads several captures as one. Every command gets its frames from here, so all accept the same inputs."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator
+from os import PathLike, fspath
+
+from scapy_chitchat.capture.counters import Counters
+from scapy_chitchat.capture.frame import Frame
+from scapy_chitchat.capture.frames import CaptureFile, in_time
+from scapy_chitchat.capture.sources import CaptureError, Source, expand, is_pipe, name_of
+from scapy_chitchat.net.text import counted, printable
+
+
+class CaptureSet:
+    """The captures that some names stand for: files, folders, patterns, URLs, pipes, and ``-`` for standard input."""
+
+    def __init__(
+        self,
+        names: Iterable[str | PathLike[str]],
+        counters: Counters | None = None,
+        *,
+        as_given: bool = False,
+        report: Callable[[str], None] | None = None,
+    ) -> None:
+        """Find the captures. Raises CaptureError for a folder without captures and a pattern that matches nothing.
+
+        ``counters``: counts what the caller finds in the frames. ``as_given``: read the captures one after the other
+        instead of merging them by time. ``report``: gets the error of each capture that cannot be read to its end, and
+        the others are still read. Without it, the first error is raised.
+        """
+        self.arguments = list(map(fspath, names))
+        self.files = expand(self.arguments)
+        self.counters = counters or Counters()
+        self.as_given = as_given
+        self.report = report
+        self.failed = False
+        """True if a capture could not be read completely."""
+        self.show_progress: Callable[[int], None] = lambda position: None
+        """Gets the number of bytes that were read, from time to time."""
+        self._bytes_read = 0
+        self._reported: set[str] = set()
+        self._opened: set[Source] = set()
+        self._ended: set[Source] = set()
+
+    @property
+    def has_pipes(self) -> bool:
+        """True if a capture can be read only once, and a program may still be writing it."""
+        return any(map(is_pipe, self.files))
+
+    def has_ended(self, number: int) -> bool:
+        """Return True if all frames of a capture have been yielded. ``number``: as in ``Frame.capture``."""
+        return self.files[number] in self._ended
+
+    def check(self) -> None:
+        """Raise CaptureError if none of the captures can be opened. Pipes are not tried, because they may block."""
+        errors = []
+        for file in self.files:
+            try:
+                if not is_pipe(file):
+                    CaptureFile(file).close()
+                return
+            except CaptureError as error:
+                errors.append(error)
+        for earlier in errors[:-1]:
+            self._fail(earlier)
+        if errors:
+            raise errors[-1]
+
+    def frames(self) -> Iterator[Frame]:
+        """Yield the frames of all captures, from the start at each call. An error is reported only the first time."""
+        self._ended.clear()
+        return in_time(self.files, self._frames, as_given=self.as_given)
+
+    def _frames(self, file: Source) -> Iterator[Frame]:
+        counters = self.counters
+        has_frames = is_readable = False
+        try:
+            if file in self._opened and is_pipe(file):
+                raise CaptureError(f"{name_of(file)}: a pipe cannot be read again: save the capture to a file")
+            self._opened.add(file)
+            with CaptureFile(file) as frames:
+                position = 0
+                for frame in frames:
+                    unreadable = counters.unreadable
+                    yield frame  # the caller has read this frame when the next line runs
+                    has_frames = True
+                    is_readable = is_readable or counters.unreadable == unreadable
+                    if not frame.number % 1000:
+                        self._bytes_read += frames.position() - position
+                        position = frames.position()
+                        self.show_progress(self._bytes_read)
+                self._bytes_read += (frames.size or 0) - position
+        except CaptureError as error:
+            self._fail(error)
+        self._ended.add(file)
+        self.failed |= has_frames and not is_readable
+
+    def _fail(self, error: CaptureError) -> None:
+        self.failed = True
+        if self.report is None:
+            raise error
+        if str(error) not in self._reported:
+            self._reported.add(str(error))
+            self.report(str(error))
+
+    def nothing_found(self, ports: Collection[int] = ()) -> str:
+        """Return the line to print if the captures have no message. ``ports`` are those of ``--port``."""
+        counters = self.counters
+        datagrams = counted(counters.datagrams, "UDP datagram")
+        if ports and counters.datagrams:
+            named = ", ".join(map(str, sorted(ports)))
+            return f"nothing from or to port {named} among {datagrams}: leave out --port to see all"
+        line = f"no chitchat messages in {printable(', '.join(self.arguments))}"
+        if counters.datagrams:
+            return f"{line}, but {datagrams}; if gossip is among them, name its port with --port"
+        return f"{line}: {counted(counters.frames, 'frame')} and no UDP datagram"

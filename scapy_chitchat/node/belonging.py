@@ -1,0 +1,82 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Asks a node whether it belongs to a cluster.
+
+Only a Syn names its cluster, so only a Syn is answered with BadCluster. A node takes the members and keys in a SynAck
+or Ack of any cluster, and keeps them. Whoever sends those must therefore ask first.
+"""
+
+from __future__ import annotations
+
+import time
+from itertools import cycle, islice
+
+from scapy_chitchat.net.queues import queue_at
+from scapy_chitchat.net.targets import is_here
+from scapy_chitchat.net.udp import Address, Line
+from scapy_chitchat.node.asking import ask, syn
+from scapy_chitchat.wire.headers import ANSWERED_BY, type_of
+from scapy_chitchat.wire.protocol import MessageType, ProtocolVersion
+
+TRIES, TIMEOUT = 4, 0.5
+"""How often a node is asked, and how many seconds it has for each answer."""
+
+
+def belongs_to(address: Address, cluster_id: str) -> bool | None:
+    """Return whether the node at ``address`` is in this cluster, or None if it does not answer.
+
+    The Syn names no member, so nothing changes on the node except its own heartbeat.
+    """
+
+    def answer(data: bytes, sender: Address) -> MessageType | None:
+        kind = type_of(data)
+        return kind if kind in ANSWERED_BY[MessageType.Syn] else None
+
+    with Line(address) as line:
+        for version in islice(cycle(ProtocolVersion), TRIES):
+            try:
+                if (kind := ask(line, syn(version, cluster_id), TIMEOUT, answer)) is not None:
+                    return kind is MessageType.SynAck
+            except ConnectionRefusedError:  # the node may be starting
+                time.sleep(TIMEOUT)
+    return None
+
+
+class ClusterGuard:
+    """Decides which clusters' SynAcks and Acks the node at one address may get. It asks the node once per cluster."""
+
+    def __init__(self, address: Address, stated: str | None = None) -> None:
+        """``stated``: the node's cluster according to the user, which counts if the node does not answer."""
+        self.address = address
+        self.cluster_id: str | None = None
+        """The cluster that the node has confirmed."""
+        self.others: set[str] = set()
+        """The clusters to which the node has answered BadCluster."""
+        self.is_silent = False
+        """True if the node did not answer."""
+        self._stated = stated
+        self._is_no_node = False
+
+    def allows(self, cluster_id: str | None) -> bool:
+        """Return True if the node may get a SynAck or Ack of this cluster. None: the message's cluster is unknown."""
+        if not (cluster_id is None or self.cluster_id is not None or self.is_silent or cluster_id in self.others):
+            self._ask(cluster_id)
+        if self.is_silent and cluster_id not in self.others:
+            return self._is_no_node or (cluster_id is not None and cluster_id == self._stated)
+        return cluster_id is not None and cluster_id == self.cluster_id
+
+    def _ask(self, cluster_id: str) -> None:
+        belongs = belongs_to(self.address, cluster_id)
+        if belongs:
+            self.cluster_id = cluster_id
+        elif belongs is False:
+            self.others.add(cluster_id)
+        else:
+            self.is_silent = True
+            # A node of another cluster answers each Syn that it reads. A stalled one has not read them.
+            queue = queue_at(self.address) if is_here(str(self.address[0])) else None
+            self._is_no_node = queue is not None and not queue.waiting
+
+    def has_stopped(self) -> bool:
+        """Return True if the node does not answer now. It may leave a large SynAck out, but never a BadCluster."""
+        own = self.cluster_id or ""
+        return all(belongs_to(self.address, cluster_id) is None for cluster_id in (own, f"not {own}"[:100]))

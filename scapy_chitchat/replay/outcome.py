@@ -1,0 +1,102 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Says in words what a replay has sent, what it has skipped, and why it has failed."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+
+from scapy_chitchat.net.addresses import join_address
+from scapy_chitchat.net.text import counted, printable
+from scapy_chitchat.node.belonging import ClusterGuard
+from scapy_chitchat.replay.messages import NAMES_ELSEWHERE, NOT_ITS_CLUSTER, REFUSED, Messages, Tally
+
+_LOOPBACK_ADVICE = "the node would send gossip there; change the addresses with --to-loopback, or add --allow-remote"
+
+
+def summary(tally: Tally, *, to_file: bool, to_node: bool, is_timed: bool) -> Iterator[str]:
+    """Yield the lines that say how many messages were sent, skipped and answered."""
+    sent, verb = tally.sent.total(), "written" if to_file else "sent"
+    speed = f", {sent / tally.seconds:,.0f} per second" if tally.seconds and not to_file else ""
+    yield f"{verb:<11} {counted(sent, 'message')}, {counted(tally.bytes, 'byte')} in {tally.seconds:.2f} s{speed}"
+    yield f"            {_counts(tally.sent)}"
+    if tally.skipped and sent:
+        yield f"skipped     {tally.skipped.total():,}: {_counts(tally.skipped)}"
+    if to_node:
+        yield f"answered    {tally.answered:,} of {tally.wanted:,} that expect{'s' * (tally.wanted == 1)} an answer"
+        yield f"BadCluster  {tally.answers['BadCluster']:,}"
+        yield f"unanswered  {tally.unanswered:,}"
+        if tally.dropped:
+            yield f"dropped     {tally.dropped:,}"
+        if tally.answers[REFUSED]:
+            yield f"refused     {counted(tally.answers[REFUSED], 'answer')} that no node would accept"
+    if is_timed and not to_file:
+        yield f"delay       at most {tally.late * 1000:.1f} ms"
+
+
+def _counts(counter: Counter[str]) -> str:
+    words = [f"{count:,} {'that nodes refuse' if name == REFUSED else name}" for name, count in counter.most_common()]
+    return ", ".join(words) or "none"
+
+
+def remarks(messages: Messages) -> Iterator[str]:
+    """Yield a line for each thing that the user may not have expected, but that is no failure."""
+    if messages.tally.sent and messages.unused:
+        unused = ", ".join(map(printable, sorted(messages.unused)))
+        yield f"not found in {', '.join(messages.captures.arguments)}: {unused}; check --map-node and --map-addr"
+    if messages.tally.sent and (skipped := messages.tally.skipped[NAMES_ELSEWHERE]):
+        yield f"skipped {counted(skipped, 'message')} {NAMES_ELSEWHERE}: {_LOOPBACK_ADVICE}"
+
+
+def failures(messages: Messages, guard: ClusterGuard | None) -> Iterator[str]:
+    """Yield why the replay has failed, and what to do. ``guard``: that of the node, which is asked once more."""
+    tally = messages.tally
+    if not tally.sent:
+        yield _why_nothing_was_sent(messages)
+    elif guard and (trouble := _trouble_of_node(tally, guard)):
+        yield trouble
+    if skipped := tally.skipped[NOT_ITS_CLUSTER]:
+        why = "the captures do not show that they are of the node's cluster"
+        if guard and guard.is_silent:
+            why = "the node did not say whether it is in their cluster"
+        elif guard and guard.others:
+            why = f"the node is not in cluster {' or '.join(map(repr, sorted(guard.others)[:5]))}"
+        yield (
+            f"left out {counted(skipped, 'SynAck or Ack message')}: {why}. To send them, name the node's cluster "
+            "with --cluster-id; the node then keeps their members and keys"
+        )
+
+
+def _why_nothing_was_sent(messages: Messages) -> str:
+    skipped, captures = messages.tally.skipped, messages.captures
+    names = ", ".join(captures.arguments)
+    if skipped:
+        advice = f"; {_LOOPBACK_ADVICE}" if skipped[NAMES_ELSEWHERE] else ""
+        return f"nothing to send, all messages were skipped: {_counts(skipped)}{advice}"
+    if messages.senders and not any(map(messages.sender.means, messages.senders)):
+        senders = ", ".join(printable(name) for name in sorted(messages.senders)[:20])
+        return f"{printable(messages.sender.pattern)} sent nothing in {names}; there are {senders}"
+    if captures.counters.datagrams > captures.counters.other:
+        return f"nothing to send: no message in {names} passes the filters"
+    return "" if captures.failed else captures.nothing_found(messages.filter.ports or ())
+
+
+def _trouble_of_node(tally: Tally, guard: ClusterGuard) -> str:
+    node = join_address(*guard.address[:2])
+    if not tally.answers and guard.cluster_id is None:
+        if tally.nobody:
+            return f"no program listens at {node}"
+        if tally.wanted:
+            return f"nothing at {node} answered"
+    elif guard.has_stopped():
+        return f"the node at {node} stopped answering during the replay: look at its log"
+    elif tally.nobody:
+        return f"the node at {node} was down during a part of the replay: look at its log"
+    if tally.dropped:
+        dropped = counted(tally.dropped, "datagram")
+        return f"the kernel dropped {dropped}: the node was too slow; use --rate, or --asap without --no-window"
+    if tally.wanted and not tally.answers:
+        return f"the node at {node} answered none of the messages: before 0.12, nodes need --version 0"
+    if tally.answers["BadCluster"] >= tally.sent["Syn"] > 0 and not tally.skipped[NOT_ITS_CLUSTER]:
+        return f"the node at {node} is in another cluster: give its cluster_id with --cluster-id"
+    return ""
