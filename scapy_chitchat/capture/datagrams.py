@@ -212,7 +212,7 @@ class DatagramReader:
             type_at, header_size = USUAL_HEADERS.get(linktype, (0, 0))
             if header_size and data[type_at : type_at + 2] in _IP_TYPES:
                 return self._ip(frame, data, header_size, _PLAIN_WAY)
-            return self._open_headers(frame, opener, data)
+            return self._open_headers(frame, opener, data, cut=length_sent > size)
         except (struct.error, IndexError):
             counters.short += 1
         except KeyError as error:
@@ -232,12 +232,12 @@ class DatagramReader:
         self._reassembler.finish()
 
     def _open_headers(
-        self, frame: Frame, opener: Opener, data: bytes, at: int = 0, around: _Packet | None = None
+        self, frame: Frame, opener: Opener, data: bytes, at: int = 0, around: _Packet | None = None, *, cut: bool
     ) -> Datagram | None:
         """Read one header after another up to an IP packet, and return the datagram in it, or None.
 
         ``opener``: reads the first header, at offset ``at`` of ``data``. ``data``: the bytes of the frame, or those in
-        a tunnel. ``around``: the IP packet that contains the tunnel, or None.
+        a tunnel. ``around``: the IP packet that contains the tunnel, or None. ``cut``: ``data`` lacks its end.
         """
         tunnel, network = around[4] if around else _PLAIN_WAY
         ends = f" {address_text(around[0])} > {address_text(around[1])}" if around else ""
@@ -248,6 +248,8 @@ class DatagramReader:
             opener, at, text, inside = step
             if text:
                 self.counters.tunnels += 1
+                if at == len(data) and not cut:  # an acknowledgement or a keepalive has no payload
+                    return None
             if opener is unknown:
                 self.counters.unknown_inside[text] = self.counters.unknown_inside.get(text, 0) + 1
                 return None
@@ -320,7 +322,7 @@ class DatagramReader:
         if protocol == PROTOCOL_UDP:
             return self._udp(frame, packet, payload[at:], is_cut)
         opener = (OVER_IPV4 if len(source) == 4 else OVER_IPV6).get(protocol)
-        return self._open_headers(frame, opener, payload, at, packet) if opener else None
+        return self._open_headers(frame, opener, payload, at, packet, cut=is_cut) if opener else None
 
     def _fragment(self, frame: Frame, packet: _Packet, place: int, length: int, payload: bytes) -> Datagram | None:
         """Return the datagram that a fragment of ``packet`` completes, or None. ``place``: flags and offset (IPv4)."""
@@ -344,7 +346,7 @@ class DatagramReader:
             if opener is None and data[:4] == VXLAN_START:
                 opener = vxlan_on_any_port
             if opener is not None and _is_tunnel(opener, data):
-                return self._open_headers(frame, opener, data, 0, packet)
+                return self._open_headers(frame, opener, data, 0, packet, cut=cut or len(payload) < length)
         ends = (source, source_port, destination, destination_port)
         is_cut = cut and len(data) < length - UDP_HEADER_SIZE
         # what Linux joined is in one frame
