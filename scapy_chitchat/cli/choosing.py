@@ -8,21 +8,17 @@ from dataclasses import dataclass, field
 
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.capture.ends import End
-from scapy_chitchat.cli.options import MessageOptions, MessageSubjects, Period, moment_of
+from scapy_chitchat.cli.options import MessageOptions, MessageSubjects, Period
 from scapy_chitchat.net.text import matches
 from scapy_chitchat.records.base import JsonObject
 from scapy_chitchat.records.sections import digest_of
+from scapy_chitchat.words.moments import TimeRange
 
 
 @dataclass
 class Learned:
-    """Facts from earlier messages that filters need.
+    """The addresses of the nodes that ``--from`` and ``--to`` name, as learned from earlier messages."""
 
-    They are the time of the first message, and the addresses of the nodes that ``--from`` and ``--to`` name.
-    """
-
-    first_time: int | None = None
-    """When the first message was captured, in nanoseconds since the epoch: ``--since +5`` counts from there."""
     senders: set[str] = field(default_factory=set)
     """The addresses of the nodes of ``--from``, according to digests."""
     receivers: set[str] = field(default_factory=set)
@@ -30,7 +26,7 @@ class Learned:
 
     def with_more(self, later: Learned) -> Learned:
         """Return a copy that also has the addresses in ``later``, which were learned from later messages."""
-        return Learned(self.first_time, self.senders | later.senders, self.receivers | later.receivers)
+        return Learned(self.senders | later.senders, self.receivers | later.receivers)
 
 
 class Selection:
@@ -41,23 +37,23 @@ class Selection:
         options: MessageOptions,
         learned: Learned | None = None,
         cluster_of: Callable[[CapturedMessage], str | None] | None = None,
+        period: TimeRange | None = None,
     ) -> None:
         """Prepare the filters. ``learned``: facts from earlier messages, if there were any.
 
         ``cluster_of``: returns the cluster_id of a message; by default, the function from ``cluster_finder``.
+        ``period``: the times that pass; by default, those of the options, as for a pipe.
         """
         self.options = options
-        period = options if isinstance(options, Period) else Period()
+        times = options if isinstance(options, Period) else Period()
+        self.period = period or TimeRange(times.since, times.until)
         self.learned = learned = learned or Learned()
-        self._since, self._until = moment_of(period.since), moment_of(period.until)
         self._sender, self._receiver = End(options.sender, learned.senders), End(options.receiver, learned.receivers)
         self.learns = bool(options.sender or options.receiver)
         """True if the digest of a message can decide whether later messages pass."""
         self._cluster_of = cluster_of or (cluster_finder() if options.cluster else None)
         self._reads = bool(options.types or options.node or options.selects_key_values)
-        self.has_filters = bool(
-            self._since or self._until or options.cluster or self.learns or self._reads or options.findings
-        )
+        self.has_filters = bool(self.period or options.cluster or self.learns or self._reads or options.findings)
 
     def keeps(self, captured: CapturedMessage) -> bool:
         """Return True if a message passes. Call this for every message in order: filters learn addresses from them."""
@@ -66,20 +62,12 @@ class Selection:
         if self.learns:
             self.learn(captured)
         return (
-            self._is_in_time(captured.datagram.nanoseconds)
+            self.period.holds(captured.datagram.nanoseconds)
             and (not options.cluster or cluster == options.cluster)
             and (not options.sender or self._sender.is_at(captured.datagram.source, captured.source))
             and (not options.receiver or self._receiver.is_at(captured.datagram.destination, captured.destination))
             and (not self._reads or self._has_contents(captured.values()))
             and (not options.findings or bool(captured.findings))
-        )
-
-    def _is_in_time(self, time: int) -> bool:
-        if self.learned.first_time is None:
-            self.learned.first_time = time
-        first, since, until = self.learned.first_time, self._since, self._until
-        return (since is None or time >= since.since_epoch(first)) and (
-            until is None or time <= until.since_epoch(first)
         )
 
     def _has_contents(self, values: JsonObject) -> bool:

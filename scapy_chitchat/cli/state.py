@@ -13,14 +13,14 @@ from msgspec.structs import replace
 from scapy_chitchat.cli.clusters import DetectorOptions, EngineReader, Times
 from scapy_chitchat.cli.common import complain, console, counted
 from scapy_chitchat.cli.declaring import Command, Option
-from scapy_chitchat.cli.options import OUTPUT, FileOptions, Files, Json, Observer, Subjects, check_moment, moment_of
+from scapy_chitchat.cli.options import OUTPUT, FileOptions, Files, Json, Observer, Subjects, check_moment
 from scapy_chitchat.cli.problems import capture_words, print_worst
 from scapy_chitchat.cli.tables import print_lines, print_table
 from scapy_chitchat.cluster import ClusterState, Estimates, KeyValueState, NodeState, ObserverState, ReplicaState
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.net.text import matches, printable
 from scapy_chitchat.records.identity import id_of
-from scapy_chitchat.words.moments import Clock
+from scapy_chitchat.words.moments import Clock, TimeRange
 from scapy_chitchat.words.nodes import EARLIER, ViewsInWords, confidence, doubts, guesses, key_count, run_text
 
 _MOST_CLUSTERS = 20
@@ -37,8 +37,8 @@ class StateOptions(FileOptions, Subjects, Times, DetectorOptions):
         str,
         Option(
             "--at TIME",
-            "Show the state at this time: a date, 15:04:00 (UTC), seconds since 1970, or +12.5 (seconds after the "
-            "first message). The default is the end.",
+            "Show the state at this time: a date (local time unless Z or UTC follows), 15:04:00 (UTC), seconds since "
+            "1970, or +12.5 or +10m (after the first message). The default is the end.",
             callback=check_moment,
         ),
     ] = ""
@@ -54,22 +54,23 @@ def state(files: Files, options: StateOptions) -> int:
     reader = EngineReader(files, options, options.settings())
     capture = capture_words(files, options)
     diagnosis = Diagnosis(reader.cluster, capture)
-    moment = moment_of(options.at)
+    period = TimeRange(until=options.at, files=reader.sources.files, until_option="--at")
     try:
-        for event in reader.events(moment):
+        for event in reader.events(period):
             if not options.json:  # the JSON has no problems
                 diagnosis.see(event)
     except KeyboardInterrupt:
         reader.interrupted = True
         complain("interrupted: this is the state at the last message that was read")
-    states = [(part, whole) for whole in reader.states(moment, options.cluster) if (part := narrowed(whole, options))]
+    time = int(period.end) if period.inside else None
+    states = [(part, whole) for whole in reader.states(time, options.cluster) if (part := narrowed(whole, options))]
     if options.json:
         for part, _ in states:
             sys.stdout.buffer.write(part.as_json() + b"\n")
     elif states:
         _print_clusters(states, reader, diagnosis, capture, options)
     sys.stdout.flush()
-    if reader.messages and moment is not None and not reader.stopped_early and not options.json:
+    if reader.messages and period and not reader.stopped_early and not options.json:
         last = reader.clock(options.zone).text(reader.last_time)
         complain(f"no messages after {last}: from then on, all nodes count as silent")
     return reader.finish("" if states else _why_nothing(options))

@@ -33,6 +33,7 @@ from scapy_chitchat.cluster.events import Kind
 from scapy_chitchat.net.text import matches, printable
 from scapy_chitchat.watch.log import MERGED_WITHIN, Entry, Log
 from scapy_chitchat.words.events import NOT_READ, STYLES, sentence
+from scapy_chitchat.words.moments import TimeRange
 from scapy_chitchat.words.nodes import lacks
 
 KINDS: tuple[str, ...] = get_args(Kind)
@@ -88,11 +89,11 @@ def timeline(files: Files, options: TimelineOptions) -> int:
         printer = _EventPrinter()
     else:
         printer = _LinePrinter(options, reader)
-    since = moment_of(options.since)
+    period = TimeRange(options.since, options.until, reader.sources.files)
     has_events = False
     try:
-        for event in reader.events(moment_of(options.until)):
-            if _is_selected(event, options, since.since_epoch(reader.first_time) if since else 0):
+        for event in reader.events(period):
+            if event.time >= period.start and _is_selected(event, options):
                 printer.show(event)
                 has_events = True
     except KeyboardInterrupt:
@@ -103,13 +104,12 @@ def timeline(files: Files, options: TimelineOptions) -> int:
     return reader.finish("" if has_events else "no event that passes the filters")
 
 
-def _is_selected(event: Event, options: TimelineOptions, since: int) -> bool:
-    """Return True if an event passes all filters. ``since`` is the time of --since, in nanoseconds since the epoch."""
+def _is_selected(event: Event, options: TimelineOptions) -> bool:
+    """Return True if an event passes all filters other than --since and --until."""
     key = None if event.key is UNSET else event.key
     observer = event.observer.node_id if event.observer else None
     return (
         (not options.kinds or event.event in options.kinds)
-        and event.time >= since
         and (not options.cluster or event.cluster_id == options.cluster)
         and (not options.not_key or not matches(options.not_key, key))
         and (not options.node or matches(options.node, event.node_id))

@@ -3,20 +3,26 @@
 
 from __future__ import annotations
 
+import os
 import re
-from dataclasses import dataclass
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
 from datetime import datetime, timezone
-from decimal import Decimal
+from math import inf
 from typing import Literal
 
 SECOND = 10**9
 """Nanoseconds of a second."""
-_DAY = 86_400 * SECOND
+_MINUTE, _HOUR, _DAY = 60 * SECOND, 3600 * SECOND, 86_400 * SECOND
 
 _YEAR_2015, _YEAR_2100 = 1_420_070_400, 4_102_444_800
 _DATE = "%Y-%m-%d %H:%M:%S"
-_SECONDS = re.compile(r"[0-9]{1,12}(\.[0-9]*)?")
-_TIME_OF_DAY = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])(?::([0-5][0-9](?:\.[0-9]*)?))?")
+_SECONDS = re.compile(r"([0-9]{1,12})(?:\.([0-9]*))?")
+_DURATION = re.compile(r"([0-9]{1,12}(?:\.[0-9]*)?)(ms|s|m|h)")
+_TIME_OF_DAY = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])(?::([0-5][0-9])(?:\.([0-9]*))?)?")
+_DECIMALS = re.compile(r"[.,]([0-9]+)")
+_UTC = re.compile(r" ?(Z|UTC)$", re.IGNORECASE)
 
 
 @dataclass(frozen=True, order=True)
@@ -25,44 +31,168 @@ class Moment:
 
     nanoseconds: int
     counts_from: Literal["epoch", "first message", "midnight"] = "epoch"
+    local_zone: str = field(default="", compare=False)
+    """The zone that was assumed for a date without one, such as "CET, UTC+0100"; empty if that zone equals UTC."""
 
-    def since_epoch(self, first: int) -> int:
+    def since_epoch(self, first: int, files: Sequence[str] = ()) -> int:
         """Return the time in nanoseconds since 1970. ``first`` is the time of the first message.
 
-        A time of day has no date. So 15:04 means the first 15:04 after the first message.
+        A time of day is the first such time in the captures ``files``, or else the nearest one before or after them.
+        If their end cannot be known, as with a pipe, it is the one nearest to the first message.
         """
-        if self.counts_from == "midnight":
-            return first + (self.nanoseconds - first) % _DAY
-        return first + self.nanoseconds if self.counts_from == "first message" else self.nanoseconds
+        if self.counts_from != "midnight":
+            return first + self.nanoseconds if self.counts_from == "first message" else self.nanoseconds
+        earlier = first - (first - self.nanoseconds) % _DAY
+        later, distance = earlier + _DAY, first - earlier
+        if distance < _MINUTE:  # 16:50 is the start of a capture that begins at 16:50:20, however long it lasts
+            return earlier
+        return later if later - first <= distance or _has_frame_from(files, later - distance) else earlier
+
+
+def _has_frame_from(files: Sequence[str], time: int) -> bool:
+    """Return True if a capture has a frame at ``time`` or later. Pipes are skipped: they can be read only once."""
+    from scapy_chitchat.capture import CaptureError, CaptureFile  # help and completion do not wait for this import
+
+    for file in filter(os.path.isfile, files):
+        with suppress(CaptureError), CaptureFile(file) as frames:  # the command reports errors when it reads the file
+            if any(frame.time * SECOND >= time * 10**frame.decimals for frame in frames):
+                return True
+    return False
 
 
 def parse_moment(text: str) -> Moment:
     """Return the time that a user typed. Raises ValueError if it has none of these forms:
 
-    ``2026-11-25T16:30:00Z`` (local time if it has no zone), ``1795624200.5`` (seconds since 1970), ``+12.5`` (seconds
-    from the first message) or ``15:04:00`` (time of day in UTC).
+    ``2026-11-25T16:30:00Z`` (local time if it has no zone), ``1795624200.5`` (seconds since 1970), ``+12.5`` or
+    ``+10m`` (from the first message) or ``15:04:00`` (time of day in UTC). ``Z`` or ``UTC`` may follow a date or time.
     """
     bare = text.removeprefix("+")
-    if _SECONDS.fullmatch(bare):
-        return Moment(int(Decimal(bare) * SECOND), "first message" if text.startswith("+") else "epoch")
-    if found := _TIME_OF_DAY.fullmatch(text):
-        hours, minutes, seconds = found.groups()
-        return Moment(int(((int(hours) * 60 + int(minutes)) * 60 + Decimal(seconds or 0)) * SECOND), "midnight")
+    if found := _SECONDS.fullmatch(bare):
+        return Moment(int(found[1]) * SECOND + _fraction(found[2]), "epoch" if bare == text else "first message")
+    with suppress(ValueError):
+        if text.startswith("+"):
+            return Moment(round(_parse_duration(bare) * SECOND), "first message")
+    if _DURATION.fullmatch(text):
+        raise ValueError(f"{text!r} is a duration, not a time: write +{text} for {text} after the first message")
+    bare = _UTC.sub("", text)
+    if found := _TIME_OF_DAY.fullmatch(bare):
+        hours, minutes, seconds, decimals = found.groups("0")
+        return Moment(
+            int(hours) * _HOUR + int(minutes) * _MINUTE + int(seconds) * SECOND + _fraction(decimals), "midnight"
+        )
     try:
-        named = datetime.fromisoformat(_as_old_pythons_read_it(text))
-    except ValueError:
+        return _parse_date(bare, is_utc=bare != text)
+    except (ValueError, OverflowError, OSError):
         raise ValueError(
-            f"{text!r} is no time: write 2026-11-25T16:30:00Z, 16:30:00 (UTC), seconds since 1970, or +12.5 for "
-            "seconds from the first message"
+            f"{text!r} is no time: write 2026-11-25T16:30:00Z, 16:30:00 (UTC), seconds since 1970, or +12.5 or +10m "
+            "for a time after the first message"
         ) from None
-    whole = named.replace(microsecond=0).astimezone(timezone.utc)
-    return Moment(int(whole.timestamp()) * SECOND + named.microsecond * 1000)
 
 
-def _as_old_pythons_read_it(text: str) -> str:
-    """Return a date of ISO 8601 in the form that Python 3.10 reads: six decimals, and ``+00:00`` instead of ``Z``."""
-    padded = re.sub(r"\.([0-9]+)", lambda found: f".{found[1]:0<6.6}", text)
-    return re.sub(r"[Zz]$", "+00:00", padded)
+def _parse_duration(text: str) -> float:
+    """Return the seconds of a duration such as ``40s`` or ``10m``. Raises ValueError if it is none."""
+    if not (found := _DURATION.fullmatch(text)):
+        raise ValueError(f"{text!r} is no duration")
+    return float(found[1]) * {"ms": 0.001, "s": 1, "m": 60, "h": 3600}[found[2]]
+
+
+def _parse_date(text: str, *, is_utc: bool) -> Moment:
+    """Return the time of a date in ISO 8601. ``is_utc``: ``Z`` or ``UTC`` followed it."""
+    decimals = _DECIMALS.search(text)  # datetime would drop nanoseconds
+    date = datetime.fromisoformat(_DECIMALS.sub("", text, count=1))
+    zone = ""
+    if is_utc:
+        if date.utcoffset():
+            raise ValueError("two time zones")
+        date = date.replace(tzinfo=timezone.utc)
+    elif date.tzinfo is None:
+        date = date.astimezone()
+        zone = f"{date:%Z, UTC%z}" if date.utcoffset() else ""
+    return Moment(int(date.timestamp()) * SECOND + _fraction(decimals[1] if decimals else None), local_zone=zone)
+
+
+def _fraction(decimals: str | None) -> int:
+    """Return the nanoseconds that the digits after a decimal point stand for."""
+    return int(f"{decimals or '':0<9.9}")
+
+
+class TimeRange:
+    """The period between two times that a user typed, with both ends. It is false if neither time is given."""
+
+    def __init__(
+        self, since: str = "", until: str = "", files: Sequence[str] = (), *, until_option: str = "--until"
+    ) -> None:
+        """Parse the times; an empty one leaves that end open. Raises ValueError as ``parse_moment`` does.
+
+        ``files``: the paths of the captures, which decide the date of a time of day. ``until_option``: for ``note``.
+        """
+        self._since, self._until = (parse_moment(text) if text else None for text in (since, until))
+        self._typed = f"--since {since}", f"{until_option} {until}"
+        self._files = files
+        self.start: float = -inf
+        self.end: float = inf
+        """The ends in nanoseconds since 1970, or infinite if open. They are known after the first call of ``holds``."""
+        self.inside = self.outside = 0
+        """The number of messages for which ``holds`` has returned True, and False."""
+        self._first = self._latest = 0
+
+    def __bool__(self) -> bool:
+        return bool(self._since or self._until)
+
+    def holds(self, nanoseconds: int) -> bool:
+        """Return True if a message's time is in the period. Call this for every message: +10 counts from the first."""
+        if not (self.inside or self.outside):
+            self._begin(nanoseconds)
+        if nanoseconds > self._latest:
+            self._latest = nanoseconds
+        if self.start <= nanoseconds <= self.end:
+            self.inside += 1
+            return True
+        self.outside += 1
+        return False
+
+    def _begin(self, first: int) -> None:
+        self._first = first
+        if self._since:
+            self.start = self._since.since_epoch(first, self._files)
+        if not self._until:
+            return
+        if self._since and self._until.counts_from == "midnight":
+            # 22:00 to 06:00 is a night, but 16:55 to 16:50 is a slip and no period of nearly a day
+            earliest = self.start - _HOUR
+            self.end = earliest + (self._until.nanoseconds - earliest) % _DAY
+            if self.end >= first:
+                return
+        self.end = self._until.since_epoch(first, self._files)
+
+    def note(self) -> str:
+        """Return the line to print at the end if a guessed zone or date may have misled the user; otherwise "".
+
+        That is so if a local date selects all messages or none, if a time of day selects none, and if a time of day was
+        taken to be before a capture that turned out to contain it.
+        """
+        is_empty, is_whole = bool(self.outside and not self.inside), bool(self.inside and not self.outside)
+        meanings, advice = [], ""
+        for typed, moment, end in zip(self._typed, (self._since, self._until), (self.start, self.end), strict=True):
+            if moment is None or not (self.inside or self.outside):
+                continue
+            meaning = f"{typed} means {date_text(int(end))}"
+            if moment.local_zone and (is_empty or is_whole):
+                meanings.append(f"{meaning}, because it is local time ({moment.local_zone})")
+                advice = "; add Z for UTC"
+            elif moment.counts_from == "midnight" and (is_empty or end < self._first <= end + _DAY <= self._latest):
+                meanings.append(meaning)
+                advice = advice or "; write the date for another day"
+        if not meanings:
+            return ""
+        result = f"no message is selected{self._nearest_message()}: " if is_empty else ""
+        return f"{'all messages are selected: ' if is_whole else result}{'; '.join(meanings)}{advice}"
+
+    def _nearest_message(self) -> str:
+        """Return the time of the first or last message in brackets if the period lies before or after the capture."""
+        if self.end < self._first:
+            return f" (the first is at {date_text(self._first)})"
+        return f" (the last is at {date_text(self._latest)})" if self._latest < self.start else ""
 
 
 Zone = Literal["start", "utc", "local"]

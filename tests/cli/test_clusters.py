@@ -128,11 +128,11 @@ def test_a_moment_can_be_named_in_four_ways() -> None:
     assert parse_moment("2026-11-25T14:30:00.25Z").nanoseconds % 10**9 == 250_000_000
 
 
-def test_a_time_of_day_is_the_first_one_after_the_capture_begins() -> None:
+def test_a_time_of_day_is_the_nearest_one() -> None:
     begins = parse_moment("2026-11-25T23:59:50Z").nanoseconds
     assert parse_moment("23:59:55").since_epoch(begins) == parse_moment("2026-11-25T23:59:55Z").nanoseconds
     assert parse_moment("0:00:05.5").since_epoch(begins) == parse_moment("2026-11-26T00:00:05.5Z").nanoseconds
-    assert parse_moment("23:59").since_epoch(begins) == parse_moment("2026-11-26T23:59:00Z").nanoseconds
+    assert parse_moment("23:59").since_epoch(begins) == parse_moment("2026-11-25T23:59:00Z").nanoseconds
 
 
 def test_other_names_of_since_and_until_work_and_are_not_shown() -> None:
@@ -245,7 +245,7 @@ def test_of_a_node_that_is_not_known_nothing_is_shown() -> None:
         (["state", "--at", "+-1", THREE], 2, "is no time"),
         (["state", "--interval", "inf", THREE], 2, "Invalid value for '--interval'"),
         (["state", "--at", "", "--utc", "--local", THREE], 2, "choose one of --utc and --local"),
-        (["state", "--at", "2020-01-01", THREE], 0, "no message by then: the first one came at 2026-11-24 06:24:56"),
+        (["state", "--at", "2020-01-01Z", THREE], 0, "no message by then: the first one came at 2026-11-24 06:24:56"),
         (["timeline", "--since", "x", THREE], 2, "is no time"),
         (["timeline", "--from", "+20", "--to", "+10", THREE], 2, "--since +20 is after --until +10"),
         (["timeline", "--kind", "died", THREE], 2, "there is no kind 'died'; there are joined, restarted"),
