@@ -123,12 +123,24 @@ def test_commands_take_the_minute_in_which_the_capture_begins() -> None:
     assert "no message by then" in run("state", "--at", "06:24:56", THREE).stderr
 
 
+@pytest.mark.parametrize("jobs", [1, 2])
+def test_read_takes_the_time_of_day_in_a_long_capture(tmp_path: Path, jobs: int) -> None:
+    assert run("read", "--jobs", jobs, "--since", "22:30", hourly(tmp_path, 20)[0]).stdout.count("\n") == 6
+
+
 def test_state_takes_the_time_of_day_in_a_long_capture(tmp_path: Path) -> None:
     done = run("state", "--json", "--at", "22:30", hourly(tmp_path, 20)[0])
     assert json.loads(done.stdout)["messages"] == 15
 
 
-COMMANDS = ["timeline --since", "timeline --until", "state --at"]
+COMMANDS = [
+    "read --since",
+    "read --until",
+    "read --jobs 2 --since",
+    "timeline --since",
+    "timeline --until",
+    "state --at",
+]
 
 
 @pytest.mark.usefixtures("tokyo")
