@@ -1,0 +1,212 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""A replay gives a node nothing of another cluster, says when the node fails, and keeps to pipes and time."""
+
+from __future__ import annotations
+
+import socket
+import subprocess
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from scapy_chitchat import decode, encode, read_messages
+from scapy_chitchat.capture import CaptureError, CaptureSet
+from scapy_chitchat.capture.writing import CaptureWriter
+from scapy_chitchat.net.packets import Endpoints
+from scapy_chitchat.node import belonging
+from scapy_chitchat.node.members import Membership
+from scapy_chitchat.records.classes import Ack, Syn
+from scapy_chitchat.replay import Messages, Pace, Rewriting, ToFile, play
+from scapy_chitchat.replay.messages import kind_of
+from scapy_chitchat.replay.rewrite import parse_mapping
+from tests.replay.targets import HERE, REPLAY, THREE, Node, Sink, run
+from tests.replay.test_replay import at_moments
+from tests.support import commands
+from tests.support.peers import PATIENCE, eventually
+
+CAPTURED = list(read_messages(THREE))
+CLUSTER = CAPTURED[0].message.cluster_id
+
+
+@contextmanager
+def mock_node(cluster_id: str, answers: int = 10**9) -> Iterator[tuple[str, list[bytes]]]:
+    """The address of a node that falls silent after so many datagrams, and all that it has read."""
+    cluster, taken = Membership(cluster_id, []), []
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as node:
+        node.bind(("127.0.0.1", 0))
+
+        def serve() -> None:
+            while (received := node.recvfrom(65535))[0]:
+                taken.append(received[0])
+                if len(taken) <= answers and (answer := cluster.answer(decode(received[0]))):
+                    node.sendto(encode(answer), received[1])
+
+        thread = threading.Thread(target=serve, daemon=True)
+        thread.start()
+        try:
+            yield "{}:{}".format(*node.getsockname()), taken
+        finally:
+            node.sendto(b"", node.getsockname())
+            thread.join()
+
+
+def part(path: Path, start: int, end: int) -> Path:
+    with CaptureWriter(path) as out:
+        for captured in CAPTURED[start:end]:
+            out.datagram(Endpoints(*captured.datagram[3:7]), captured.data, captured.nanoseconds)
+    return path
+
+
+@pytest.mark.parametrize("options", [[], ["--cluster-id", "typo"], ["--type", "SynAck,Ack"], ["--since", "+1"]])
+def test_a_real_node_of_another_cluster_learns_nothing(node: Node, options: list[str]) -> None:
+    done = run("--to", node.address, "--asap", *options, THREE)
+    assert done.returncode == 1
+    assert "SynAck or Ack messages: the node is not in cluster" in done.stderr
+    assert "--cluster-id" in done.stderr
+    assert node.held() == {}
+
+
+def test_of_two_clusters_the_node_gets_its_own(tmp_path: Path) -> None:
+    other = tmp_path / "other.pcapng"
+    own = part(tmp_path / "own.pcapng", 0, 30)
+    moves = [word for n in "123" for word in ("--map-addr", f"127.0.0.{n}=127.9.0.{n}")]
+    assert run("-w", other, "--cluster-id", "other", *moves, own).returncode == 0
+    with mock_node(CLUSTER) as (address, taken):
+        done = run("--to", address, "--asap", other, own)
+    assert [data for data in taken if kind_of(data) != "Syn"] == [
+        captured.data for captured in CAPTURED[:30] if captured.message.type != "Syn"
+    ]
+    assert done.returncode == 1
+    assert "the node is not in cluster 'other'" in done.stderr
+
+
+def test_a_capture_that_begins_within_an_exchange_is_sent_whole(tmp_path: Path) -> None:
+    first = next(n for n, captured in enumerate(CAPTURED) if captured.message.type == "SynAck")
+    with mock_node(CLUSTER) as (address, _):
+        done = run("--to", address, "--asap", part(tmp_path / "late.pcapng", first, first + 30))
+    assert (done.returncode, done.stderr) == (0, "")
+    assert done.stdout.startswith("sent        30 messages")
+
+
+def test_an_ack_alone_needs_the_name_of_the_cluster(tmp_path: Path) -> None:
+    with CaptureWriter(path := tmp_path / "ack.pcapng") as out:
+        out.datagram(HERE, encode(Ack()), 10**18)
+    with mock_node("c") as (address, taken):
+        done = run("--to", address, path)
+        assert (done.returncode, taken) == (1, [])
+        assert "do not show that they are of the node's cluster" in done.stderr
+        assert run("--to", address, "--cluster-id", "c", path).returncode == 0
+    assert encode(Ack()) in taken
+
+
+def test_a_stalled_node_gets_only_syns(sink: Sink, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(belonging, "TIMEOUT", 0.01)
+    done = run("--to", sink.text, "--asap", part(tmp_path / "few.pcapng", 0, 9))
+    assert {kind_of(data) for data in sink.taken()} == {"Syn"}
+    assert done.returncode == 1
+    assert "did not say whether it is in their cluster" in done.stderr
+
+
+@pytest.mark.long
+def test_a_program_that_reads_and_never_answers_gets_everything() -> None:
+    with mock_node(CLUSTER, answers=0) as (address, taken):
+        done = run("--to", address, "--asap", THREE)
+    assert taken[-500:] == [captured.data for captured in CAPTURED[-500:]]
+    assert "nothing at" in done.stderr
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("types", ["Syn,SynAck,Ack", "Ack"])
+def test_a_node_that_stops_answering_is_a_failure(types: str) -> None:
+    with mock_node(CLUSTER, answers=20) as (address, _):
+        done = run("--to", address, "--asap", "--type", types, THREE)
+    assert done.returncode == 1
+    assert "stopped answering during the replay" in done.stderr
+
+
+@pytest.mark.parametrize("pace", [[], ["--asap"]])
+def test_a_live_pipe_is_sent_as_it_comes(sink: Sink, pace: list[str]) -> None:
+    process = subprocess.Popen([*REPLAY, "--to", sink.text, *pace, "-"], stdin=subprocess.PIPE, stderr=subprocess.PIPE)
+    try:
+        sink.socket.settimeout(PATIENCE)
+        with CaptureWriter(f"/dev/fd/{process.stdin.fileno()}") as out:
+            for number in range(3):
+                out.datagram(HERE, data := encode(Syn(cluster_id=str(number))), 10**18 + number)
+                out.flush()
+                assert sink.socket.recv(65536) == data
+    finally:
+        process.kill()
+        process.communicate()
+
+
+def test_a_pipe_is_looped_or_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def looped(*options: str) -> commands.Done:
+        return commands.run("replay", "-w", tmp_path / "out", "--loop", "3", *options, "-", given=THREE.read_bytes())
+
+    assert looped().stdout.startswith("written     1,692 ")
+    done = looped("--new-generation")
+    assert done.returncode == 2
+    assert "--loop" in done.stderr
+    monkeypatch.setattr("scapy_chitchat.replay.messages.KEPT_BYTES", 1000)
+    done = looped()
+    assert done.returncode == 1
+    assert "a pipe cannot be read again" in done.stderr
+
+
+def test_losses_are_reported_once_however_often_the_capture_is_read(tmp_path: Path) -> None:
+    (cut := tmp_path / "cut.pcap").write_bytes(THREE.read_bytes()[:-5])
+    done = run("-w", tmp_path / "out", "--loop", "2", "--heartbeat-offset", "9", "--dedup", cut, cut)
+    assert done.stdout.startswith("written     1,126 ")
+    assert done.stderr.count("is cut off") == 1
+    assert "563 duplicate messages" in done.stderr
+
+
+def test_the_library_sends_what_is_before_a_cut(tmp_path: Path) -> None:
+    (cut := tmp_path / "cut.pcap").write_bytes(THREE.read_bytes()[:-5])
+    messages = Messages([cut])
+    with pytest.raises(CaptureError):
+        play(messages, ToFile(str(tmp_path / "out"), Rewriting()))
+    assert messages.tally.sent.total() == 563
+
+
+@pytest.mark.parametrize(
+    ("second", "as_given", "due"),
+    [((5000, 5002), False, [0, 10, 10, 12]), ((4, 12), False, [0, 4, 10, 12]), ((4, 12), True, [0, 10, 10, 18])],
+)
+def test_only_the_gap_between_captures_is_left_out(tmp_path: Path, second, as_given: bool, due) -> None:
+    files = [at_moments(tmp_path / "a", 0, 10), at_moments(tmp_path / "b", *second)]
+    assert [message.due for message in Messages(CaptureSet(files, as_given=as_given), pace=Pace())] == due
+
+
+def test_a_period_selects_as_in_read(tmp_path: Path) -> None:
+    period = ["--since", "+1", "--until", "+2s"]
+    assert run("-w", tmp_path / "out", *period, THREE).returncode == 0
+    count = commands.run("read", *period, THREE).stdout.count("\n")
+    assert 0 < count == len(list(read_messages(tmp_path / "out"))) < 564
+    assert "passes the filters" in run("-w", tmp_path / "out", "--since", "+1h", THREE).stderr
+
+
+def test_a_comma_between_two_mappings_is_questioned() -> None:
+    with pytest.raises(ValueError, match="several mappings or one name"):
+        parse_mapping(["a=b,c=d"])
+    assert parse_mapping([r"a=b\,c=d", "e=f,g"]) == {"a": "b,c=d", "e": "f,g"}
+
+
+@pytest.mark.long
+def test_whole_packets_give_a_listening_node_nothing_of_another_cluster(node: Node, tmp_path: Path) -> None:
+    try:
+        socket.socket(socket.AF_PACKET, socket.SOCK_RAW).close()
+    except (AttributeError, PermissionError):
+        pytest.skip("whole packets need root on Linux")
+    with CaptureWriter(path := tmp_path / "to-node.pcapng") as out, Sink().socket as sender:
+        for captured in CAPTURED[:30]:
+            ends = Endpoints(*sender.getsockname(), "127.0.0.1", int(node.address.rpartition(":")[2]))
+            out.datagram(ends, captured.data, captured.nanoseconds)
+        out.flush()
+        assert run("--as-captured", "-i", "lo", "--asap", path).returncode == 1
+        assert node.held() == {}
+        assert run("--as-captured", "-i", "lo", "--asap", "--cluster-id", "laptop", path).returncode == 0
+        assert eventually(node.held)
