@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import os
+import stat
 import struct
 import sys
 from collections.abc import Callable
@@ -62,11 +63,16 @@ class CaptureWriter:
 
     ``path``: ``-`` for standard output; what is printed afterwards goes to standard error. ``linktype``: what the
     packets begin with. Raises WriteError while writing, but BrokenPipeError if the reader of a pipe is gone.
+
+    An existing file is replaced when the first packet is written. Without a packet, it stays as it is.
     """
 
     def __init__(self, path: str | PathLike[str], linktype: int = RAW_IP) -> None:
         self._name = "standard output" if path == STANDARD_OUTPUT else os.fspath(path)
-        self._file = _standard_output() if path == STANDARD_OUTPUT else open(path, "wb")  # noqa: SIM115
+        self._file = _standard_output() if path == STANDARD_OUTPUT else open(path, "ab")  # noqa: SIM115
+        status = os.fstat(self._file.fileno())
+        self.is_unchanged = path != STANDARD_OUTPUT and stat.S_ISREG(status.st_mode) and status.st_size > 0
+        """True as long as the file has the contents that it had before."""
         self._failed = False
         self._begun = False
         self._linktype = linktype
@@ -107,7 +113,9 @@ class CaptureWriter:
     def _begin(self, remarks: bytes = b"") -> None:
         """Write the header of the file, unless that was done before. ``remarks``: the options of its section."""
         if not self._begun:
-            self._begun = True
+            if self.is_unchanged:
+                self._do(self._file.truncate, 0)
+            self._begun, self.is_unchanged = True, False
             self._do(self._file.write, _block(0x0A0D0D0A, struct.pack("<IHHq", 0x1A2B3C4D, 1, 0, -1), remarks))
 
     def _describe(self, processes: Processes) -> None:
@@ -156,14 +164,16 @@ class CaptureWriter:
 
     def flush(self) -> None:
         """Write the packets that are still in a buffer to the capture file."""
-        self._begin()
+        if not self.is_unchanged:
+            self._begin()
         self._do(self._file.flush)
 
     def close(self) -> None:
         """Close the capture file. If writing has failed before, raise no further error."""
         has_failed = self._failed
         try:
-            self._begin()
+            if not self.is_unchanged:
+                self._begin()
             self._do(self._file.close)
         except OSError:
             if not has_failed:

@@ -131,7 +131,7 @@ def _read_arguments(run: Callable[..., int | None], words: Sequence[str]) -> dic
                 values[parameter], plain = (plain, []) if parameter.kind == list[str] else (plain[0], plain[1:])
         if plain or any(parameter.default is MISSING and parameter not in values for parameter in parameters):
             return None
-        return arguments_of(groups, values)
+        return arguments_of(groups, {each: values.get(each, each.default) for each in parameters})
     except (LookupError, StopIteration, ValueError, WrongUsage):
         return None
 

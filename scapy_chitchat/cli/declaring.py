@@ -11,9 +11,13 @@ from __future__ import annotations
 import inspect
 from collections.abc import Callable, Mapping
 from dataclasses import KW_ONLY, MISSING, dataclass, fields, is_dataclass
-from typing import Annotated, Any, NamedTuple, get_args, get_origin, get_type_hints
+from typing import TYPE_CHECKING, Annotated, Any, NamedTuple, get_args, get_origin, get_type_hints
 
-from scapy_chitchat.cli.common import WrongUsage
+from scapy_chitchat.cli.common import CommandFailed, WrongUsage
+from scapy_chitchat.net.text import parse_duration
+
+if TYPE_CHECKING:
+    from scapy_chitchat.capture.outputs import Role
 
 
 @dataclass(frozen=True, eq=False)
@@ -29,12 +33,18 @@ class Option:
     min: float | None = None
     max: float | None = None
     parser: Callable[[str], Any] | None = None
-    """Converts the word on the command line. May raise WrongUsage."""
+    """Converts the word on the command line. May raise ValueError or WrongUsage. SECONDS has one by default."""
     callback: Callable[[Any], Any] | None = None
     """Checks the value, and returns it as the command gets it. May raise ValueError or WrongUsage."""
     autocompletion: Callable[[], list[str]] | None = None
     show_default: bool = True
     hidden: bool = False
+    role: Role | None = None
+    """What the command does with the file or folder that the option names. Every such option must say it."""
+
+    def __post_init__(self) -> None:
+        if self.metavar == "SECONDS" and self.parser is None:
+            object.__setattr__(self, "parser", lambda value: parse_duration(str(value)))
 
     @property
     def names(self) -> list[str]:
@@ -65,6 +75,7 @@ class Argument(NamedTuple):
 
     metavar: str
     help: str
+    role: Role | None = None
 
 
 @dataclass(frozen=True)
@@ -128,12 +139,28 @@ def arguments_of(groups: dict[str, type], values: dict[Parameter, Any]) -> dict[
     """Return the arguments for a command's function, by the names of its parameters.
 
     ``values``: the value of each option or argument. ``groups``: the first result of ``parameters_of``. The function
-    gets one object for each group, with the values of the group's options.
+    gets one object for each group, with the values of the group's options. Raises an error for a wrong output file.
     """
     arguments = {parameter.name: value for parameter, value in values.items() if not parameter.group}
     for name, group in groups.items():
         arguments[name] = group(**{option.name: value for option, value in values.items() if option.group == name})
+    _check_files(values)
     return arguments
+
+
+def _check_files(values: dict[Parameter, Any]) -> None:
+    """Raise WrongUsage or CommandFailed if an output among the ``values`` cannot be written, or would do damage."""
+    from scapy_chitchat.capture.outputs import NamedFile, OutputError, OutputIsArgument, check_outputs
+
+    files: list[NamedFile] = []
+    for parameter, value in values.items():
+        if value and (role := parameter.declared.role):
+            option = parameter.declared.names[0] if isinstance(parameter.declared, Option) else ""
+            files += [NamedFile(option, role, str(path)) for path in (value if isinstance(value, list) else [value])]
+    try:
+        check_outputs(files)
+    except OutputError as error:
+        raise (CommandFailed if isinstance(error, OutputIsArgument) else WrongUsage)(str(error)) from None
 
 
 def options_of(group: type, parameter: str = "") -> list[Parameter]:

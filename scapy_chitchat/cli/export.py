@@ -33,7 +33,7 @@ class ExportOptions(FileOptions, DetectorOptions):
     """The options of the command ``export``."""
 
     PANEL: ClassVar[str] = OUTPUT
-    output: Annotated[str, Option("-o, --output DIR", "The folder to write to; it must be new or empty.")]
+    output: Annotated[str, Option("-o, --output DIR", "A new or empty folder for the tables.", role="folder")]
     tables: Annotated[
         list[str],
         Option(
@@ -83,7 +83,10 @@ def export(files: Files, options: ExportOptions) -> int:
         from scapy_chitchat.cli.scheduled import export_with_dask
 
         return export_with_dask(files, options)
-    _prepare_folder(options)
+    os.makedirs(options.output, exist_ok=True)
+    if not options.force and os.listdir(options.output):
+        shown = printable(options.output)
+        raise WrongUsage(f"{shown} is not empty: choose another folder, or --force to replace its tables")
     from scapy_chitchat.export.writing import Writer
 
     reader = EngineReader(files, options, options.settings())
@@ -122,16 +125,6 @@ def _exporter(writer: Writer, reader: EngineReader, options: ExportOptions, exit
         return TableExporter(writer, tables, reader.cluster, sources.files)
     target = ExportTarget(options.output, options.file_format, options.stream_bytes, tuple(sources.files))
     return exit_stack.enter_context(SharingExporter(writer, tables, jobs, target, options.settings()))
-
-
-def _prepare_folder(options: ExportOptions) -> None:
-    """Create the folder for the tables. Raises WrongUsage if it is a file, or not empty without ``--force``."""
-    shown = printable(options.output)
-    if os.path.exists(options.output) and not os.path.isdir(options.output):
-        raise WrongUsage(f"{shown} is a file: -o needs a folder")
-    os.makedirs(options.output, exist_ok=True)
-    if not options.force and os.listdir(options.output):
-        raise WrongUsage(f"{shown} is not empty: choose another folder, or --force to replace its tables")
 
 
 COMMAND = Command(

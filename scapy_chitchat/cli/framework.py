@@ -160,14 +160,14 @@ def _typer_parameter(parameter: Parameter) -> inspect.Parameter:
 
 
 def _with_typer_errors(check: Callable[[Any], Any] | None) -> Callable[[Any], Any] | None:
-    """Wrap the function ``check`` of an option, if any, to raise typer's BadParameter instead of WrongUsage."""
+    """Wrap the function ``check`` of an option, if any, to raise typer's BadParameter instead of its own errors."""
     if check is None:
         return None
 
     def checked(value: Any) -> Any:
         try:
             return check(value)
-        except WrongUsage as error:
+        except (ValueError, WrongUsage) as error:
             raise typer.BadParameter(str(error)) from None
 
     return checked

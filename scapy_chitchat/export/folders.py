@@ -7,11 +7,13 @@ no good name for a folder, or if there are too many: such clusters share a folde
 
 from __future__ import annotations
 
+import re
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from urllib.parse import quote
 
 from scapy_chitchat.export.tables import TABLES
+from scapy_chitchat.net.files import UNFINISHED
 
 NULL = "__HIVE_DEFAULT_PARTITION__"
 """Stands for null in the name of a folder. Every reader of such folders knows it."""
@@ -31,11 +33,9 @@ MOST_HOURS = 10_000
 _LONGEST = 200
 """The most characters of a folder's name; file systems take 255."""
 
-UNFINISHED = ".unfinished"
-"""The ending of a file that is being written. Its name also begins with _, so that readers of a folder skip it."""
-
-SUFFIXES = {".parquet", ".jsonl", ".csv", UNFINISHED}
-"""The endings of the files of an export."""
+_TABLE_FILE = r"(part|rows|events)(-\w+)?-\d{6,}\.(parquet|jsonl|csv|exact\.csv)"
+_FILE_NAME = re.compile(rf"{_TABLE_FILE}|_{_TABLE_FILE}(-\w+)?{re.escape(UNFINISHED)}")
+"""The names of the files that an export writes, complete or unfinished."""
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 
@@ -65,12 +65,17 @@ class Folders:
         return f"cluster={cluster}/hour={date}"
 
 
+def is_export_file(name: str) -> bool:
+    """Return True if an export gives this name to a file. It deletes no other files."""
+    return bool(_FILE_NAME.fullmatch(name))
+
+
 def clear(folder: str) -> None:
     """Delete the tables below a folder, including unfinished files, and nothing else."""
     for table in TABLES:
         for hour in Path(folder, table).glob("cluster=*/hour=*"):
             for file in hour.iterdir():
-                if file.suffix in SUFFIXES:
+                if is_export_file(file.name):
                     file.unlink()
             for parent in (hour, hour.parent, hour.parent.parent):
                 if any(parent.iterdir()):

@@ -14,9 +14,9 @@ import pyarrow as pa
 
 from scapy_chitchat.export.arrays import SCHEMAS
 from scapy_chitchat.export.columns import Columns, TableBatch
-from scapy_chitchat.export.folders import NOWHERE, UNFINISHED
+from scapy_chitchat.export.folders import NOWHERE
 from scapy_chitchat.export.formats import FORMATS, TableFile
-from scapy_chitchat.net.files import naming
+from scapy_chitchat.net.files import UNFINISHED, naming
 
 MOST_WAITING = 1 << 24
 """The most bytes of rows that wait in memory, so that a few large pieces are written instead of many small ones."""

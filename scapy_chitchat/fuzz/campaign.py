@@ -9,7 +9,6 @@ because cases leave data in the node.
 
 from __future__ import annotations
 
-import shutil
 import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
@@ -21,7 +20,7 @@ from scapy_chitchat.fuzz.batches import BatchQueue, CaseBatch
 from scapy_chitchat.fuzz.coverage.corpus import Corpus
 from scapy_chitchat.fuzz.coverage.explorer import Explorer
 from scapy_chitchat.fuzz.draw import Context, Draw
-from scapy_chitchat.fuzz.finding import RESTART, CampaignFinding, folder_name, write_finding
+from scapy_chitchat.fuzz.finding import RESTART, CampaignFinding, folder_name, remove_finding, write_finding
 from scapy_chitchat.fuzz.known import Known
 from scapy_chitchat.fuzz.pause import pause_seconds
 from scapy_chitchat.fuzz.registry import STRATEGIES, Case
@@ -313,7 +312,7 @@ class Campaign:
                 if finding.confirmed or finding.known or self._is_kept(finding, lived):
                     continue
                 self.progress.findings.remove(finding)
-                shutil.rmtree(finding.folder)
+                remove_finding(finding)
             self.progress.suspicions[failure.group] += 1
         self.progress.narrowing += time.monotonic() - started
         self._start_target()

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Makes text from messages safe and short enough for a terminal, and matches patterns."""
+"""Makes text from messages safe and short enough for a terminal, matches patterns, and reads durations."""
 
 from __future__ import annotations
 
@@ -52,6 +52,19 @@ def _escaped_in_json(char: str) -> str:
 def counted(number: int, word: str, plural: str = "") -> str:
     """Return a number and what it counts: ``1 member``, ``1,200 keys``. ``plural``: by default, ``word`` with an s."""
     return f"{number:,} {word if number == 1 else plural or word + 's'}"
+
+
+_UNITS = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0}
+"""The seconds in each unit of a duration."""
+
+
+def parse_duration(text: str) -> float:
+    """Return the seconds in a duration such as ``1.5``, ``500ms``, ``40s``, ``10m`` or ``1h``. Raises ValueError."""
+    unit = next((unit for unit in _UNITS if text.endswith(unit)), "")
+    try:
+        return float(text.removesuffix(unit)) * _UNITS.get(unit, 1.0)
+    except ValueError:
+        raise ValueError(f"{text!r} is not a duration: write seconds, or 500ms, 40s, 10m or 1h") from None
 
 
 def without_middle(text: str, most: int) -> str:

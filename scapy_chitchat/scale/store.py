@@ -9,12 +9,12 @@ from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
-from uuid import uuid4
 
 from fsspec.core import url_to_fs
 
-from scapy_chitchat.export.folders import SUFFIXES, UNFINISHED
+from scapy_chitchat.export.folders import is_export_file
 from scapy_chitchat.export.tables import TABLES
+from scapy_chitchat.net.files import whole_file
 
 
 class Store:
@@ -47,9 +47,8 @@ class Store:
             self._files.put_file(os.fspath(path), self._path(name))
             return
         target.parent.mkdir(parents=True, exist_ok=True)
-        unfinished = target.with_name(f"_{target.name}-{uuid4().hex}{UNFINISHED}")
-        self._files.put_file(os.fspath(path), str(unfinished))
-        os.replace(unfinished, target)
+        with whole_file(target) as unfinished:
+            self._files.put_file(os.fspath(path), unfinished)
 
     def names(self, folder: str) -> set[str]:
         """Return the names of the files in a folder below the shared one; an empty set if there is no such folder."""
@@ -64,7 +63,7 @@ class Store:
         """Delete the files of these tables in the shared folder, including unfinished ones, and nothing else."""
         for table in tables:
             for path in self._files.glob(self._path(f"{table}/cluster=*/hour=*/*")):
-                if Path(path).suffix in SUFFIXES:
+                if is_export_file(Path(path).name):
                     self._files.rm_file(path)
 
     def remove(self, name: str) -> None:

@@ -13,6 +13,7 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
+from scapy_chitchat.net.files import write_whole
 from scapy_chitchat.wireshark.dissector import COMMAND
 
 FILE_NAME = "chitchat.lua"
@@ -101,7 +102,7 @@ def write(path: Path, content: str | bytes, *, force: bool = False) -> str:
     if before == data:
         return "is up to date"
     path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_bytes(data)
+    write_whole(path, data)
     return "written" if before is None else "replaced"
 
 

@@ -12,6 +12,7 @@ import shutil
 import zlib
 from pathlib import Path
 
+from scapy_chitchat.net.files import write_whole
 from scapy_chitchat.wireshark.filters import COLOURS, FILTERS
 from scapy_chitchat.wireshark.install import MARK
 
@@ -107,11 +108,11 @@ def install(configuration: Path) -> str:
         return "is up to date"
     target.mkdir(parents=True, exist_ok=True)
     for name, text in files().items():
-        (target / name).write_text(text, encoding="utf-8")
+        write_whole(target / name, text.encode())
     (target / CHANGED_COLOURS).unlink(missing_ok=True)
     if not (target / RECENT).exists():
         widths = ",\n".join(f'\t"{format.removesuffix(":0:R")}", {width}' for _, format, width in COLUMNS)
-        (target / RECENT).write_text(f"column.width:\n{widths}\n", encoding="utf-8")
+        write_whole(target / RECENT, f"column.width:\n{widths}\n".encode())
     return "replaced" if before else "written"
 
 

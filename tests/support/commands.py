@@ -13,6 +13,7 @@ from contextlib import ExitStack, contextmanager
 from functools import cache
 from multiprocessing import get_context
 from multiprocessing.context import BaseContext
+from pathlib import Path
 from tempfile import TemporaryFile
 from typing import IO, NamedTuple
 from unittest.mock import patch
@@ -31,19 +32,33 @@ class Done(NamedTuple):
     stderr: str
 
 
-def run(*arguments: object, given: bytes = b"", env: Mapping[str, str] | None = None) -> Done:
-    """Run ``scapy-chitchat`` with these arguments, and ``given`` as its standard input."""
+def run(
+    *arguments: object,
+    given: bytes = b"",
+    env: Mapping[str, str] | None = None,
+    read_from: Path | None = None,
+    append_to: Path | None = None,
+) -> Done:
+    """Run ``scapy-chitchat`` with these arguments, and ``given`` as its standard input.
+
+    ``read_from`` and ``append_to`` do what ``<`` and ``>>`` do in a shell.
+    """
     with ExitStack() as stack:
         # files, so that each stream has a number, as those of a process; a command may turn that number elsewhere
         files = [stack.enter_context(TemporaryFile()) for _ in range(3)]
         files[0].write(given)
         files[0].seek(0)
+        streams = [
+            stack.enter_context(read_from.open("rb")) if read_from else files[0],
+            stack.enter_context(append_to.open("ab")) if append_to else files[1],
+            files[2],
+        ]
         stack.enter_context(_process_as_before())
         stack.enter_context(patch.object(workers, "get_context", lambda _: _ready_workers()))
         if env is not None:
             stack.enter_context(patch.dict(os.environ, env, clear=True))
         stack.enter_context(patch.object(sys, "argv", ["scapy-chitchat", *map(str, arguments)]))
-        for name, mode, file in zip(("stdin", "stdout", "stderr"), "rww", files, strict=True):
+        for name, mode, file in zip(("stdin", "stdout", "stderr"), "rww", streams, strict=True):
             stream = stack.enter_context(open(os.dup(file.fileno()), mode, encoding="utf-8", newline=""))
             stack.enter_context(patch.object(sys, name, stream))
         code = 0

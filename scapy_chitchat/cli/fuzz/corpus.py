@@ -20,7 +20,7 @@ from scapy_chitchat.fuzz.target import Target
 
 @with_own_exit_code
 def corpus(
-    folder: Annotated[str, Argument("FOLDER", "Folder of cases, as 'fuzz run --corpus' writes it.")],
+    folder: Annotated[str, Argument("FOLDER", "Folder of cases, as 'fuzz run --corpus' writes it.", role="updated")],
     to: To,
     spawn: Spawn = None,
     seconds: Annotated[float, Option("--time SECONDS", "Time to spend on shortening cases.", min=0.0, max=MOST)] = 60.0,
@@ -61,8 +61,8 @@ def corpus(
 COMMAND = Command(
     corpus,
     more="""
-Which cases are needed depends on the node, so cases that only help with another version are removed, too. Build the
-node with RUSTFLAGS="-C instrument-coverage -C llvm-args=-runtime-counter-relocation".
+Which cases are needed depends on the node, so cases that only help with another version are removed, too. Captures
+that you added stay. Build the node with RUSTFLAGS="-C instrument-coverage -C llvm-args=-runtime-counter-relocation".
 
 Exit codes: 0 done, 2 wrong usage, 3 the node did not start or answer, 4 an error of scapy-chitchat itself.
 """,

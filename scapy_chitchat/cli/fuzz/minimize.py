@@ -34,16 +34,18 @@ def minimize(
         activity = text
         status.update()
 
-    code = 0
+    code, has_started = 0, False
     try:
         target.start()
+        has_started = True
         narrow_finding(finding, target, (), seconds, show)
         finding.spawn, finding.to = target.command, target.address_text
     except KeyboardInterrupt:
         code = INTERRUPTED
     finally:
         target.close()
-        write_finding(finding, Path(folder))
+        if has_started:
+            write_finding(finding, Path(folder))
     status.clear()
     print(f"{before} became {_size(finding)}")
     print(f"failed {finding.reproduced} of {counted(finding.tries, 'time')}")

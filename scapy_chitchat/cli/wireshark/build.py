@@ -13,8 +13,8 @@ from scapy_chitchat.wireshark.install import PLUGIN_NAME
 
 
 def build(
-    output: Annotated[Path, Option("-o, --output FILE", "The plugin to write.")] = Path(PLUGIN_NAME),
-    source: Annotated[Path | None, Option("--source FILE", "Write the C source as well.")] = None,
+    output: Annotated[Path, Option("-o, --output FILE", "The plugin to write.", role="output")] = Path(PLUGIN_NAME),
+    source: Annotated[Path | None, Option("--source FILE", "Write the C source as well.", role="output")] = None,
     force: Force = False,
 ) -> None:
     """Compile the dissector in C for the installed Wireshark, and write the plugin to ``output``.

@@ -23,7 +23,7 @@ Force = Annotated[bool, Option("--force", "Replace or remove files that scapy-ch
 class PluginFolder:
     """The options that select the folder for Wireshark's plugins."""
 
-    folder: Annotated[Path | None, Option("--folder FOLDER", "Use this plugin folder instead of Wireshark's.")] = None
+    folder: Annotated[Path | None, Option("--folder FOLDER", "Use this as the plugin folder.", role="updated")] = None
     everyone: Annotated[bool, Option("--global", "Use the folder for all users of this machine.")] = False
 
     def path(self, found: WiresharkFolders) -> Path:

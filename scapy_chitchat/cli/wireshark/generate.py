@@ -22,7 +22,8 @@ class Another:
 
     PANEL: ClassVar[str] = "Another protocol"
     layer: Annotated[
-        str, Option("--layer MODULE:LAYER", "Write a dissector for this Scapy layer instead of chitchat.")
+        str,
+        Option("--layer MODULE:LAYER", "Dissect this Scapy layer instead of chitchat.", role="module"),
     ] = ""
     name: Annotated[str, Option("--name NAME", "First word of its filters, as in NAME.field.")] = ""
     port: Annotated[
@@ -48,7 +49,7 @@ class Another:
 
 def generate(
     another: Another,
-    output: Annotated[str, Option("-o, --output FILE", "The file to write; - for standard output.")] = "-",
+    output: Annotated[str, Option("-o, --output FILE", "File to write; - for standard output.", role="output")] = "-",
     force: Force = False,
 ) -> None:
     """Write the dissector as a Lua file ``output``. ``force``: replace a file that scapy-chitchat did not write."""

@@ -1,0 +1,44 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Every option that takes SECONDS takes a unit, too."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from typer.main import get_command
+
+from scapy_chitchat.cli import COMMANDS
+from scapy_chitchat.cli.application import read_call
+from scapy_chitchat.cli.declaring import Option
+from scapy_chitchat.cli.framework import application
+from scapy_chitchat.net.text import parse_duration
+from tests.cli.test_outputs import USES, Use
+from tests.support.commands import run
+
+DURATIONS = {"2.5": 2.5, "1e2": 100, "500ms": 0.5, "40s": 40, "10m": 600, "1.5h": 5400}
+
+
+@pytest.mark.parametrize("use", [use for use in USES if use.parameter.declared.metavar == "SECONDS"], ids=str)
+def test_seconds_can_have_a_unit(use: Use) -> None:
+    declared, words = use.parameter.declared, use.command.split()
+    command: Any = get_command(application(words))
+    for word in words:
+        command = command.commands[word]
+    (of_typer,) = (each for each in command.params if use.option[0] in each.opts)
+    assert isinstance(declared, Option) and declared.parser
+    for text, seconds in DURATIONS.items():
+        assert declared.parser(text) == of_typer.type.convert(text, of_typer, None) == seconds
+    done = run(*words, *use.option, "10x")
+    assert (done.returncode, "'10x' is not a duration: write" in done.stderr) == (2, True)
+
+
+def test_a_duration_needs_no_framework() -> None:
+    call = read_call("scapy_chitchat.cli", COMMANDS, ["sniff", "--seconds", "10m"])
+    assert call and call.arguments["capture"].seconds == 600
+
+
+@pytest.mark.parametrize("text", ["", "s", "ms", "1d", "1m30s", "ten"])
+def test_what_is_no_duration_is_refused(text: str) -> None:
+    with pytest.raises(ValueError, match="is not a duration"):
+        parse_duration(text)
