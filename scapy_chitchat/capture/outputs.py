@@ -114,5 +114,5 @@ def _file_error(path: str) -> int:
         return errno.EISDIR
     place = path if os.path.exists(path) else os.path.dirname(os.path.realpath(path))
     if place != path and not os.path.isdir(place):
-        return errno.ENOENT
+        return errno.ENOTDIR if os.path.exists(place) else errno.ENOENT
     return 0 if os.access(place, os.W_OK) else errno.EACCES

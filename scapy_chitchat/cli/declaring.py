@@ -144,7 +144,8 @@ def arguments_of(groups: dict[str, type], values: dict[Parameter, Any]) -> dict[
     arguments = {parameter.name: value for parameter, value in values.items() if not parameter.group}
     for name, group in groups.items():
         arguments[name] = group(**{option.name: value for option, value in values.items() if option.group == name})
-    _check_files(values)
+    if any(value and parameter.declared.role for parameter, value in values.items()):  # saves an import
+        _check_files(values)
     return arguments
 
 

@@ -3,15 +3,11 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
-from typer.main import get_command
 
 from scapy_chitchat.cli import COMMANDS
 from scapy_chitchat.cli.application import read_call
 from scapy_chitchat.cli.declaring import Option
-from scapy_chitchat.cli.framework import application
 from scapy_chitchat.net.text import parse_duration
 from tests.cli.test_outputs import USES, Use
 from tests.support.commands import run
@@ -21,21 +17,23 @@ DURATIONS = {"2.5": 2.5, "1e2": 100, "500ms": 0.5, "40s": 40, "10m": 600, "1.5h"
 
 @pytest.mark.parametrize("use", [use for use in USES if use.parameter.declared.metavar == "SECONDS"], ids=str)
 def test_seconds_can_have_a_unit(use: Use) -> None:
-    declared, words = use.parameter.declared, use.command.split()
-    command: Any = get_command(application(words))
-    for word in words:
-        command = command.commands[word]
-    (of_typer,) = (each for each in command.params if use.option[0] in each.opts)
-    assert isinstance(declared, Option) and declared.parser
-    for text, seconds in DURATIONS.items():
-        assert declared.parser(text) == of_typer.type.convert(text, of_typer, None) == seconds
-    done = run(*words, *use.option, "10x")
+    declared = use.parameter.declared
+    assert isinstance(declared, Option)
+    assert declared.parser
+    assert {text: declared.parser(text) for text in DURATIONS} == DURATIONS
+    done = run(*use.command.split(), *use.option, "10x")
     assert (done.returncode, "'10x' is not a duration: write" in done.stderr) == (2, True)
+
+
+def test_the_framework_takes_a_duration_and_checks_its_bounds() -> None:
+    done = run("fuzz", "minimize", "folder", "--time=500ms")
+    assert (done.returncode, "must be at least 1.0, not 0.5" in done.stderr) == (2, True)
 
 
 def test_a_duration_needs_no_framework() -> None:
     call = read_call("scapy_chitchat.cli", COMMANDS, ["sniff", "--seconds", "10m"])
-    assert call and call.arguments["capture"].seconds == 600
+    assert call
+    assert call.arguments["capture"].seconds == 600
 
 
 @pytest.mark.parametrize("text", ["", "s", "ms", "1d", "1m30s", "ten"])

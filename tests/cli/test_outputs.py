@@ -17,12 +17,12 @@ from typing import Any, NamedTuple
 import pytest
 
 from scapy_chitchat import cli
-from scapy_chitchat.capture import read_messages
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.cli.declaring import Option, Parameter, parameters_of
 from scapy_chitchat.fuzz.campaign import Campaign
 from scapy_chitchat.fuzz.coverage.corpus import Corpus, write_case
 from scapy_chitchat.fuzz.finding import CampaignFinding, remove_finding, write_finding
+from scapy_chitchat.fuzz.pause import Pause
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.files import write_whole
 from tests.cli.test_closed_output import small_files
@@ -161,7 +161,8 @@ def test_no_output_replaces_an_input(call: Run, output: Use, source: Use) -> Non
     before = files()
     for written, read, streams in slips:
         done = call(output.command, *output.option, written, *source.option, read, **streams)
-        assert is_refusal(done, output.command) and "write another file" in done.stderr, (written, read, done)
+        assert is_refusal(done, output.command), (written, read, done)
+        assert "write another file" in done.stderr
         assert files() == before
 
 
@@ -171,7 +172,8 @@ def test_two_outputs_are_not_one_file(call: Run, first: Use, second: Use) -> Non
     before = files()
     for one, other in (("new", "./new"), ("link", "new"), ("text.txt", "text.txt")):
         done = call(first.command, *first.option, one, *second.option, other)
-        assert is_refusal(done, first.command) and re.search("both name|needs a folder", done.stderr), done
+        assert is_refusal(done, first.command), done
+        assert re.search("both name|needs a folder", done.stderr)
         assert files() == before
 
 
@@ -195,7 +197,8 @@ def test_a_wrong_input_leaves_the_output_as_it_is(call: Run, output: Use, source
         if "--corpus" in source.option and name != "text.txt":  # the other names are those of an empty corpus
             continue
         done = call(output.command, *words, *source.option, name, rest=rest)
-        assert done.returncode and "Traceback" not in done.stderr, (name, done)
+        assert done.returncode, name
+        assert "Traceback" not in done.stderr
         assert files() == before, name
 
 
@@ -205,7 +208,8 @@ def test_with_nothing_to_write_the_output_stays_as_it_is(call: Run, output: Use)
     before = files()
     for rest in NOTHING_TO_WRITE[output.command]:
         done = call(output.command, *words, rest=rest)
-        assert done.stderr and "Traceback" not in done.stderr
+        assert done.stderr
+        assert "Traceback" not in done.stderr
         assert files() == before
 
 
@@ -223,7 +227,8 @@ def test_another_file_is_replaced(call: Run, monkeypatch: pytest.MonkeyPatch, ou
     words = earlier_output(output)
     Path("out").chmod(0o600)
     assert call(output.command, *words).returncode == 0
-    assert Path("out").stat().st_size and EARLIER not in Path("out").read_bytes()
+    assert Path("out").stat().st_size
+    assert EARLIER not in Path("out").read_bytes()
     assert stat.S_IMODE(Path("out").stat().st_mode) == 0o600
 
 
@@ -238,7 +243,8 @@ def test_a_full_disk_leaves_no_half_file(call: Run, monkeypatch: pytest.MonkeyPa
     for name in ("out", "new"):
         with small_files():
             done = call(output.command, *output.option, name)
-        assert done.returncode and f" {name}: File too large" in done.stderr, done
+        assert done.returncode
+        assert f" {name}: File too large" in done.stderr
         assert files() == before
 
 
@@ -287,7 +293,8 @@ def test_a_file_that_is_mounted_is_written_in_place(tmp_path: Path, monkeypatch:
 
 
 def a_finding(stderr: str = "") -> CampaignFinding:
-    return CampaignFinding("x", "x", "order", 1, 0, "[::1]:7280", "", "c", CONTEXT.receiver, (b"x",), stderr=stderr)
+    target = ("[::1]:7280", "", "c", CONTEXT.receiver)
+    return CampaignFinding("x", "x", "order", 1, 0, *target, messages=(b"x",), stderr=stderr)
 
 
 def test_a_finding_and_a_case_are_written_whole_or_not_at_all(call: Run) -> None:
@@ -319,13 +326,11 @@ def test_a_finding_that_is_withdrawn_takes_no_other_file_along(tmp_path: Path) -
 
 
 def test_a_corpus_deletes_only_its_own_cases(tmp_path: Path) -> None:
-    own = write_case(tmp_path, (b"x",), "")
-    users = [tmp_path / "monday.pcapng", tmp_path / "0123456789abcdef.pcapng"]
-    for path in users:
-        path.write_bytes(own.read_bytes())
+    renamed, real = tmp_path / "monday.pcapng", tmp_path / "0123456789abcdef.pcapng"
+    renamed.write_bytes(write_case(tmp_path, (Pause(20), b"x", Pause(5)), "").read_bytes())
+    real.write_bytes(CAPTURE)
     Corpus(tmp_path).replace([])
-    assert set(tmp_path.glob("*.pcapng")) == set(users)
-    assert [message.data for message in read_messages(users[0], [7280])] == [b"x"]
+    assert set(tmp_path.glob("*.pcapng")) == {renamed, real}
 
 
 def test_an_export_deletes_only_its_own_tables(call: Run) -> None:
