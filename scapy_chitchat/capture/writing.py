@@ -64,14 +64,14 @@ class CaptureWriter:
     ``path``: ``-`` for standard output; what is printed afterwards goes to standard error. ``linktype``: what the
     packets begin with. Raises WriteError while writing, but BrokenPipeError if the reader of a pipe is gone.
 
-    An existing file is replaced when the first packet is written. Without a packet, it stays as it is.
+    An existing file is replaced when the first packet is written, or by ``begin``. Otherwise it stays as it is.
     """
 
     def __init__(self, path: str | PathLike[str], linktype: int = RAW_IP) -> None:
         self._name = "standard output" if path == STANDARD_OUTPUT else os.fspath(path)
         self._file = _standard_output() if path == STANDARD_OUTPUT else open(path, "ab")  # noqa: SIM115
         status = os.fstat(self._file.fileno())
-        self.is_unchanged = path != STANDARD_OUTPUT and stat.S_ISREG(status.st_mode) and status.st_size > 0
+        self._is_unchanged = path != STANDARD_OUTPUT and stat.S_ISREG(status.st_mode) and status.st_size > 0
         """True as long as the file has the contents that it had before."""
         self._failed = False
         self._begun = False
@@ -89,7 +89,7 @@ class CaptureWriter:
         if comment:
             text = comment.encode()
             options = struct.pack("<HH", _COMMENT, len(text)) + _padded(text) + _END_OF_OPTIONS
-        self._begin()
+        self.begin()
         self._packet((self._linktype, _NANOSECONDS, 0, b""), packet, nanoseconds, len(packet), options)
 
     def frame(self, frame: Frame) -> None:
@@ -103,19 +103,19 @@ class CaptureWriter:
         self._last = frame
         remarks = frame.remarks if isinstance(frame, RemarkedFrame) else _NO_REMARKS
         if not self._begun:
-            self._begin(remarks.section)
+            self.begin(remarks.section)
         if isinstance(frame, RemarkedFrame):
             self._describe(frame.processes)
         interface = (frame.linktype, frame.decimals, frame.interface, remarks.interface)
         options = remarks.packet and remarks.packet + _END_OF_OPTIONS
         self._packet(interface, frame.data, frame.time, frame.length, options)
 
-    def _begin(self, remarks: bytes = b"") -> None:
-        """Write the header of the file, unless that was done before. ``remarks``: the options of its section."""
+    def begin(self, remarks: bytes = b"") -> None:
+        """Replace the file by an empty capture, unless that was done before. ``remarks``: the options of its section."""
         if not self._begun:
-            if self.is_unchanged:
+            if self._is_unchanged:
                 self._do(self._file.truncate, 0)
-            self._begun, self.is_unchanged = True, False
+            self._begun, self._is_unchanged = True, False
             self._do(self._file.write, _block(0x0A0D0D0A, struct.pack("<IHHq", 0x1A2B3C4D, 1, 0, -1), remarks))
 
     def _describe(self, processes: Processes) -> None:
@@ -164,16 +164,16 @@ class CaptureWriter:
 
     def flush(self) -> None:
         """Write the packets that are still in a buffer to the capture file."""
-        if not self.is_unchanged:
-            self._begin()
+        if not self._is_unchanged:
+            self.begin()
         self._do(self._file.flush)
 
     def close(self) -> None:
         """Close the capture file. If writing has failed before, raise no further error."""
         has_failed = self._failed
         try:
-            if not self.is_unchanged:
-                self._begin()
+            if not self._is_unchanged:
+                self.begin()
             self._do(self._file.close)
         except OSError:
             if not has_failed:

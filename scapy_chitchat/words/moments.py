@@ -12,6 +12,8 @@ from datetime import datetime, timezone
 from math import inf
 from typing import Literal
 
+from scapy_chitchat.net.text import parse_duration
+
 SECOND = 10**9
 """Nanoseconds of a second."""
 _MINUTE, _HOUR, _DAY = 60 * SECOND, 3600 * SECOND, 86_400 * SECOND
@@ -69,10 +71,9 @@ def parse_moment(text: str) -> Moment:
     bare = text.removeprefix("+")
     if found := _SECONDS.fullmatch(bare):
         return Moment(int(found[1]) * SECOND + _fraction(found[2]), "epoch" if bare == text else "first message")
-    with suppress(ValueError):
-        if text.startswith("+"):
-            return Moment(round(_parse_duration(bare) * SECOND), "first message")
-    if _DURATION.fullmatch(text):
+    if _DURATION.fullmatch(bare):
+        if bare != text:
+            return Moment(round(parse_duration(bare) * SECOND), "first message")
         raise ValueError(f"{text!r} is a duration, not a time: write +{text} for {text} after the first message")
     bare = _UTC.sub("", text)
     if found := _TIME_OF_DAY.fullmatch(bare):
@@ -87,13 +88,6 @@ def parse_moment(text: str) -> Moment:
             f"{text!r} is no time: write 2026-11-25T16:30:00Z, 16:30:00 (UTC), seconds since 1970, or +12.5 or +10m "
             "for a time after the first message"
         ) from None
-
-
-def _parse_duration(text: str) -> float:
-    """Return the seconds of a duration such as ``40s`` or ``10m``. Raises ValueError if it is none."""
-    if not (found := _DURATION.fullmatch(text)):
-        raise ValueError(f"{text!r} is no duration")
-    return float(found[1]) * {"ms": 0.001, "s": 1, "m": 60, "h": 3600}[found[2]]
 
 
 def _parse_date(text: str, *, is_utc: bool) -> Moment:

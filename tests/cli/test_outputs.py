@@ -88,14 +88,14 @@ WORKING = {
 """The other words that each writing command needs. A new one has to be added."""
 
 NOTHING_TO_WRITE = {
-    "read": ["in.pcap --from nobody"],
+    "read": ["in.pcap --port 9"],
     "report": ["in.pcap --cluster nope"],
     "export": ["text.txt --force --scheduler local"],
     "replay": ["in.pcap --from nobody"],
     "sniff": ["-i no-such"],
     "diagnose": ["-i no-such"],
     "fuzz generate": ["--receiver nobody"],
-    "fuzz run": [WORKING["fuzz run"]],
+    "fuzz run": [WORKING["fuzz run"] + " --strategy typo"],
     "wireshark generate": ["--force --layer typo:Layer"],
 }
 """Slips that are not a wrong input file."""
@@ -211,6 +211,13 @@ def test_with_nothing_to_write_the_output_stays_as_it_is(call: Run, output: Use)
         assert done.stderr
         assert "Traceback" not in done.stderr
         assert files() == before
+
+
+def test_an_earlier_result_does_not_pass_for_an_empty_one(call: Run) -> None:
+    for command, *words in (("read", "--from", "nobody", "-w"), ("fuzz run", "--junit")):
+        Path("out").write_bytes(EARLIER)
+        call(command, *words, "out")
+        assert EARLIER not in Path("out").read_bytes()
 
 
 def sends_five_cases(monkeypatch: pytest.MonkeyPatch) -> None:
