@@ -30,7 +30,7 @@ class CaptureSet:
         instead of merging them by time. ``report``: gets the error of each capture that cannot be read to its end, and
         the others are still read. Without it, the first error is raised.
         """
-        self.arguments = list(map(fspath, names))
+        self.arguments = [fspath(name) for name in names]
         self.files = expand(self.arguments)
         self.counters = counters or Counters()
         self.as_given = as_given

@@ -111,7 +111,7 @@ class CaptureWriter:
         self._packet(interface, frame.data, frame.time, frame.length, options)
 
     def begin(self, remarks: bytes = b"") -> None:
-        """Replace the file by an empty capture, unless that was done before. ``remarks``: the options of its section."""
+        """Replace the file by an empty capture, unless that has been done. ``remarks``: the options of its section."""
         if not self._begun:
             if self._is_unchanged:
                 self._do(self._file.truncate, 0)

@@ -83,13 +83,13 @@ def export(files: Files, options: ExportOptions) -> int:
         from scapy_chitchat.cli.scheduled import export_with_dask
 
         return export_with_dask(files, options)
+    reader = EngineReader(files, options, options.settings())
     os.makedirs(options.output, exist_ok=True)
     if not options.force and os.listdir(options.output):
         shown = printable(options.output)
         raise WrongUsage(f"{shown} is not empty: choose another folder, or --force to replace its tables")
     from scapy_chitchat.export.writing import Writer
 
-    reader = EngineReader(files, options, options.settings())
     with worker_errors(), ExitStack() as opened, Writer(options.output, options.file_format) as writer:
         exporter = _exporter(writer, reader, options, opened)
 
@@ -119,7 +119,7 @@ def _exporter(writer: Writer, reader: EngineReader, options: ExportOptions, exit
     tables = options.tables or tuple(TABLES)
     jobs, sources = options.jobs, reader.sources
     if not jobs:
-        is_small = sources.are_files and sum(map(os.path.getsize, sources.files)) < WORKERS_FROM
+        is_small = not sources.has_pipes and sum(map(os.path.getsize, sources.files)) < WORKERS_FROM
         jobs = 1 if is_small else min(2, cores())  # the rows of messages take about as long as the events
     if jobs == 1 or set(tables) == {"events"}:
         return TableExporter(writer, tables, reader.cluster, sources.files)

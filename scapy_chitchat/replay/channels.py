@@ -38,7 +38,7 @@ POLL_SECONDS = 0.001
 """Seconds between two checks of a full queue."""
 
 STUCK_SECONDS = 5.0
-"""Seconds after which a node that reads nothing is not waited for any longer."""
+"""Seconds after which a node that reads nothing is not waited for, until it answers again."""
 
 
 QUIET_SECONDS = 0.05
@@ -67,6 +67,7 @@ class ToNode:
         self._address = self.socket.getpeername()
         self._is_here = is_here(str(self._address[0]))
         self._used = 0
+        self._stuck_at = -1  # the number of answers when the node was last waited for in vain
         before = self._queue()
         self._dropped_before = before.dropped if before else 0
         self.tally = tally
@@ -75,7 +76,7 @@ class ToNode:
 
     def send(self, message: Outgoing) -> None:
         """Send one message to the node, as one datagram."""
-        if self._window:
+        if self._window and self._stuck_at != self.tally.answers.total():
             self._wait_for_room(SMALL + 2 * len(message.data))
         for _ in range(2):
             try:
@@ -94,7 +95,10 @@ class ToNode:
     def _wait_for_room(self, size: int) -> None:
         """Wait until the node's socket has room for ``size`` more bytes, but not longer than STUCK_SECONDS."""
         until = time.perf_counter() + STUCK_SECONDS
-        while self._used and self._used + size > ROOM and time.perf_counter() < until:
+        while self._used and self._used + size > ROOM:
+            if time.perf_counter() >= until:
+                self._stuck_at = self.tally.answers.total()
+                break
             queue = self._queue()
             if queue is None:
                 self._wait_for_answers()
@@ -175,7 +179,7 @@ class ToFile:
         self._writer.datagram(ends, message.data, self._start + round(message.due * 10**9))
 
     def wait(self, seconds: float) -> None:
-        """Return at once: a file needs no pauses. For 0 seconds, pass on what was written to a program that reads it."""
+        """Return at once: a file needs no pauses. For 0 seconds, flush it: a program may be reading it."""
         if not seconds:
             self._writer.flush()
 

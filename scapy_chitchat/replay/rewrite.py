@@ -105,9 +105,7 @@ def parse_mapping(pairs: Iterable[str]) -> dict[str, str]:
         if not (equals and old):
             raise ValueError(f"{pair!r} is not OLD=NEW")
         if re.search(r"(?<!\\),.*=", new):
-            raise ValueError(
-                f"is {pair} several mappings or one name? Repeat the option for each, or write \\, in a name"
-            )
+            raise ValueError(f"is {pair} several mappings or one name? Repeat the option, or write \\, in a name")
         old, new = (name.replace("\\,", ",") for name in (old, new))
         if old in mapping:
             raise ValueError(f"{old!r} is mapped twice")

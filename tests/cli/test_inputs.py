@@ -26,6 +26,7 @@ from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.cli import COMMANDS
 from scapy_chitchat.cli.declaring import Option, parameters_of
 from scapy_chitchat.net.packets import Endpoints, ip_packets
+from tests.replay.targets import mock_node
 from tests.support import PCAPS, commands
 from tests.support.peers import eventually
 
@@ -38,7 +39,8 @@ def reading_commands(package="scapy_chitchat.cli", names=COMMANDS, before=()) ->
             yield from reading_commands(module.__name__, group.commands, (*before, name))
             continue
         for parameter in parameters_of(module.COMMAND.run)[1]:
-            if (declared := parameter.declared).role == "captures":
+            declared = parameter.declared
+            if declared.role == "captures" and declared.metavar == "FILE":  # not the folder of a corpus
                 yield " ".join((*before, name)), declared.names[-1] if isinstance(declared, Option) else ""
 
 
@@ -46,7 +48,7 @@ READERS = dict(reading_commands())
 MORE = {
     "follow": "*",
     "report": "-o OUT",
-    "export": "-o OUT --format jsonl --jobs 1",
+    "export": "-o OUT --jsonl --jobs 1",
     "replay": "-w OUT",
     "watch": "--speed 1000000",
     "fuzz generate": "-n 1 -w OUT",
@@ -61,7 +63,7 @@ START = 1_800_000_000 * 10**9
 def packets(number: int) -> list[tuple[bytes, int]]:
     """The fragments of a message, with their time."""
     ends = Endpoints(*(("127.0.0.1", 7280, "127.0.0.2", 7280), ("127.0.0.2", 7280, "127.0.0.1", 7280))[number % 3 == 1])
-    return [(packet, START + number * 10**8) for packet in ip_packets(ends, MESSAGES[number], number + 1, mtu=100)]
+    return [(packet, START + number * 10**8) for packet in ip_packets(ends, MESSAGES[number], number + 1, mtu=68)]
 
 
 WHOLE = [packet for number in range(len(MESSAGES)) for packet in packets(number)]
@@ -136,7 +138,9 @@ FORMS: dict[str, Callable[[Path, ExitStack], Given]] = {
     ),
     "one is missing": lambda at, _: Given([at / "typo", written(at / "a", WHOLE)], note="typo: No such file"),
     "fragment lost": lambda at, _: Given(
-        [written(at / "a", WHOLE[: WITHIN - 1] + WHOLE[WITHIN:])], [MESSAGES[0], *MESSAGES[2:]], "fragments are missing"
+        [written(at / "a", WHOLE[:WITHIN] + WHOLE[len(packets(0) + packets(1)) :])],
+        [MESSAGES[0], *MESSAGES[2:]],
+        "later fragments are not in the capture",
     ),
 }
 
@@ -167,9 +171,7 @@ def run(command: str, given: Given, folder: Path, stack: ExitStack) -> tuple[lis
     stack.enter_context(patch.object(capture_messages.DatagramReader, "read", spy))
     more = MORE.get(command, "").replace("OUT", str(folder / "out")).split()
     if "NODE" in more:
-        from tests.surface.commands import answering
-
-        more[more.index("NODE")] = stack.enter_context(answering())
+        more[more.index("NODE")], _ = stack.enter_context(mock_node("prod"))
     if command == "watch":
         stack.enter_context(patch("scapy_chitchat.cli.watch._load_app", lambda live: Screen))
         stack.enter_context(patch("scapy_chitchat.cli.watch._has_terminal", lambda: True))

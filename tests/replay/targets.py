@@ -7,16 +7,20 @@ import json
 import socket
 import subprocess
 import sys
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from scapy_chitchat import read_messages
+from scapy_chitchat import DecodeError, Member, Membership, decode, encode, read_messages
 from scapy_chitchat.net.packets import Endpoints
-from scapy_chitchat.records.classes import KeyValueOp
+from scapy_chitchat.records.classes import Ack, KeyValueOp
 from scapy_chitchat.records.sections import delta_of, digest_of, sections
 from tests.support import PCAPS, commands
 
 THREE = PCAPS / "v0-three-nodes.pcap"
+CLUSTER = next(read_messages(THREE)).message.cluster_id
 HERE = Endpoints("127.0.0.1", 7281, "127.0.0.1", 7280)
 REPLAY = [sys.executable, "-c", "from scapy_chitchat.cli import main; main()", "replay"]
 
@@ -43,6 +47,33 @@ class Sink:
                 found.append(self.socket.recv(65536))
             except TimeoutError:
                 return found
+
+
+@contextmanager
+def mock_node(cluster_id: str, answers: int = 10**9) -> Iterator[tuple[str, list[bytes]]]:
+    """The address of a node that falls silent after so many datagrams, and all that it has read."""
+    cluster, taken = Membership(cluster_id, [Member("mock", "127.0.0.1:7280")]), []
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as node, socket.socket(type=socket.SOCK_DGRAM) as last:
+        node.bind(("127.0.0.1", 0))
+        last.bind(("127.0.0.1", 0))
+
+        def serve() -> None:
+            while (received := node.recvfrom(65535))[1] != last.getsockname():
+                taken.append(received[0])
+                with suppress(DecodeError):
+                    message = decode(received[0])
+                    if len(taken) <= answers and message.type in ("Syn", "SynAck"):
+                        answer = cluster.answer(message) if message.type == "Syn" else Ack()
+                        node.sendto(encode(answer), received[1])
+
+        thread = threading.Thread(target=serve, daemon=True)
+        thread.start()
+        try:
+            yield "{}:{}".format(*node.getsockname()), taken
+        finally:
+            while thread.is_alive():
+                last.sendto(b"", node.getsockname())
+                thread.join(0.1)
 
 
 class Node:

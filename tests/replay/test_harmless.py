@@ -5,52 +5,25 @@ from __future__ import annotations
 
 import socket
 import subprocess
-import threading
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
-from scapy_chitchat import decode, encode, read_messages
+from scapy_chitchat import encode, read_messages
 from scapy_chitchat.capture import CaptureError, CaptureSet
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.node import belonging
-from scapy_chitchat.node.members import Membership
 from scapy_chitchat.records.classes import Ack, Syn
-from scapy_chitchat.replay import Messages, Pace, Rewriting, ToFile, play
+from scapy_chitchat.replay import Messages, Pace, Rewriting, ToFile, ToNode, play
 from scapy_chitchat.replay.messages import kind_of
 from scapy_chitchat.replay.rewrite import parse_mapping
-from tests.replay.targets import HERE, REPLAY, THREE, Node, Sink, run
+from tests.replay.targets import CLUSTER, HERE, REPLAY, THREE, Node, Sink, mock_node, run
 from tests.replay.test_replay import at_moments
 from tests.support import commands
 from tests.support.peers import PATIENCE, eventually
 
 CAPTURED = list(read_messages(THREE))
-CLUSTER = CAPTURED[0].message.cluster_id
-
-
-@contextmanager
-def mock_node(cluster_id: str, answers: int = 10**9) -> Iterator[tuple[str, list[bytes]]]:
-    """The address of a node that falls silent after so many datagrams, and all that it has read."""
-    cluster, taken = Membership(cluster_id, []), []
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as node:
-        node.bind(("127.0.0.1", 0))
-
-        def serve() -> None:
-            while (received := node.recvfrom(65535))[0]:
-                taken.append(received[0])
-                if len(taken) <= answers and (answer := cluster.answer(decode(received[0]))):
-                    node.sendto(encode(answer), received[1])
-
-        thread = threading.Thread(target=serve, daemon=True)
-        thread.start()
-        try:
-            yield "{}:{}".format(*node.getsockname()), taken
-        finally:
-            node.sendto(b"", node.getsockname())
-            thread.join()
 
 
 def part(path: Path, start: int, end: int) -> Path:
@@ -125,6 +98,16 @@ def test_a_node_that_stops_answering_is_a_failure(types: str) -> None:
         done = run("--to", address, "--asap", "--type", types, THREE)
     assert done.returncode == 1
     assert "stopped answering during the replay" in done.stderr
+
+
+def test_a_node_that_reads_nothing_is_waited_for_once(sink: Sink, monkeypatch: pytest.MonkeyPatch) -> None:
+    waits = []
+    wait = ToNode._wait_for_room
+    monkeypatch.setattr("scapy_chitchat.replay.channels.STUCK_SECONDS", 0.01)
+    monkeypatch.setattr(ToNode, "_wait_for_room", lambda *given: waits.append(wait(*given)))
+    messages = Messages([THREE], pace=Pace(asap=True))
+    assert play(messages, ToNode(sink.address, messages.tally, window=True), patience=0).sent.total() == 564
+    assert len(waits) < 300
 
 
 @pytest.mark.parametrize("pace", [[], ["--asap"]])

@@ -24,11 +24,12 @@ from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import ip_packets
 from scapy_chitchat.net.queues import queue_at
 from scapy_chitchat.net.targets import stays_here
+from scapy_chitchat.node.asking import syn
 from scapy_chitchat.replay.channels import ToNode
 from scapy_chitchat.replay.messages import Choice, Messages, Pace, Tally, play
 from scapy_chitchat.replay.reach import named_nodes
 from scapy_chitchat.replay.rewrite import LoopbackAddresses, Rewriting
-from tests.replay.targets import HERE, REPLAY, THREE, Sink, run
+from tests.replay.targets import CLUSTER, HERE, REPLAY, THREE, Sink, mock_node, run
 from tests.support.peers import PATIENCE, eventually
 
 
@@ -65,16 +66,23 @@ def addresses_of(datas: list[bytes]) -> set[str]:
 
 
 @pytest.mark.long
-def test_messages_that_name_other_machines_are_kept_back(sink: Sink, away: Path) -> None:
+def test_messages_that_name_other_machines_are_kept_back(away: Path) -> None:
     whole = [captured.data for captured in read_messages(away)]
     at_home = [data for data in whole if "192.0.2.7:7280" not in addresses_of([data])]
-    done = run("--to", sink.text, "--rate", "2000", away)
-    assert sink.taken() == at_home
+    with mock_node(CLUSTER) as (address, taken):
+        done = run("--to", address, "--asap", away)
+    assert without_requests(taken) == at_home
     assert 0 < len(at_home) < len(whole)
     kept_back = len(whole) - len(at_home)
     assert f"skipped {kept_back} messages naming addresses beyond this machine's loopback" in done.stderr
-    assert run("--to", sink.text, "--rate", "2000", "--allow-remote", away).stdout.startswith("sent        564 ")
-    assert len(sink.taken()) == 564
+    with mock_node(CLUSTER) as (address, taken):
+        assert run("--to", address, "--asap", "--allow-remote", away).stdout.startswith("sent        564 ")
+    assert without_requests(taken) == whole
+
+
+def without_requests(datas: list[bytes]) -> list[bytes]:
+    """The messages without those by which replay asks for the node's cluster."""
+    return [data for data in datas if data not in (syn(0, CLUSTER), syn(1, CLUSTER))]
 
 
 def test_when_all_is_kept_back_one_line_says_why(sink: Sink) -> None:
@@ -86,10 +94,10 @@ def test_when_all_is_kept_back_one_line_says_why(sink: Sink) -> None:
 
 
 @pytest.mark.long
-def test_a_whole_capture_is_brought_home(sink: Sink, away: Path) -> None:
-    done = run("--to", sink.text, "--rate", "2000", "--to-loopback", away)
-    assert done.returncode == 1, "a sink answers nothing"
-    sent = sink.taken()
+def test_a_whole_capture_is_brought_home(away: Path) -> None:
+    with mock_node(CLUSTER) as (address, taken):
+        assert run("--to", address, "--asap", "--to-loopback", away).returncode == 0
+    sent = without_requests(taken)
     assert len(sent) == 564
     assert addresses_of(sent) == {"127.0.0.1:7280", "127.1.0.1:7280", "127.0.0.3:7280"}
 
@@ -136,18 +144,19 @@ def test_a_slow_node_gets_all_unless_it_is_flooded(
     sink, taken, takes = slow
     done = run("--to", sink.text, "--asap", "--loop", "3", THREE)
     assert "dropped" not in done.stdout + done.stderr
-    assert eventually(lambda: len(taken) == 3 * 564)
+    assert eventually(lambda: len(without_requests(taken)) == 3 * 564)
     taken.clear()
     takes.clear()
-    done = run("--to", sink.text, "--asap", "--no-window", "--loop", "3", "--type", "Ack", THREE)
+    flood = "--asap", "--no-window", "--loop", "3"
+    done = run("--to", sink.text, *flood, "--type", "Ack", "--cluster-id", CLUSTER, THREE)
     lost = re.search(r"dropped +([\d,]+)\n", done.stdout)
     assert lost, done.stdout
     assert done.returncode == 1
     assert f"the kernel dropped {lost[1]} datagrams" in done.stderr
     takes.set()
     expected = 3 * 188 - int(lost[1].replace(",", ""))
-    assert eventually(lambda: len(taken) >= expected)
-    assert len(taken) == expected
+    assert eventually(lambda: len(without_requests(taken)) >= expected)
+    assert len(without_requests(taken)) == expected
 
 
 def test_due_moments_are_those_of_the_capture() -> None:
