@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import IO, Any, Literal, NamedTuple, TypeAlias
 
 from scapy_chitchat.capture.remote import is_remote
-from scapy_chitchat.capture.sources import CaptureError, expand
+from scapy_chitchat.capture.sources import CaptureError, expand, is_capture
 from scapy_chitchat.net.text import printable
 
 Role: TypeAlias = Literal["captures", "input", "module", "output", "result", "folder", "updated"]
@@ -59,12 +59,17 @@ def check_outputs(files: Sequence[NamedFile]) -> None:
                     raise OutputError(f"{first.option} and {file.option} both name {_shown(file)}: give each its own")
             _check_writable(file)
     existing = {key: file for key, file in outputs.items() if isinstance(key, tuple) and file.role in _FILES_WRITTEN}
+    if printed := _identity("-", sys.stdout):
+        existing.setdefault(printed, NamedFile("", "output", "-"))
     for file in files if existing else ():
         for path in _paths_read(file):
             if output := existing.get(_identity(path, sys.stdin)):
                 if file.option:
                     raise OutputError(f"{_shown(output)} is read for {file.option}: write another file")
                 raise OutputIsArgument(f"{_shown(output)} is one of the captures to read: write another file")
+    for file in existing.values():
+        if file.role == "result" and is_capture(file.path):  # -o *.pcap, without the name of the output
+            raise OutputError(f"{_shown(file)} is a capture, and {file.option} writes none: write another file")
 
 
 def _shown(output: NamedFile) -> str:

@@ -12,6 +12,7 @@ import os
 import sys
 from collections.abc import Iterable
 from functools import partial
+from itertools import chain
 from pathlib import Path
 from typing import IO, TypeAlias
 
@@ -162,11 +163,11 @@ def expand(names: Iterable[str]) -> list[str]:
             except OSError as error:
                 raise CaptureError(f"{name}: {error}") from None
         elif name != "-" and os.path.isdir(name):
-            inside = sorted(os.path.join(name, file) for file in os.listdir(name) if not file.startswith("."))
-            new = [path for path in inside if os.path.isfile(path) and _begins_as_capture(path)]
-            missing = "no captures in this folder"
+            new, missing = _captures_in(name), "no captures in this folder"
         elif glob.has_magic(name) and not os.path.lexists(name):
-            new = sorted(glob.glob(name, recursive=True))
+            matched = sorted(glob.glob(name, recursive=True))
+            inside = (_captures_in(path) if os.path.isdir(path) else [path] for path in matched)
+            new = list(dict.fromkeys(chain.from_iterable(inside)))  # ** matches a folder and its files
         else:
             new = [name]
         if not new:
@@ -182,7 +183,15 @@ CAPTURE_MAGICS = tuple(
 """The first bytes of captures: pcap in both byte orders with micro- and nanoseconds, modified pcap, pcapng."""
 
 
-def _begins_as_capture(path: str) -> bool:
+def _captures_in(folder: str) -> list[str]:
+    inside = sorted(os.path.join(folder, file) for file in os.listdir(folder) if not file.startswith("."))
+    return list(filter(is_capture, inside))
+
+
+def is_capture(path: str) -> bool:
+    """Return True if ``path`` is an ordinary file that begins like a capture, also a compressed one."""
+    if not os.path.isfile(path):
+        return False
     try:
         feed = Feed(path)
     except CaptureError:

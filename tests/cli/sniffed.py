@@ -36,4 +36,6 @@ def send(port: int, *messages: bytes, host: str = "127.0.0.1") -> None:
 def lines_of(process: subprocess.Popen[str], count: int) -> list[str]:
     """The next lines of output; waits for them."""
     assert process.stdout
-    return [process.stdout.readline().rstrip("\n") for _ in range(count)]
+    lines = [process.stdout.readline() for _ in range(count)]
+    assert all(lines), "the command has ended"
+    return [line.rstrip("\n") for line in lines]

@@ -121,6 +121,7 @@ def ring(folder: Path) -> Path:
 FORMS: dict[str, Callable[[Path, ExitStack], Given]] = {
     "folder": lambda at, _: Given([ring(at)]),
     "pattern": lambda at, _: Given([ring(at) / "*.pcap"]),
+    "pattern of folders": lambda at, _: Given([ring(at).parent / "r*"]),
     "compressed": lambda at, _: Given([changed(written(at / "a", WHOLE), gzip.compress)]),
     "stdin": lambda at, _: Given(["-"], stdin=written(at / "a", WHOLE).read_bytes()),
     "named pipe": lambda at, _: Given([named_pipe(written(at / "a", WHOLE))]),

@@ -270,6 +270,18 @@ def test_the_parser_of_unusual_command_lines_checks_too(call: Run) -> None:
     assert Path("in.pcap").read_bytes() == CAPTURE
 
 
+@pytest.mark.parametrize("output", [use for use in FILES if use.role == "result"], ids=str)
+def test_a_capture_is_not_replaced_by_something_else(call: Run, output: Use) -> None:
+    Path("first.pcap").write_bytes(CAPTURE)
+    assert is_refusal(call(output.command, *output.option, "first.pcap"), output.command)
+    assert Path("first.pcap").read_bytes() == CAPTURE
+
+
+def test_text_is_not_appended_to_an_input(call: Run) -> None:
+    assert is_refusal(call("read", append_to=Path("in.pcap")), "read")
+    assert Path("in.pcap").read_bytes() == CAPTURE
+
+
 def test_a_default_is_an_output_too(call: Run) -> None:
     assert "both name" in call("fuzz run", "--junit", "findings").stderr
 

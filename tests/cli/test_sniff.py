@@ -11,6 +11,7 @@ import subprocess
 import sys
 import threading
 import time
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -255,6 +256,8 @@ def test_an_interface_that_goes_away_is_said_and_nothing_lost(end: str, tmp_path
     assert len(out.splitlines()) == len(list(read_messages(kept))) == 100
 
 
+ether = partial(Ether, src="02:00:00:00:00:01", dst="ff:ff:ff:ff:ff:ff")
+"""A header with both addresses: Scapy would ask this machine's network for them."""
 FOR_ANOTHER = "02:00:00:00:00:99"
 """A MAC address that no interface has."""
 
@@ -272,7 +275,7 @@ def test_frames_for_other_addresses_are_seen_as_at_a_mirror_port(option: list[st
         for command in ("add mirror type bridge", "set gossip master mirror", "set mirror up"):
             subprocess.run([*there, "ip", "link", *command.split()], check=True)
         with sniffing("-i", "mirror", "--fields", "cluster_id", *option, within=there) as process:
-            frames = [Ether(dst=FOR_ANOTHER) / packet(1), Ether(dst="ff:ff:ff:ff:ff:ff") / packet(2)]
+            frames = [ether(dst=FOR_ANOTHER) / packet(1), ether() / packet(2)]
             put_on_wire(here, [bytes(frame) for frame in frames])
             found = lines_of(process, 1)
             while found[-1] != "2":
@@ -284,7 +287,7 @@ def test_frames_for_other_addresses_are_seen_as_at_a_mirror_port(option: list[st
 @needs("tcpdump")
 def test_vlan_tags_are_kept_as_tcpdump_keeps_them(tmp_path: Path) -> None:
     ours, theirs = tmp_path / "ours.pcapng", tmp_path / "theirs.pcap"
-    tags = [Ether(), Ether() / Dot1Q(vlan=5, prio=3), Ether(type=0x88A8) / Dot1Q(vlan=6), Ether()]
+    tags = [ether(), ether() / Dot1Q(vlan=5, prio=3), ether(type=0x88A8) / Dot1Q(vlan=6), ether()]
     sent = [bytes(tag / packet(number)) for number, tag in enumerate(tags)]
     with (
         linked(["10.77.0.1/24"], ["10.77.0.2/24"]) as (here, there),

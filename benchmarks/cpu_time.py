@@ -1,0 +1,56 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""CPU time and peak memory of commands, compared with another checkout in the same run.
+
+python -m benchmarks.cpu_time OTHER_CHECKOUT [--times 10] [COMMAND ...]
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import subprocess
+import sys
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from tests.support import PCAPS, ROOT
+
+COMMANDS = ["read --json", "replay -w OUT", "replay -w OUT --cluster-id x", "diagnose"]
+
+
+def cost(checkout: Path, words: list[str]) -> tuple[float, float]:
+    """Return the CPU seconds and the peak megabytes of a command."""
+    command = [sys.executable, "-m", "scapy_chitchat", *words]
+    environment = {**os.environ, "PYTHONPATH": str(checkout)}
+    quiet = subprocess.DEVNULL
+    process = subprocess.Popen(command, cwd=checkout, env=environment, stdout=quiet, stderr=quiet)
+    _, status, usage = os.wait4(process.pid, 0)
+    process.returncode = os.waitstatus_to_exitcode(status)
+    if process.returncode not in (0, 3):
+        sys.exit(f"{' '.join(words)}: exit code {process.returncode} in {checkout}")
+    return usage.ru_utime + usage.ru_stime, usage.ru_maxrss / 1024
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("other", type=Path)
+    parser.add_argument("commands", nargs="*", default=COMMANDS)
+    parser.add_argument("--times", type=int, default=10, help="how often the capture is repeated")
+    parser.add_argument("--runs", type=int, default=5)
+    options = parser.parse_intermixed_args()
+    with TemporaryDirectory() as folder:
+        capture = f"{folder}/long.pcapng"
+        repeat = ["--loop", str(options.times), "--heartbeat-offset", "1000", str(PCAPS / "story.pcap.gz")]
+        cost(ROOT, ["replay", "-w", capture, *repeat])
+        for command in options.commands:
+            words = [*command.replace("OUT", f"{folder}/out").split(), capture]
+            pairs = [(cost(ROOT, words), cost(options.other, words)) for _ in range(options.runs)]
+            (seconds, megabytes), (other_seconds, other_megabytes) = map(min, zip(*pairs, strict=True))
+            print(
+                f"{command:<32} {seconds:.2f} s, {seconds / other_seconds:.2f} times; "
+                f"{megabytes:.0f} MB, the other {other_megabytes:.0f} MB"
+            )
+
+
+if __name__ == "__main__":
+    main()
