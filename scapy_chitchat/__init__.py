@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Decode and build the messages of chitchat, and calculate the state of its clusters from captures.
 
-``from scapy_chitchat import *`` imports the Scapy layers and the functions for plain records. The first name
-that is used loads Scapy and binds the layers. Modules such as ``records.codec`` and ``capture`` do without Scapy.
+``from scapy_chitchat import *`` imports the Scapy layers and the functions for plain records. Any import of the package
+binds the layers, before or after that of Scapy. Modules such as ``records.codec`` and ``capture`` do not load Scapy.
 """
 
 from __future__ import annotations
@@ -10,43 +10,37 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from typing import NoReturn
+from scapy_chitchat.wire.late_binding import bind_with_scapy
 
+if TYPE_CHECKING:
     from scapy.config import ScapyExt
 
-    from scapy_chitchat.capture import CaptureError as CaptureError
-    from scapy_chitchat.capture import read_messages as read_messages
-    from scapy_chitchat.cluster import Cluster as Cluster
-    from scapy_chitchat.integration.session import ChitchatSession as ChitchatSession
-    from scapy_chitchat.node.answering import ChitchatNode_am as ChitchatNode_am
-    from scapy_chitchat.node.answering import GossipSocket as GossipSocket
-    from scapy_chitchat.node.members import Member as Member
-    from scapy_chitchat.node.members import Membership as Membership
-    from scapy_chitchat.node.probe import ProbeError as ProbeError
-    from scapy_chitchat.node.probe import probe as probe
-    from scapy_chitchat.records.checks import Finding as Finding
-    from scapy_chitchat.records.checks import findings as findings
-    from scapy_chitchat.records.classes import Message as Message
-    from scapy_chitchat.records.codec import DecodeError as DecodeError
-    from scapy_chitchat.records.codec import decode as decode
-    from scapy_chitchat.records.codec import encode as encode
-    from scapy_chitchat.sightings import sent_messages as sent_messages
-    from scapy_chitchat.wire.binding import bind as bind
-    from scapy_chitchat.wire.conditions import ABSENT as ABSENT
-    from scapy_chitchat.wire.errors import UnbuildableError as UnbuildableError
-    from scapy_chitchat.wire.layers import Block as Block
-    from scapy_chitchat.wire.layers import Chitchat as Chitchat
-    from scapy_chitchat.wire.layers import ChitchatAck as ChitchatAck
-    from scapy_chitchat.wire.layers import ChitchatBadCluster as ChitchatBadCluster
-    from scapy_chitchat.wire.layers import ChitchatSyn as ChitchatSyn
-    from scapy_chitchat.wire.layers import ChitchatSynAck as ChitchatSynAck
-    from scapy_chitchat.wire.layers import KeyValueOp as KeyValueOp
-    from scapy_chitchat.wire.layers import NodeDigest as NodeDigest
-    from scapy_chitchat.wire.layers import NodeOp as NodeOp
-    from scapy_chitchat.wire.layers import SetMaxVersionOp as SetMaxVersionOp
-    from scapy_chitchat.wire.packet import Malformed as Malformed
+    from scapy_chitchat.capture import CaptureError, read_messages
+    from scapy_chitchat.cluster import Cluster
+    from scapy_chitchat.integration.session import ChitchatSession
+    from scapy_chitchat.node.answering import ChitchatNode_am, GossipSocket
+    from scapy_chitchat.node.members import Member, Membership
+    from scapy_chitchat.node.probe import ProbeError, probe
+    from scapy_chitchat.records.checks import Finding, findings
+    from scapy_chitchat.records.classes import Message
+    from scapy_chitchat.records.codec import DecodeError, decode, encode
+    from scapy_chitchat.sightings import sent_messages
+    from scapy_chitchat.wire.binding import bind
+    from scapy_chitchat.wire.conditions import ABSENT
+    from scapy_chitchat.wire.errors import UnbuildableError
+    from scapy_chitchat.wire.layers import (
+        Block,
+        Chitchat,
+        ChitchatAck,
+        ChitchatBadCluster,
+        ChitchatSyn,
+        ChitchatSynAck,
+        KeyValueOp,
+        NodeDigest,
+        NodeOp,
+        SetMaxVersionOp,
+    )
+    from scapy_chitchat.wire.packet import Malformed
 
 __version__ = "0.1.0"
 
@@ -79,29 +73,53 @@ _HOMES = {
     ),
 }
 
-__all__ = sorted(name for names in _HOMES.values() for name in names)
+__all__ = [
+    "ABSENT",
+    "Block",
+    "CaptureError",
+    "Chitchat",
+    "ChitchatAck",
+    "ChitchatBadCluster",
+    "ChitchatNode_am",
+    "ChitchatSession",
+    "ChitchatSyn",
+    "ChitchatSynAck",
+    "Cluster",
+    "DecodeError",
+    "Finding",
+    "GossipSocket",
+    "KeyValueOp",
+    "Malformed",
+    "Member",
+    "Membership",
+    "Message",
+    "NodeDigest",
+    "NodeOp",
+    "ProbeError",
+    "SetMaxVersionOp",
+    "UnbuildableError",
+    "bind",
+    "decode",
+    "encode",
+    "findings",
+    "probe",
+    "read_messages",
+    "sent_messages",
+]
 
 
-def __getattr__(name: str) -> object:
-    for home, names in _HOMES.items():
-        if name in names:
-            import_module(f"{__name__}.wire.binding")  # who uses any of them finds the layers bound
-            try:
+def __dir__() -> list[str]:
+    return sorted({*globals(), *__all__})
+
+
+if not TYPE_CHECKING:  # a type checker would accept every name
+
+    def __getattr__(name: str) -> object:
+        for home, names in _HOMES.items():
+            if name in names:
+                import_module(f"{__name__}.wire.binding")
                 return getattr(import_module(f"{__name__}.{home}"), name)
-            except Exception as error:
-                if home != "cluster":
-                    raise
-                return _missing(name, error)
-    raise AttributeError(name)
-
-
-def _missing(name: str, error: Exception) -> Callable[..., NoReturn]:
-    """Return a stand-in for a name of the cluster engine that cannot be imported, so that ``import *`` still works."""
-
-    def fail(*arguments: object, **options: object) -> NoReturn:
-        raise ImportError(f"{__name__}.{name} cannot be imported: {error}") from error
-
-    return fail
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 
 def scapy_ext(ext: ScapyExt) -> None:
@@ -109,3 +127,6 @@ def scapy_ext(ext: ScapyExt) -> None:
     from scapy_chitchat.wire.binding import register
 
     register(ext)
+
+
+bind_with_scapy()

@@ -16,9 +16,6 @@ from scapy_chitchat.records.checks import Finding, remarks
 from scapy_chitchat.records.classes import Message
 from scapy_chitchat.records.codec import Decoded, DecodeError, decode_whole
 
-ERRORS_OF_MISSING_BYTES = frozenset({"too-short", "bad-type", "string-short", "field-short", "block-short"})
-"""Codes of the errors that a message has if bytes are missing at its end."""
-
 
 class Contents(msgspec.Struct, eq=False):
     """The decoded message of a datagram, or the reason why nodes refuse it."""

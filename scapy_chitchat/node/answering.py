@@ -72,7 +72,7 @@ LARGEST_SYN = 1024 * 1024
 
 
 class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names them)
-    """An answering machine that plays a node of ``cluster``: a Membership, a dict, JSON text or a JSON file's Path.
+    """An answering machine that plays a node of ``cluster``: a Membership, a dict, JSON text or a JSON file's path.
 
     It answers Syns with the members of this cluster. The JSON is that of ``scapy-chitchat probe --json``. Without root,
     give it a socket with the address of a member. With root, it also answers for addresses at which no program listens:
@@ -158,10 +158,10 @@ def as_membership(described: Membership | JsonObject | str | bytes | Path) -> Me
     if isinstance(described, dict):
         FORMAT.version_in(described.get("format"))
         return msgspec.convert(described, Membership)
-    if not isinstance(described, Path):
+    if isinstance(described, bytes) or (isinstance(described, str) and described.lstrip("\ufeff \t\r\n")[:1] in "{["):
         return Membership.from_json(described)
     try:
-        return Membership.from_json(described.read_bytes())
+        return Membership.from_json(Path(described).read_bytes())
     except ValueError as error:
         raise ValueError(f"{described}: {error}") from None
 

@@ -11,13 +11,23 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property, lru_cache
 from itertools import pairwise
 from operator import attrgetter, lt
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, SupportsBytes
 
 from scapy_chitchat.records.addresses import sort_key
 from scapy_chitchat.records.base import JsonObject
 from scapy_chitchat.records.classes import DeltaItem, Item, KeyValueOp, NodeDigest, NodeOp, SetMaxVersionOp
-from scapy_chitchat.records.codec import SHORT, Decoded, DecodeError, Stream, decode_whole, item_bytes
+from scapy_chitchat.records.codec import (
+    SHORT,
+    Decoded,
+    DecodeError,
+    Stream,
+    decode_whole,
+    item_bytes,
+    message_bytes,
+    message_layer,
+)
 from scapy_chitchat.records.outlines import Outline, operations, subject
+from scapy_chitchat.wire.errors import INCOMPLETE
 from scapy_chitchat.wire.headers import HEADER_SIZE
 from scapy_chitchat.wire.protocol import BLOCK_SIZE, DIGEST_NEAR_LIMIT, STREAM_LIMIT, BlockType
 from scapy_chitchat.wire.stream import block_bytes, frame_start, stream_bytes
@@ -106,8 +116,13 @@ def finding(code: str, offset: int, detail: str = "", stream: str | None = None)
     return Finding(code, known.severity, offset, known.text, stream, detail)
 
 
-def findings(data: bytes, *, limit: int = STREAM_LIMIT) -> list[Finding]:
-    """Return the error for which a node refuses a message, or all warnings and notes. ``limit``: see ``decode``."""
+def findings(data: bytes | SupportsBytes, *, limit: int = STREAM_LIMIT) -> list[Finding]:
+    """Return the error for which a node refuses a message, or all warnings and notes. Arguments: as for ``decode``."""
+    layer = message_layer(data)
+    data = message_bytes(layer)
+    trouble = getattr(layer, "trouble", None) or getattr(getattr(layer, "payload", None), "trouble", None)
+    if trouble and trouble.code in INCOMPLETE:
+        return [finding("cut", len(data), trouble.reason)]
     try:
         decoded = decode_whole(data, limit)
     except DecodeError as error:

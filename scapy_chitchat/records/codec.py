@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import lru_cache
-from typing import Any, NamedTuple, TypeAlias, cast, get_args
+from typing import Any, NamedTuple, SupportsBytes, TypeAlias, cast, get_args
 
 from scapy_chitchat.records.addresses import SOCKET_ADDRESSES, split_socket_address
 from scapy_chitchat.records.base import JsonObject, as_in_json
@@ -178,7 +178,22 @@ class Decoded(NamedTuple):
     streams: tuple[Stream, ...]
 
 
-def decode_whole(data: bytes, limit: int = STREAM_LIMIT) -> Decoded:
+def message_layer(pkt: Any) -> Any:
+    """Return the layer at which the message begins, given any layer of a Scapy packet. Other objects are unchanged."""
+    if not hasattr(pkt, "getlayer"):
+        return pkt
+    if getattr(pkt.underlayer, "name", "") == "Chitchat":
+        return pkt.underlayer
+    udp = pkt.getlayer("UDP")
+    return pkt.getlayer("Chitchat") or (pkt if udp is None else udp.payload)
+
+
+def message_bytes(layer: Any) -> bytes:
+    """Return the bytes of a Scapy layer without the padding of its Ethernet frame, or those of any other object."""
+    return bytes(layer.do_build() if hasattr(layer, "do_build") else layer)
+
+
+def decode_whole(data: Any, limit: int = STREAM_LIMIT) -> Decoded:
     """Return the same as ``decode``, and also the offset after the message and its compressed streams."""
     try:
         version, kind, cluster_id, digest, delta, end, streams = read_message(data, limit, _read_digest, operations)
@@ -186,7 +201,7 @@ def decode_whole(data: bytes, limit: int = STREAM_LIMIT) -> Decoded:
         from scapy_chitchat.records.careful import why_refused
 
         if not isinstance(data, bytes):
-            return decode_whole(bytes(data), limit)
+            return decode_whole(message_bytes(message_layer(data)), limit)
         raise why_refused(data, limit) from None
     message: Message
     if kind == "Syn":
@@ -202,9 +217,10 @@ def decode_whole(data: bytes, limit: int = STREAM_LIMIT) -> Decoded:
     return Decoded(message, end, streams)
 
 
-def decode(data: bytes, *, limit: int = STREAM_LIMIT) -> Message:
+def decode(data: bytes | SupportsBytes, *, limit: int = STREAM_LIMIT) -> Message:
     """Return the message in a datagram, as a node of chitchat 0.13 reads it. Bytes after the message are ignored.
 
+    ``data``: the bytes of the datagram, or a Scapy packet with the message.
     Raises DecodeError if a node refuses the message. Only the code ``stream-limit`` has another reason: the digest or
     delta has more than ``limit`` decompressed bytes or 250,000 items. Nodes have no such limits.
     """
@@ -235,6 +251,13 @@ def _operation_bytes(op: DeltaItem) -> bytes:
     return items.max_version_bytes(op.max_version)
 
 
+def _joined(write: Callable[[Any], bytes], found: Sequence[Any]) -> bytes:
+    try:
+        return b"".join(map(write, found))
+    except AttributeError:  # some may be Scapy packets
+        return b"".join(item.item_bytes() if hasattr(item, "item_bytes") else write(item) for item in found)
+
+
 def item_bytes(item: Any) -> bytes:
     """Return the bytes of an item of a digest or a delta. Raises ValueError for a value that cannot be encoded."""
     try:
@@ -250,10 +273,10 @@ def encode(message: Message) -> bytes:
     try:
         parts = [_HEADERS[message.type, message.version]]
         if isinstance(message, (Syn, SynAck)):
-            digest = b"".join(map(_entry_bytes, message.digest))
+            digest = _joined(_entry_bytes, message.digest)
             parts += [stream_bytes(digest)] if message.version else [items.u16_bytes(len(message.digest)), digest]
         if isinstance(message, (SynAck, Ack)):
-            parts.append(stream_bytes(b"".join(map(_operation_bytes, message.delta))))
+            parts.append(stream_bytes(_joined(_operation_bytes, message.delta)))
         if isinstance(message, Syn):
             cluster_id = message.cluster_id.encode()
             parts += [items.u16_bytes(len(cluster_id)), cluster_id]

@@ -3,6 +3,12 @@
 
 from __future__ import annotations
 
+ERRORS_OF_MISSING_BYTES = frozenset({"too-short", "bad-type", "string-short", "field-short", "block-short"})
+"""Codes of the errors that a message has if bytes are missing at its end."""
+
+INCOMPLETE = FIRST_FRAGMENT, CUT = "first-fragment", "cut"
+"""Codes that replace those errors if the packet has only a part of the datagram. They are no faults of the message."""
+
 
 class BreakOff(ValueError):
     """An error for which a node refuses a message: a finding code (records/checks.py), a place, and a reason.

@@ -13,11 +13,12 @@ import random
 from collections.abc import Callable, Mapping
 from enum import IntEnum
 from functools import cache
+from string import ascii_letters, digits
 from typing import Any
 
 from scapy.fields import AnyField, ByteEnumField, ByteField, Field, RawVal, StrField, XLEShortField
 from scapy.packet import Packet
-from scapy.volatile import RandBin, RandByte, RandChoice, RandIP, RandIP6, RandNum, RandShort, RandString, VolatileValue
+from scapy.volatile import RandBin, RandByte, RandChoice, RandIP, RandIP6, RandNum, RandShort, VolatileValue
 
 from scapy_chitchat.net.addresses import ADDRESS_SIZES, address_bytes, address_text
 from scapy_chitchat.wire.conditions import ABSENT
@@ -40,6 +41,14 @@ class MostlyGood(VolatileValue[Any]):
     def _fix(self) -> Any:
         value = self.good if random.randrange(ODD_SHARE) else self.odd
         return value._fix() if isinstance(value, VolatileValue) else value
+
+
+class RandText(VolatileValue[str]):
+    """A random text of up to 40 characters. A few texts also have characters beyond printable ASCII."""
+
+    def _fix(self) -> str:
+        letters = ascii_letters + digits if random.randrange(ODD_SHARE) else "ab\0\n\x1b é日🦀\u202e"
+        return "".join(random.choices(letters, k=random.randint(0, random.choice((2, 40)))))
 
 
 @cache
@@ -236,7 +245,7 @@ class StringField(BytesField):
         return repr(x)  # with everything escaped that could move a terminal's cursor
 
     def randval(self) -> MostlyGood:  # type: ignore[override]
-        return MostlyGood(RandString(RandNum(0, 40)), RandBin(RandNum(0, 300)))
+        return MostlyGood(RandText(), RandBin(RandNum(0, 300)))
 
 
 class AddressField(BytesField):

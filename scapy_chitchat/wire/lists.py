@@ -4,23 +4,28 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
+from msgspec import Struct, structs
 from scapy.config import conf
 from scapy.fields import Field, PacketListField, RawVal
 from scapy.packet import Packet
 
+from scapy_chitchat.net.addresses import split_address
 from scapy_chitchat.wire.conditions import ABSENT, OnlyIf, inner, is_in
 from scapy_chitchat.wire.errors import BreakOff
 from scapy_chitchat.wire.fast import ListReader
-from scapy_chitchat.wire.fields import BYTES, PackedField, TagField
+from scapy_chitchat.wire.fields import BYTES, AddressField, PackedField, TagField
+from scapy_chitchat.wire.fuzzing import RandItems, Unset
 from scapy_chitchat.wire.items import StuckError
-from scapy_chitchat.wire.packet import WirePacket, blank, malformed
+from scapy_chitchat.wire.packet import WirePacket, adopt, blank, malformed
 from scapy_chitchat.wire.stream import UnpackerMissing, UnpackError, block_bytes
 
 conf.contribs.setdefault("chitchat", {}).setdefault("max_items", 5000)
 """The most items and blocks of one message that are dissected. A message of 2 KB can have 100,000."""
+
+_MORE = 'this is no error, raise conf.contribs["chitchat"]["max_items"] to dissect them'
 
 DISSECTION_LIMIT = 1024 * 1024
 """The most decompressed bytes of one stream that are dissected: a message of 65,507 bytes can grow to 180 MB."""
@@ -28,9 +33,9 @@ DISSECTION_LIMIT = 1024 * 1024
 
 def _as_list(pkt: Packet | None, x: object) -> object:
     """Return one or several items as a list, and make ``pkt`` their parent. None, ABSENT and RawVal are unchanged."""
-    if x is None or x is ABSENT or isinstance(x, RawVal):
+    if x is None or x is ABSENT or isinstance(x, (RawVal, RandItems)):
         return x
-    items = x if isinstance(x, list) else list(x) if isinstance(x, tuple) else [x]
+    items = x if isinstance(x, list) else list(x) if isinstance(x, (tuple, Iterator)) else [x]
     for item in items:
         if isinstance(item, Packet) and pkt is not None:
             item.add_parent(pkt)
@@ -46,7 +51,8 @@ def items_bytes(items: Any) -> bytes:
 
 def _other_bytes(item: Any) -> bytes:
     if not isinstance(item, (Packet, RawVal, *BYTES)):
-        raise ValueError(f"{item!r} is no packet")
+        advice = "; to add a record, use += instead of append" if isinstance(item, Struct) else ""
+        raise ValueError(f"{item!r} is no packet{advice}")
     return bytes(item)
 
 
@@ -60,7 +66,7 @@ def _check_room(pkt: Packet, name: str, left: int) -> None:
     """Raise BreakOff if a message has too many items to dissect. ``left``: the unread bytes of field ``name``."""
     if _room(pkt) <= 0:
         most = conf.contribs["chitchat"]["max_items"]
-        raise BreakOff("stream-limit", left, f"{name}: the message has more than {most:,} items and blocks")
+        raise BreakOff("stream-limit", left, f"{name}: the message has more than {most:,} items and blocks; {_MORE}")
 
 
 def _read_packet(
@@ -193,8 +199,8 @@ class ItemsField(PacketListField):
         section: type[Packet] | None = None,
         carried: Sequence[str] = (),
     ) -> None:
-        super().__init__(name, [], layers[0])
         self.layers = tuple(layers)
+        super().__init__(name, Unset(), layers[0])
         self.by_tag = {int(tag.default): layer for layer in layers if isinstance(tag := layer.fields_desc[0], TagField)}
         self.blocks_from = blocks_from
         self.count_from = count_from
@@ -235,10 +241,10 @@ class ItemsField(PacketListField):
                 left = None if count is None else count - len(items)
                 try:
                     found, pos = self.reader(self.layers, data, pos, left, _room(pkt), pkt.trouble is not None)
-                    items += found
+                    items += adopt(pkt, found)
                     break
                 except StuckError as stuck:
-                    items += stuck.items
+                    items += adopt(pkt, stuck.items)
                     pos = stuck.pos
             rest = data[pos:]
             _check_room(pkt, self.name, len(rest))
@@ -260,7 +266,28 @@ class ItemsField(PacketListField):
         return self.by_tag[data[0]]
 
     def any2i(self, pkt: Packet | None, x: object) -> Any:
-        return [] if x is None else _as_list(pkt, x)
+        items = [] if x is None else _as_list(pkt, x)
+        if isinstance(items, list) and any(issubclass(kind, Struct) for kind in set(map(type, items))):
+            return _as_list(pkt, [self._packet_of(item) if isinstance(item, Struct) else item for item in items])
+        return items
+
+    def _packet_of(self, record: Struct) -> Packet:
+        """Return the packet with the values of a record, as ``decode`` returns it. Raises ValueError."""
+        layer = next((layer for layer in self.layers if layer.__name__ == type(record).__name__), None)
+        if layer is None:
+            raise ValueError(f"a {type(record).__name__} is no item of a {self.name}")
+        values = structs.asdict(record)
+        for field in layer.fields_desc:
+            if isinstance(field, AddressField):
+                values[field.name], values[field.port] = split_address(values[field.joined_as])
+        return layer(**{field.name: values[field.name] for field in layer.fields_desc if field.name in values})
+
+    def do_copy(self, x: Any) -> Any:
+        copied = super().do_copy(x)
+        return Unset(copied) if isinstance(x, Unset) else copied
+
+    def randval(self) -> RandItems:  # type: ignore[override]
+        return RandItems(self.layers, self.section)
 
     def i2count(self, pkt: Packet | None, val: object) -> int:
         return len(val) if isinstance(val, list) else 0

@@ -16,19 +16,23 @@ from __future__ import annotations
 
 import random
 import struct
+from collections import deque
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import cache
+from itertools import repeat
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from scapy.fields import AnyField, Field, RawVal, StrField
+from scapy.fields import AnyField, Field, PacketListField, RawVal, StrField
 from scapy.packet import NoPayload, Packet
 from scapy.volatile import VolatileValue
 
 from scapy_chitchat.wire.conditions import ABSENT, BareField, inner, is_in
 from scapy_chitchat.wire.errors import BreakOff, UnbuildableError
 from scapy_chitchat.wire.fields import ODD_SHARE, NoteField, TagField, measured_by
+from scapy_chitchat.wire.fuzzing import Unset
 from scapy_chitchat.wire.headers import HEADER_SIZE
+from scapy_chitchat.wire.incomplete import explain_missing_bytes
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -194,6 +198,8 @@ class WirePacket(Packet):
     def note(self, trouble: BreakOff) -> None:
         """Store the error for which a node refuses the packet, unless there is an earlier one."""
         trouble.locate(*self.reading)
+        if trouble.stream is None or self.trouble:  # a stream lacks bytes if the message before it does
+            explain_missing_bytes(trouble, self)
         if self.trouble is None:
             self.trouble = trouble
 
@@ -280,8 +286,10 @@ class WirePacket(Packet):
         If Scapy's ``fuzz()`` made the packet, some lengths, counts and blocks of the copy are wrong on purpose.
         """
         defaults = [*self.default_fields.values(), *getattr(self.underlayer, "default_fields", {}).values()]
-        if any(isinstance(value, VolatileValue) for value in defaults):  # fuzz() itself changes no computed fields
-            for field in map(inner, self.fields_desc):
+        if not self.explicit and any(isinstance(value, VolatileValue) for value in defaults):
+            for field in map(inner, self.fields_desc):  # fuzz() itself changes no computed fields, and fixes no items
+                if field.holds_packets and isinstance(items := kargs.get(field.name), list):
+                    kargs[field.name] = [next(iter(each)) if isinstance(each, Packet) else each for each in items]
                 if measured_by(field) and field.name not in kargs and not random.randrange(ODD_SHARE):
                     odd = field.randval()
                     kargs[field.name] = odd._fix() if isinstance(odd, VolatileValue) else odd
@@ -295,11 +303,20 @@ class WirePacket(Packet):
             name: (self.fieldtype[name].do_copy(value), measured) for name, (value, measured) in self.as_read.items()
         }
         clone.trouble = self.trouble
+        if clone.packetfields:
+            clone.default_fields = _Defaults(clone)
+            clone._adopt_items()
         return clone
+
+    def _adopt_items(self) -> None:
+        for items in self.fields.values():
+            if isinstance(items, list):
+                adopt(self, [item for item in items if isinstance(item, Packet)])
 
     def __reduce__(self) -> tuple[object, ...]:
         # bytes are not enough: the version is in the header, and they do not show which values a user has set
         state = {slot: getattr(self, slot) for slot in PICKLED}
+        state["default_fields"] = dict(self.default_fields)
         state["payload"] = self.payload or None
         state["underlayer"] = self.underlayer if isinstance(self.underlayer, WirePacket) else None
         return type(self), (), state
@@ -307,6 +324,8 @@ class WirePacket(Packet):
     def __setstate__(self, state: dict[str, Any]) -> None:  # type: ignore[override]
         for slot, value in state.items():
             object.__setattr__(self, slot, NoPayload() if slot == "payload" and value is None else value)
+        if self.packetfields:
+            self._adopt_items()
 
     # --- text ---
 
@@ -334,6 +353,27 @@ class WirePacket(Packet):
                 blocks = ",".join(block.command() for block in value) if isinstance(value, list) else ""
                 pairs.append((name, f"[{blocks}]" if isinstance(value, list) else repr(value)))
         return pairs
+
+
+class _Defaults(dict[str, Any]):
+    """The defaults of a copy of a packet with lists.
+
+    Scapy's ``fuzz()`` copies a packet and updates its defaults with random values, but asks no list field for one. This
+    update is the only sign of it, so the lists get their random values here.
+    """
+
+    def __init__(self, pkt: WirePacket) -> None:
+        super().__init__(pkt.default_fields)
+        self._pkt = pkt
+
+    def update(self, *args: Any, **values: Any) -> None:
+        super().update(*args, **values)
+        given = self._pkt.fields
+        for field in self._pkt.fields_desc:
+            if isinstance(field, PacketListField) and isinstance(field.default, Unset):
+                self[field.name] = field.randval()
+                if isinstance(given.get(field.name), Unset) and not given[field.name]:
+                    del given[field.name]
 
 
 class LoadField(StrField):
@@ -376,6 +416,13 @@ AS_COMPUTED: dict[str, tuple[Any, Any]] = {}
 # setting a slot in this way takes a third of the time that Packet.__setattr__ takes
 set_fields, set_payload = Packet.fields.__set__, Packet.payload.__set__  # type: ignore[attr-defined]
 set_as_read = WirePacket.as_read.__set__  # type: ignore[union-attr]
+_set_parent = Packet.parent.__set__  # type: ignore[union-attr]
+
+
+def adopt(pkt: Packet, items: list[Packet]) -> list[Packet]:
+    """Make ``pkt`` the parent of the items, and return them."""
+    deque(map(_set_parent, items, repeat(pkt)), maxlen=0)
+    return items
 
 
 def blank(cls: type[WirePacket], values: dict[str, Any], new: Any = Packet.__new__) -> WirePacket:

@@ -1,0 +1,28 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tells a packet that has only the first part of a datagram from a message that is too short."""
+
+from __future__ import annotations
+
+from scapy.packet import Packet
+
+from scapy_chitchat.net.packets import UDP_HEADER_SIZE
+from scapy_chitchat.wire.errors import CUT, ERRORS_OF_MISSING_BYTES, FIRST_FRAGMENT, BreakOff
+
+
+def explain_missing_bytes(trouble: BreakOff, layer: Packet) -> None:
+    """Change the code and reason of an error of missing bytes if the UDP header below ``layer`` announces more."""
+    if trouble.code not in ERRORS_OF_MISSING_BYTES or (trouble.code == "bad-type" and trouble.left):
+        return
+    while getattr(type(layer.underlayer), "is_described", False):
+        layer = layer.underlayer  # type: ignore[assignment]
+    udp = layer.underlayer
+    if udp is None or "dport" not in udp.fieldtype:
+        return
+    size, present = (udp.fields.get("len") or 0) - UDP_HEADER_SIZE, len(layer.original)
+    if size > present:
+        below = udp.underlayer.fields if udp.underlayer else {}
+        if int(below.get("flags", 0)) & 1 or below.get("m"):  # "more fragments" of IPv4 and of IPv6
+            trouble.code = FIRST_FRAGMENT
+            trouble.reason = f"first IP fragment, {present:,} of {size:,} bytes: use session=ChitchatSession"
+        else:
+            trouble.code, trouble.reason = CUT, f"the packet has only {present:,} of the message's {size:,} bytes"

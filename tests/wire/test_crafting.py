@@ -1,0 +1,202 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""What somebody who knows Scapy types first: fuzz(), an import, a question about a packet, sr1."""
+
+from __future__ import annotations
+
+import pickle
+import random
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from scapy.layers.inet import IP, UDP, fragment
+from scapy.layers.inet6 import IPv6, IPv6ExtHdrFragment, fragment6
+from scapy.packet import Padding, Raw, fuzz
+
+import scapy_chitchat
+from scapy_chitchat import (
+    Chitchat,
+    ChitchatAck,
+    ChitchatBadCluster,
+    ChitchatNode_am,
+    ChitchatSyn,
+    ChitchatSynAck,
+    KeyValueOp,
+    Malformed,
+    NodeDigest,
+    NodeOp,
+    decode,
+    encode,
+    findings,
+    read_messages,
+)
+from scapy_chitchat.net.targets import stays_here
+from scapy_chitchat.records.classes import SynAck
+from tests.support import PCAPS, ROOT
+from tests.support.namespaces import namespace
+
+TO_NODE = IP(src="127.0.0.1", dst="127.0.0.1") / UDP(sport=7281, dport=7280)
+REAL = next(
+    each.data for each in read_messages(PCAPS / "v1-five-nodes.pcap") if len(each.values().get("delta", ())) > 2
+)
+
+
+def drawn(packet, count=500):
+    random.seed(1)
+    return [bytes(packet) for _ in range(count)]
+
+
+def codes(packet):
+    return [each.code for each in findings(packet)]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("version", [0, 1])
+@pytest.mark.parametrize("body", [ChitchatSyn, ChitchatSynAck, ChitchatAck])
+def test_a_real_node_accepts_many_fuzzed_messages_and_refuses_some(ask_node, body, version):
+    messages = drawn(Chitchat(version=version) / fuzz(body()))
+    assert len(set(messages)) > 400
+    accepted = [decode(data) for data, verdict in zip(messages, ask_node(messages), strict=True) if verdict["ok"]]
+    assert 250 < len(accepted) < 480
+    assert sum(all(getattr(each, name, True) for name in ("digest", "delta")) for each in accepted) > 150
+
+
+def test_fuzz_fills_lists_with_all_kinds_of_items_and_repeats():
+    packet = Chitchat() / fuzz(ChitchatSynAck())
+    messages = drawn(packet, 30)
+    assert messages == drawn(packet, 30) == drawn(pickle.loads(pickle.dumps(packet)), 30)
+    accepted = [decode(data) for data in messages if all(each.severity != "error" for each in findings(data))]
+    items = [item for message in accepted for item in (*message.digest, *message.delta)]
+    assert {type(item).__name__ for item in items} == {"NodeDigest", "NodeOp", "KeyValueOp", "SetMaxVersionOp"}
+    assert all(stays_here(entry.gossip_advertise_addr) for message in accepted for entry in message.digest)
+    assert "digest=random" in fuzz(packet).summary()
+
+
+def test_fuzz_keeps_lists_that_were_set():
+    appended = ChitchatSynAck(digest=[])
+    appended.delta.append(NodeOp(node_id="mine"))
+    for body in (ChitchatSynAck(digest=[], delta=[NodeOp(node_id="mine")]), appended):
+        cases = [next(iter(fuzz(Chitchat() / body))) for _ in range(10)]
+        assert {(len(case.digest), *(op.node_id for op in case.delta)) for case in cases} == {(0, "mine")}
+        assert len({case.delta[0].generation_id for case in cases}) > 1
+    assert ChitchatSynAck().delta == []
+
+
+def test_a_drawn_case_stays_the_same():
+    for _ in range(20):
+        case = next(iter(Chitchat() / fuzz(ChitchatSynAck(digest=[NodeDigest()]))))
+        assert bytes(TO_NODE / case)[28:] == bytes(case) == bytes(case)
+
+
+@pytest.mark.parametrize(
+    "imports",
+    [
+        "import scapy.layers.inet, scapy_chitchat",
+        "import scapy_chitchat, sys; assert 'scapy' not in sys.modules",
+        "import scapy_chitchat.capture, importlib.util; importlib.util.find_spec('scapy.layers.inet')",
+        "import scapy.config, scapy_chitchat",
+    ],
+)
+def test_any_import_binds_the_layers(imports):
+    use = "from scapy.layers.inet import UDP; print(UDP(bytes.fromhex('1c701c70000c000053b00003')).lastlayer().name)"
+    printed = subprocess.run([sys.executable, "-c", f"{imports}\n{use}"], capture_output=True, text=True)
+    assert printed.stdout == "ChitchatBadCluster\n", printed.stderr
+
+
+def test_the_exported_names_are_listed():
+    assert set(scapy_chitchat.__all__) == {name for names in scapy_chitchat._HOMES.values() for name in names}
+    assert set(scapy_chitchat.__all__) <= set(dir(scapy_chitchat))
+
+
+def test_findings_takes_any_layer_of_a_packet():
+    packet = IP(bytes(TO_NODE / Chitchat() / ChitchatSyn(cluster_id=b"\xff")))
+    assert [codes(layer) for layer in (packet, packet[Chitchat], packet[ChitchatSyn])] == [["bad-utf8"]] * 3
+    assert codes(TO_NODE / Raw(b"no gossip")) == ["bad-magic"]
+    padded = IP(bytes(TO_NODE / Chitchat() / ChitchatBadCluster()) + bytes(14))
+    assert Padding in padded
+    assert (codes(padded), decode(padded).type) == ([], "BadCluster")
+
+
+def test_too_many_items_are_no_refusal():
+    keys = [KeyValueOp(key="k", version=version) for version in range(1, 6000)]
+    packet = Chitchat(bytes(Chitchat() / ChitchatAck(delta=[NodeOp(), *keys])))
+    assert "max_items" in packet[Malformed].reason
+    assert codes(packet) == []
+
+
+def test_records_and_packets_mix():
+    record, packet = decode(REAL), Chitchat(REAL)
+    assert bytes(Chitchat(version=1) / ChitchatSynAck(digest=record.digest, delta=list(record.delta))) == REAL
+    assert encode(SynAck(1, digest=packet.digest, delta=[*packet.delta[:2], *record.delta[2:]])) == REAL
+    with pytest.raises(ValueError, match="a NodeDigest is no item of a delta"):
+        ChitchatAck(delta=record.digest)
+
+
+def test_a_summary_says_what_is_sent():
+    assert (Chitchat(type=2) / ChitchatSyn()).summary().startswith("Chitchat V0 type=Ack Syn ")
+    assert (Chitchat(type=0) / Raw(b"x")).summary() == "Chitchat V0 type=Syn / Raw"
+    assert "1 nodes/1 keys" in ChitchatAck(delta=NodeOp() / KeyValueOp()).summary()
+
+
+def test_a_body_without_its_header_says_so():
+    assert "no Chitchat() header" in (TO_NODE / ChitchatSyn()).summary()
+    assert "header" not in (Chitchat() / ChitchatSyn())[ChitchatSyn].summary()
+
+
+@pytest.mark.parametrize("version", [0, 1])
+def test_a_part_of_a_datagram_is_no_fault_of_the_message(version):
+    entries = [NodeDigest(node_id=random.Random(number).randbytes(20).hex()) for number in range(100)]
+    message = Chitchat(version=version) / ChitchatSyn(digest=entries)
+    over_ipv6 = IPv6(src="::1", dst="::1") / IPv6ExtHdrFragment() / UDP(sport=7280, dport=7280) / message
+    for first in (IP(bytes(fragment(TO_NODE / message, 1480)[0])), IPv6(bytes(fragment6(over_ipv6, 1280)[0]))):
+        assert "first IP fragment" in first.summary()
+        assert "session=ChitchatSession" in first[Malformed].reason
+        assert codes(first) == ["cut"]
+    assert IP(bytes(TO_NODE / message)[:500])[Malformed].code == "cut"
+    assert IP(bytes(TO_NODE / Raw(bytes(message)[:500])))[Malformed].code.endswith("-short")
+
+
+def test_answers_go_by_type():
+    syn_ack, ack = Chitchat(REAL), Chitchat() / ChitchatAck()
+    for request in (Chitchat(type=0) / Raw(b"x"), Raw(bytes(Chitchat() / ChitchatSyn()))):
+        assert syn_ack.answers(request)
+        assert not ack.answers(request)
+    assert ack.answers(Chitchat(type=1) / Raw(b"x"))
+    assert not syn_ack.answers(Raw(b"no gossip"))
+
+
+def test_items_know_their_message():
+    dissected = Chitchat(REAL)
+    for packet in (dissected, dissected.copy(), pickle.loads(pickle.dumps(dissected))):
+        assert all(item.parent is packet.payload for item in (*packet.digest, *packet.delta))
+
+
+def test_a_cluster_file_can_be_named_by_text(tmp_path: Path):
+    (path := tmp_path / "cluster.json").write_text(text := '{"cluster_id": "c", "members": []}')
+    assert [ChitchatNode_am(cluster=each).cluster.cluster_id for each in (str(path), text)] == ["c", "c"]
+    with pytest.raises(FileNotFoundError):
+        ChitchatNode_am(cluster="typo.json")
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("namespaces")
+def test_the_example_of_the_manual_gives_a_real_node_a_key_and_then_a_panic(peer: Path):
+    page = (ROOT / "docs" / "scapy.md").read_text()
+    program = "".join(re.search(rf"## {title}\n.*?```python\n(.*?)```", page, re.S)[1] for title in ("Send", "Fuzz"))
+    large = random.Random(1).randbytes(3000).hex()  # so that the Ack has several fragments
+    words = f"node --version 0.13 --node-id n --cluster-id test --listen 127.0.0.1:7280 --key k={large}"
+    with namespace("manual") as inside:
+        node = subprocess.Popen(
+            [*inside, peer, *words.split(), "--interval", "3600000"], stdin=subprocess.PIPE, stdout=subprocess.PIPE
+        )
+        try:
+            node.stdout.readline()
+            done = subprocess.run([*inside, sys.executable, "-c", program], capture_output=True, text=True, timeout=300)
+        finally:
+            node.kill()
+            node.communicate()
+    assert "Chitchat V0 Ack delta=1 nodes/1 keys\n" in done.stdout, done.stderr
+    assert "made-up {'colour': 'blue'}\n" in done.stdout
+    assert re.search("no answer to .*(non-ascii-key|lowered-max-version)", done.stdout)
