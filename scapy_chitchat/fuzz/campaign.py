@@ -5,14 +5,18 @@ A batch has cases of one strategy, and after it the target is asked whether it i
 strategy caused it, and a strategy that only repeats a known failure is used less often. Batches shrink while the target
 answers slowly, so that it is not mistaken for a dead one. A target that the fuzzer started is restarted regularly,
 because cases leave data in the node.
+
+In a run that is limited by time, reducing gets a fixed share of it. While starts have taken more time than cases, the
+target is only restarted if it has failed, and the strategies that made it fail wait.
 """
 
 from __future__ import annotations
 
+import math
 import time
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
-from contextlib import closing
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -23,9 +27,10 @@ from scapy_chitchat.fuzz.draw import Context, Draw
 from scapy_chitchat.fuzz.finding import RESTART, CampaignFinding, folder_name, remove_finding, write_finding
 from scapy_chitchat.fuzz.known import Known
 from scapy_chitchat.fuzz.pause import pause_seconds
+from scapy_chitchat.fuzz.process import TargetDownError
 from scapy_chitchat.fuzz.registry import STRATEGIES, Case
 from scapy_chitchat.fuzz.target import Failure, Target, is_reachable
-from scapy_chitchat.fuzz.trial import Trial, narrow_finding
+from scapy_chitchat.fuzz.trial import QUICK_SECONDS, Trial, narrow_finding
 from scapy_chitchat.fuzz.variation import with_captured
 
 FRESH_AFTER = 5000
@@ -47,10 +52,13 @@ MOST_ATTEMPTS = 4
 """Number of batches with the same failure that are reduced as long as none gives a reproducible case."""
 
 LEAST_NARROWING = 3.0
-"""Seconds to reduce a case at least, even if the time is up."""
+"""Seconds that one finding gets at least, as long as so much of the time for reducing is left."""
 
-NARROWING_SHARE = 1 / 6
-"""Share of the remaining time that reducing one case may take."""
+NARROWING_SHARE = 1 / 3
+"""Share of a run's time for reducing cases, and share of the rest of it that one finding gets."""
+
+FREE_START_SECONDS = 1.0
+"""Seconds by which starts may exceed the time for cases before restarts are avoided."""
 
 LEAST_WEIGHT = 60
 """The lowest weight of a strategy. At the start it is 100 times its share."""
@@ -97,16 +105,28 @@ class CampaignProgress:
 
     judging: float = 0.0
     """Seconds for asking oracles, while cases ran."""
+    reducing: float = 0.0
+    """The part of ``narrowing`` for reducing and confirming cases, with the starts that this takes."""
+
+    @property
+    def starting(self) -> float:
+        """Seconds for restarting the target between cases."""
+        return max(self.narrowing - self.reducing, 0.0)
+
+    @property
+    def sending(self) -> float:
+        """Seconds in which cases ran."""
+        return self.seconds - self.narrowing
 
     @property
     def seconds(self) -> float:
-        """Seconds since the start of the campaign."""
+        """Seconds since the target was first ready for cases."""
         return time.monotonic() - self.started
 
     @property
     def rate(self) -> float:
         """Cases per second, without the time for reducing cases and starting targets."""
-        return self.cases / max(self.seconds - self.narrowing, 0.001)
+        return self.cases / max(self.sending, 0.001)
 
 
 class Campaign:
@@ -145,6 +165,9 @@ class Campaign:
         self._chooser = Draw(plan.seed, Context())
         self._batch_sizes = dict.fromkeys(names, 1)
         self._times_chosen: Counter[str] = Counter()
+        self._fatal: Counter[str] = Counter()
+        """The number of batches after which the target was down, by strategy."""
+        self._needs_start = False
         self._history: list[bytes] = []
         self._cases_since_start = 0
         self._next_send = 0.0
@@ -152,6 +175,7 @@ class Campaign:
     def run(self) -> None:
         """Send cases until the plan is done, or until the first finding if the plan says so. Raises TargetDownError."""
         self._start_target()
+        self.progress.started, self.progress.narrowing = time.monotonic(), 0.0
         if is_reachable(self.target.address):
             self._warn("other machines reach the target: let it listen at 127.0.0.1 only")
         self.target.context = with_captured(self.target.context, self._captured)
@@ -159,15 +183,31 @@ class Campaign:
             self._explorer.prepare(self._start_target)
         maker = (self.plan.seed, self.target.context.captured, self.target.allow_remote)
         with closing(BatchQueue(maker, self._choose, self._context_for, self.plan.cases)) as queue:
-            while not (self._is_over() or self._has_enough()):
+            while self.plan.cases != 0:  # at least one batch, however short the time is
                 batch = queue.take()
                 self.progress.kept_back += batch.kept_back
-                if self.target.command and self._cases_since_start and batch.is_single_case:
-                    self._start_target()  # data of earlier cases could prevent the failure
-                self._run_batch(batch)
-                if self.target.command and (self._cases_since_start >= FRESH_AFTER or self.target.answer_size > HEAVY):
+                if self._should_refresh(batch):
                     self._start_target()
+                self._run_batch(batch)
                 self._watch()
+                if self._is_over() or self._has_enough():
+                    break
+        if not self.progress.cases:
+            why = ", because all named other machines: see --allow-remote" if self.progress.kept_back else ""
+            raise TargetDownError(f"no case was sent{why}")
+
+    def _should_refresh(self, batch: CaseBatch) -> bool:
+        """Return True if the target is restarted before this batch: data of earlier cases could prevent a failure."""
+        if not (self.target.command and self._cases_since_start) or self._saves_starts():
+            return False
+        is_worn = self._needs_start or self._cases_since_start >= FRESH_AFTER or self.target.answer_size > HEAVY
+        return is_worn or batch.is_single_case
+
+    def _saves_starts(self) -> bool:
+        """Return True if restarts are to be avoided, because with one more they would outweigh the cases."""
+        if self.plan.cases is not None or not self.target.command:
+            return False
+        return self.progress.starting + self.target.start_seconds > self.progress.sending + FREE_START_SECONDS
 
     def run_cases(self, cases: Iterable[Case]) -> None:
         """Send the given cases to the running target one after the other. Raises TargetDownError."""
@@ -193,7 +233,7 @@ class Campaign:
         if self._explorer:
             self._explorer.coverage.begin()
         self._history.clear()
-        self._cases_since_start = 0
+        self._cases_since_start, self._needs_start = 0, False
         self.progress.narrowing += time.monotonic() - started
 
     # --- batches ---
@@ -230,7 +270,13 @@ class Campaign:
     def _choose(self) -> tuple[str, int]:
         """Choose the strategy of the next batch. Return its name, and the largest number of cases for the batch."""
         untried = [name for name in self._weights if self._times_chosen[name] < STRATEGIES[name].single_cases]
-        if untried and self._chooser.chance(UNTRIED_SHARE):
+        if self._saves_starts():
+            names = [name for name in self._weights if not STRATEGIES[name].single_cases] or list(self._weights)
+            fewest = min(self._fatal[name] for name in names)
+            strategy = self._chooser.weighted(
+                [(self._weights[name], name) for name in names if self._fatal[name] == fewest]
+            )
+        elif untried and self._chooser.chance(UNTRIED_SHARE):
             strategy = self._chooser.pick(untried)
         else:
             strategy = self._chooser.weighted([(weight, name) for name, weight in self._weights.items()])
@@ -262,16 +308,27 @@ class Campaign:
 
     def _handle_failure(self, failure: Failure, batch: CaseBatch) -> None:
         self.progress.failures += 1
-        started = time.monotonic()
+        self._fatal[batch.strategy] += 1
         earlier = self._finding_of(failure.group)
         # another case is only reduced if none was reproducible until now
         if earlier and (earlier.confirmed or earlier.known or earlier.seen >= MOST_ATTEMPTS or not self.target.command):
             earlier.seen += 1
             self._lower_weight(batch)
         else:
-            self._add_finding(failure, batch, earlier, self.target.context)
-        self.progress.narrowing += time.monotonic() - started
+            with self._reducing():
+                self._add_finding(failure, batch, earlier, self.target.context)
         self._start_target()
+
+    @contextmanager
+    def _reducing(self) -> Iterator[None]:
+        """Count the time of the block as time for reducing."""
+        started = time.monotonic()
+        try:
+            yield
+        finally:
+            seconds = time.monotonic() - started
+            self.progress.narrowing += seconds
+            self.progress.reducing += seconds
 
     def _lower_weight(self, batch: CaseBatch) -> None:
         """Use the strategy of this batch less often, because it had long pauses or repeated a known failure.
@@ -299,34 +356,35 @@ class Campaign:
 
     def _handle_oracle_failures(self, failures: Sequence[Failure], batch: CaseBatch) -> None:
         """Add a finding for each failure that fresh targets repeat. Count the other failures as suspicions."""
-        started = time.monotonic()
+        starts = self.target.starts
         context = self.target.context  # each fresh target has another id
         lived = self.target.lived
         for failure in failures:
             if earlier := self._finding_of(failure.group):
                 earlier.seen += 1
                 continue
-            has_time = self.plan.seconds is None or self.progress.seconds < self.plan.seconds
-            if (has_time or failure.group == RESTART) and not self._is_irreproducible(failure.group):
-                finding = self._add_finding(failure, batch, None, context)
-                if finding.confirmed or finding.known or self._is_kept(finding, lived):
-                    continue
+            if not self._is_irreproducible(failure.group):
+                with self._reducing():
+                    finding = self._add_finding(failure, batch, None, context)
+                    if finding.confirmed or finding.known or self._is_kept(finding, lived):
+                        continue
                 self.progress.findings.remove(finding)
                 remove_finding(finding)
             self.progress.suspicions[failure.group] += 1
-        self.progress.narrowing += time.monotonic() - started
-        self._start_target()
+        self._needs_start = True
+        if self.target.starts > starts or not self._saves_starts():
+            self._start_target()
 
     def _is_kept(self, finding: CampaignFinding, run_seconds: float) -> bool:
         """Return True if a finding is kept, although its case did not fail in every try.
 
         Keep a restart, unless the target also restarts without a case. ``run_seconds``: how long the target ran before
-        it restarted. Keep other findings only if the fuzzer cannot start fresh targets to try the case.
+        it restarted. Keep other findings only if their case could not be tried, for lack of time or of fresh targets.
         """
         if finding.is_restart:
             # a node that restarts by itself does so again within twice as long as it lived
             return not Trial(self.target, finding).fails_alone(min(max(2 * run_seconds, 1.0), 10.0))
-        return not self.target.command  # without fresh targets the case cannot be tried
+        return not finding.tries
 
     def _add_finding(
         self, failure: Failure, batch: CaseBatch, earlier: CampaignFinding | None, context: Context
@@ -362,19 +420,30 @@ class Campaign:
         write_finding(finding, folder)
         if (self.target.command or finding.is_restart) and not finding.known:
             try:
-                narrow_finding(finding, self.target, tuple(self._history), self._narrow_seconds(), self._show)
+                limit = self._reducing_limit(finding)
+                seconds = min(self.plan.narrow_seconds, limit * 3 / 4, QUICK_SECONDS if finding.by_design else math.inf)
+                narrow_finding(finding, self.target, tuple(self._history), seconds, self._show, limit)
             finally:
                 finding.messages += failure.shown_by
                 write_finding(finding, folder)
         return finding
 
-    def _narrow_seconds(self) -> float:
-        """Return the seconds for reducing the next case: fewer and fewer towards the end of the plan."""
-        plan = self.plan
+    def _reducing_limit(self, finding: CampaignFinding) -> float:
+        """Return the most seconds for reducing and confirming a finding: no limit if no cases are lost by it."""
+        plan, progress = self.plan, self.progress
+        is_last = plan.stop_on_first and finding.fails
+        if not self.target.command or (plan.seconds is None and (is_last or plan.cases is not None)):
+            return math.inf
         if plan.seconds is None:
-            return plan.narrow_seconds
-        share = (plan.seconds - self.progress.seconds) * NARROWING_SHARE
-        return min(plan.narrow_seconds, max(share, LEAST_NARROWING))
+            total = plan.narrow_seconds + progress.seconds * NARROWING_SHARE
+        elif is_last:
+            return max(plan.seconds - progress.seconds, LEAST_NARROWING)
+        else:
+            total = max(plan.seconds * NARROWING_SHARE, LEAST_NARROWING)
+        if finding.by_design:  # these are known of all nodes, and must leave time for real findings
+            return min(total / 4 - progress.reducing, total / 16)
+        left = total - progress.reducing
+        return min(left, max(left * NARROWING_SHARE, LEAST_NARROWING, 1.5 * self.target.start_seconds))
 
     def _show(self, doing: str) -> None:
         self.progress.doing = doing

@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
 
+from scapy_chitchat.fuzz.titles import title_of
 from scapy_chitchat.net.files import Format
 
 FORMAT = Format("scapy-chitchat.known", 1)
@@ -13,7 +14,7 @@ FORMAT = Format("scapy-chitchat.known", 1)
 
 
 class Known:
-    """Findings that are no failures: places of panics or symptoms, as in reports. ``*`` and ``?`` are wildcards.
+    """Findings that are no failures: their titles, or their groups. ``*`` and ``?`` are wildcards.
 
     ``chitchat-*/src/state.rs:*`` stands for all panics in this file, in every version of the crate.
     """
@@ -35,7 +36,14 @@ class Known:
 
     def has(self, group: str) -> bool:
         """Return True if the list has this finding. ``group``: the place of the panic, otherwise the symptom."""
-        return any(group == pattern or fnmatchcase(group, pattern) for pattern in self.patterns)
+        title = title_of(group)
+        first_word = title.partition(" ")[0] + " "  # a pattern for groups, such as *node*, must not match titles
+        return any(
+            group == pattern
+            or fnmatchcase(group, pattern)
+            or (pattern.startswith(first_word) and fnmatchcase(title, pattern))
+            for pattern in self.patterns
+        )
 
     def unmet(self, groups: Iterable[str]) -> list[str]:
         """Return the patterns that match no finding. ``groups``: the place or the symptom of each finding."""

@@ -15,6 +15,8 @@ from functools import cached_property
 from pathlib import Path
 from typing import IO, NamedTuple
 
+from scapy_chitchat.net.text import printable
+
 
 class TargetDownError(Exception):
     """The target cannot be tested. The message is one line and says what to do."""
@@ -62,6 +64,19 @@ def fill_placeholders(command: str, listen: str, node_id: str, seed: str) -> str
     return command
 
 
+_QUOTED = re.compile(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*\"""")
+_SHELL_SYNTAX = re.compile(r"^\s*(?:[A-Za-z_]\w*=|~|cd\s|exec\s)|&&|\|\||[;&|](?:\s|$)|\s[\d&]?[<>]")
+
+
+def refuse_shell_syntax(command: str) -> None:
+    """Raise TargetDownError if only a shell understands the command: ``rm a && ./node`` would remove the node."""
+    if found := _SHELL_SYNTAX.search(_QUOTED.sub("''", command)):
+        raise TargetDownError(
+            f"the node's command is not run by a shell, so {found[0].strip()!r} does not work in it; use this command: "
+            f"sh -c {printable(shlex.quote(command))}"
+        )
+
+
 class Usage(NamedTuple):
     """The memory and the processor time that a process has used."""
 
@@ -75,10 +90,11 @@ class Usage(NamedTuple):
 
 def _children(pid: int) -> list[int]:
     """Return the process ids of all descendants of a process."""
-    try:
-        children = [int(child) for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
-    except OSError:
-        return []
+    children: list[int] = []
+    with suppress(OSError):
+        for thread in Path(f"/proc/{pid}/task").iterdir():
+            with suppress(OSError):
+                children += map(int, (thread / "children").read_text().split())
     return children + [descendant for child in children for descendant in _children(child)]
 
 
@@ -183,6 +199,22 @@ class Process:
         """The process id of the node: of all processes of the command, such as shells, the one with the most memory."""
         pids = [self._process.pid, *_children(self._process.pid)]
         return max(pids, key=lambda pid: (_usage(pid) or Usage(0, 0, 0.0)).memory)
+
+    def sockets(self) -> set[int]:
+        """Return the inodes of the sockets of the process and its descendants, as far as /proc shows them."""
+        links = []
+        for pid in (self.pid, *_children(self.pid)):
+            with suppress(OSError):
+                for descriptor in Path(f"/proc/{pid}/fd").iterdir():
+                    with suppress(OSError):
+                        links.append(str(descriptor.readlink()))
+        return {int(link[8:-1]) for link in links if link.startswith("socket:[")}
+
+    def terminate(self, seconds: float) -> None:
+        """Send SIGTERM, which a wrapper can pass on to its node, and wait for the end for at most ``seconds``."""
+        with suppress(ProcessLookupError, PermissionError, subprocess.TimeoutExpired):
+            os.killpg(self.pid, signal.SIGTERM)
+            self._process.wait(seconds)
 
     def end(self) -> None:
         """Kill the process and all that it started."""

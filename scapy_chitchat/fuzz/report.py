@@ -58,6 +58,8 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
     file: str = ""
     line: int = 0
     stderr: str = ""
+    unfinished: bool = False
+    """True if the time for reducing the case ran out."""
 
     @classmethod
     def of(cls, finding: CampaignFinding) -> ReportedFinding:
@@ -84,6 +86,7 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
             file=source.file,
             line=source.line,
             stderr=finding.stderr[-MOST_STDERR:],
+            unfinished=finding.unfinished,
         )
 
 

@@ -23,7 +23,8 @@ from scapy_chitchat.fuzz.draw import DEFAULT_RECEIVER, Context
 from scapy_chitchat.fuzz.finding import RESTART, SILENCE, Kind
 from scapy_chitchat.fuzz.messages import entry, syn_ack
 from scapy_chitchat.fuzz.pause import Pause
-from scapy_chitchat.fuzz.process import Process, TargetDownError, describe_exit, fill_placeholders
+from scapy_chitchat.fuzz.port import RELEASE_SECONDS, NodePort
+from scapy_chitchat.fuzz.process import Process, TargetDownError, describe_exit, fill_placeholders, refuse_shell_syntax
 from scapy_chitchat.fuzz.registry import CaseMessages
 from scapy_chitchat.fuzz.view import View
 from scapy_chitchat.net.addresses import join_address
@@ -146,6 +147,8 @@ class Target(TargetLook):
         self.slowest = 0.0
         """Seconds that the slowest answer to a probe took."""
         self.starts = 0
+        self.start_seconds = 0.0
+        """Seconds that the last start took, with the neighbours."""
         self.is_fresh = True
         """False if the target was sent a made-up member, to learn its cluster_id."""
         self.process: Process | None = None
@@ -153,6 +156,7 @@ class Target(TargetLook):
         self.lived = 0.0
         """Seconds for which the last run lived before a supervisor restarted it, as far as that was seen."""
         self._is_cluster_given = cluster_id is not None
+        self._port = NodePort(address)
         self._run_start = 0.0
         self._version = 0
         """The protocol version of the next probe."""
@@ -169,12 +173,15 @@ class Target(TargetLook):
 
     def start(self) -> None:
         """Start a fresh node, or use the one that runs already, and learn its identity. Raises TargetDownError."""
+        started = time.monotonic()
         self._start_process(self.address_text)
         if self.command and not self.is_fresh:  # it still has the member that learned its cluster_id
+            started = time.monotonic()
             self._start_process(self.address_text)
         if self.neighbours:
             self._start_neighbours()
         self._begin_oracles()
+        self.start_seconds = time.monotonic() - started
 
     def _begin_oracles(self) -> None:
         self._run_start = time.monotonic()
@@ -187,12 +194,17 @@ class Target(TargetLook):
         self.end()
         self._discard_answers()  # a late one would be about the run before
         if self.command:
+            refuse_shell_syntax(self.command)
+            self._port.require_free()
             command = fill_placeholders(self.command, self.address_text, self.name, seed)
             no_backtrace = {} if self.backtraces else {"RUST_BACKTRACE": "0"}
             self.process = Process(command, {**no_backtrace, **self.environment})
         self.starts += 1
         self.is_fresh = True
         answer = self._first_answer()
+        if self.process:
+            self._port.require_owner(self.process)
+            self._require_running()
         self._renew_probe_line()
         if self.starts == 1:
             self._identify(answer)
@@ -221,6 +233,8 @@ class Target(TargetLook):
         for neighbour in self.neighbours:
             neighbour.end()
         if self.process:
+            if self._port.is_indirect:  # SIGKILL would end only the wrapper
+                self.process.terminate(RELEASE_SECONDS)
             self.process.end()
             self.process = None
 
@@ -236,9 +250,7 @@ class Target(TargetLook):
         """Wait until the node answers a probe, and return the answer. Raises TargetDownError."""
         until = time.monotonic() + (START_SECONDS if self.command else self.patience)
         while (answer := self._ask(START_ASK if self.command else ASK_AGAIN)) is None:
-            if self.process and self.process.exit_code is not None:
-                last_line = printable(self.process.stderr().strip().rpartition("\n")[2]) or "it wrote nothing"
-                raise TargetDownError(f"the target ended at once, with exit code {self.process.exit_code}: {last_line}")
+            self._require_running()
             if time.monotonic() > until:
                 if self.starts > 1 and not self.command:
                     raise TargetDownError(
@@ -248,6 +260,12 @@ class Target(TargetLook):
                     f"nothing answers at {self.address_text}: is a node there, and does it listen at this address?"
                 )
         return answer
+
+    def _require_running(self) -> None:
+        """Raise TargetDownError if the process that was just started has ended."""
+        if self.process and (code := self.process.exit_code) is not None:
+            last_line = printable(self.process.stderr().strip().rpartition("\n")[2]) or "it wrote nothing"
+            raise TargetDownError(f"the target ended at once, with {describe_exit(code)}: {last_line}")
 
     def _identify(self, answer: bytes) -> None:
         """Set ``is_node``: True if a chitchat node sent this first answer. If so, learn its cluster_id and id."""
@@ -426,6 +444,8 @@ class Target(TargetLook):
         """Ask whether the target is alive. Return how it failed, or None. By default, use the target's patience."""
         started = time.monotonic()
         answer = self._ask(self.patience if patience is None else patience)
+        if self._port.is_indirect and self.process and self.process.exit_code is not None:
+            self._port.require_free()  # if the listener stays, it never was this command's node
         if answer is not None and not (self.process and self.process.has_panicked()):
             self.slowest = max(self.slowest, time.monotonic() - started)
             return None

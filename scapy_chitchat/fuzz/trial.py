@@ -3,12 +3,14 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable, Iterator, Sequence
 
 from scapy_chitchat.fuzz.amplifiers import smaller_amplifiers
 from scapy_chitchat.fuzz.finding import CampaignFinding
 from scapy_chitchat.fuzz.narrow import Narrower, grows
+from scapy_chitchat.fuzz.process import TargetDownError
 from scapy_chitchat.fuzz.registry import CaseMessages
 from scapy_chitchat.fuzz.target import Failure, Target
 from scapy_chitchat.fuzz.variation import raise_numbers, readdress
@@ -20,7 +22,7 @@ CONFIRM_SECONDS = 3.0
 """Seconds for which the reduced case is tried again at least, even if the time is up."""
 
 QUICK_SECONDS = 3.0
-"""Seconds to reduce a case that shows what the protocol allows to anybody: these findings are known of all nodes."""
+"""Seconds in which a campaign reduces a case that shows what the protocol allows to anybody."""
 
 AHEAD = 1000
 """How far to raise the versions of a case if the target may have written more since the case was made."""
@@ -35,29 +37,53 @@ NARROW_PATIENCE, PANIC_PATIENCE = 1.0, 0.4
 """Seconds without an answer after which a fresh target has failed: less for panics and exits, which show at once."""
 
 
+class _TimeUpError(Exception):
+    """There is no time for another start of the target."""
+
+
 def narrow_finding(
     finding: CampaignFinding,
     target: Target,
     history: CaseMessages = (),
     seconds: float = 30.0,
     tell: Callable[[str], None] = lambda doing: None,
+    limit: float = math.inf,
 ) -> None:
     """Reduce the case of a finding on fresh targets, and count how often the reduced case fails.
 
     ``history``: all messages since the target was started, in case the last batch alone is not enough. ``seconds``: the
-    time for reducing. ``tell``: called with a text about what is being done.
+    time for reducing. ``tell``: called with a text about what is being done. ``limit``: the seconds for everything,
+    including the tries before and after reducing. If either time runs out, the finding is ``unfinished``.
     """
-    trial = Trial(target, finding)
+    trial = Trial(target, finding, time.monotonic() + limit)
+    finding.unfinished = False
+    try:
+        _narrow(trial, history, seconds, tell)
+    except _TimeUpError:
+        finding.unfinished = True
+        if not finding.tries and trial.last_failing:
+            finding.messages, finding.tries, finding.reproduced = trial.last_failing, 1, 1
+        elif not finding.tries:  # the last batch alone may not be enough
+            finding.messages = history or finding.messages
+        finding.stderr = trial.stderr or finding.stderr
+
+
+def _narrow(trial: Trial, history: CaseMessages, seconds: float, tell: Callable[[str], None]) -> None:
+    finding, target = trial.finding, trial.target
     patience = target.patience  # a busy target answers late
     if finding.kind in ENDS and not finding.is_restart:
         patience = NARROW_PATIENCE if finding.is_silence else PANIC_PATIENCE
     tries = 0
-    until = time.monotonic() + (min(seconds, QUICK_SECONDS) if finding.by_design else seconds)
+    until = time.monotonic() + seconds
+
+    def has_time() -> bool:
+        finding.unfinished = time.monotonic() >= until
+        return not finding.unfinished
 
     def fails(messages: CaseMessages) -> bool:
         nonlocal tries
         tries += 1
-        tell(f"narrowing {finding.group}: {len(messages)} messages, try {tries}")
+        tell(f"reducing, try {tries}: {finding.title}")
         return trial.fails(messages, patience)
 
     candidates = filter(None, _candidates(finding, history))
@@ -71,7 +97,7 @@ def narrow_finding(
     if start is not None and finding.kind == "amplification":  # the smallest known messages show the same
         steps = [*smaller_amplifiers(fails), start]
     elif start is not None:
-        narrower = Narrower(start, fails, lambda: time.monotonic() < until, writes=finding.kind not in ENDS)
+        narrower = Narrower(start, fails, has_time, writes=finding.kind not in ENDS)
         try:
             narrower.narrow()
         finally:
@@ -96,11 +122,11 @@ def _confirm(
     for messages in cases:
         finding.messages, finding.tries, finding.reproduced = messages, 0, 0
         for _ in range(FIRM_TRIES):
-            if finding.tries and time.monotonic() > until:
+            if finding.tries and (time.monotonic() > until or not trial.has_time):
                 break  # each try may take seconds, and the time is up
-            tell(f"confirming {finding.group}")
-            finding.tries += 1
+            tell(f"confirming: {finding.title}")
             finding.reproduced += trial.fails(messages, patience)
+            finding.tries += 1
             if not finding.confirmed and messages is not cases[-1]:
                 break  # a larger case may fail every time
         if finding.confirmed:
@@ -127,7 +153,11 @@ def _candidates(finding: CampaignFinding, history: CaseMessages) -> Iterator[Cas
 class Trial:
     """Tries cases of a finding: sends them to fresh targets, and checks whether these fail in the same way."""
 
-    def __init__(self, target: Target, finding: CampaignFinding) -> None:
+    def __init__(self, target: Target, finding: CampaignFinding, deadline: float = math.inf) -> None:
+        """``deadline``: the value of ``time.monotonic`` by which the last start must be over."""
+        self._deadline = deadline
+        self.last_failing: CaseMessages = ()
+        """The last case that made a target fail as the finding did."""
         self.target = target
         self.finding = finding
         self.stderr = ""
@@ -139,12 +169,17 @@ class Trial:
         self.took = 0.0
         """Seconds of the last try, without the start."""
 
+    @property
+    def has_time(self) -> bool:
+        """True if another target can be started before the deadline."""
+        return time.monotonic() + self.target.start_seconds < self._deadline
+
     def fails(self, messages: CaseMessages, patience: float) -> bool:
         """Return True if a fresh target fails after these messages in the same way as the finding."""
         failure = self.failure(messages, patience)
         if failure is None or failure.group != self.finding.group:
             return False
-        self.stderr = failure.stderr
+        self.stderr, self.last_failing = failure.stderr, messages
         return True
 
     def fails_alone(self, seconds: float, tries: int = 1) -> bool:
@@ -154,9 +189,14 @@ class Trial:
 
     def failure(self, messages: CaseMessages, patience: float | None = None) -> Failure | None:
         """Send the messages to a fresh target, and return how it fails, or None if it does not."""
+        if not self.has_time:
+            raise _TimeUpError
         self.target.start()
+        is_stored_case = messages is self.finding.messages
         messages = readdress(messages, self.finding, self.target.context)
         if not self.target.may_hear(messages):
+            if is_stored_case and not self.last_failing:
+                raise TargetDownError("the case was not sent, because it names other machines: see --allow-remote")
             return None
         started = time.monotonic()
         self.target.send(messages, patience)

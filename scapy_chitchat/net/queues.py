@@ -20,22 +20,34 @@ class Queue(NamedTuple):
     """Datagrams that were dropped since the socket was opened, because the queue was full."""
 
 
+class _Socket(NamedTuple):
+    place: str
+    """The address, as in /proc."""
+    queue: Queue
+    inode: int
+
+
 def queue_at(address: Address) -> Queue | None:
     """Return the receive queue of the socket at an address of this machine, or None if /proc lists no such socket."""
     found = _listening(address)
     if not found:
         return None
-    return Queue(max(queue.waiting for _, queue in found), sum(queue.dropped for _, queue in found))
+    return Queue(max(each.queue.waiting for each in found), sum(each.queue.dropped for each in found))
+
+
+def sockets_at(address: Address) -> set[int]:
+    """Return the inodes of the sockets that may receive datagrams to an address of this machine; none without /proc."""
+    return {each.inode for each in _listening(address)}
 
 
 def listens_for_all(address: Address) -> bool:
     """Return True if the socket at an address of this machine listens at all addresses, as with ``0.0.0.0``."""
-    found = [place for place, _ in _listening(address)]
+    found = [each.place for each in _listening(address)]
     return bool(found) and all(int(place.partition(":")[0], 16) == 0 for place in found)
 
 
-def _listening(address: Address) -> list[tuple[str, Queue]]:
-    """Return the sockets that may receive datagrams to ``address``: the address of each, as in /proc, and its queue."""
+def _listening(address: Address) -> list[_Socket]:
+    """Return the sockets that may receive datagrams to ``address``."""
     host, port = str(address[0]).partition("%")[0], int(address[1])
     places = {f"{_hex(raw)}:{port:04X}" for raw in (address_bytes(host), bytes(4), bytes(16))}
     if ":" not in host:
@@ -49,14 +61,14 @@ def _hex(raw: bytes) -> str:
     return "".join(f"{word:08X}" for word in struct.unpack(f"={len(raw) // 4}I", raw))
 
 
-def _listed(table: Path, places: set[str]) -> list[tuple[str, Queue]]:
+def _listed(table: Path, places: set[str]) -> list[_Socket]:
     try:
         lines = table.read_text().splitlines()[1:]
     except OSError:
         return []
     found = []
     for line in lines:
-        _, local, remote, _, queues, *_, dropped = line.split()
+        _, local, remote, _, queues, _, _, _, _, inode, *_, dropped = line.split()
         if local in places and remote.endswith(":0000"):  # not connected: it receives from everybody
-            found.append((local, Queue(int(queues.partition(":")[2], 16), int(dropped))))
+            found.append(_Socket(local, Queue(int(queues.partition(":")[2], 16), int(dropped)), int(inode)))
     return found

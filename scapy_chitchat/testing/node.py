@@ -38,7 +38,11 @@ class NodeUnderTest:
             raise ValueError(f"{command!r} has no {{listen}}: put it where the command has the node's address")
         self._target = Target(free_address(("127.0.0.1", 0)), command, cluster_id, patience)
         self._findings = findings
-        self._target.start()
+        try:
+            self._target.start()
+        except BaseException:
+            self._target.close()
+            raise
 
     @property
     def address(self) -> str:
@@ -69,18 +73,19 @@ class NodeUnderTest:
 
         ``cases``: the cases, or how many to generate with ``seed`` and ``strategies``. ``known``: findings that are no
         failure, by place or symptom, with wildcards. ``state``: True to check the node's state and costs, too. Raises
-        ValueError if all cases contain addresses of other machines.
+        ValueError if there is no case, or if all contain addresses of other machines.
         """
         self._target.oracles = all_oracles() if state else ()
         count = cases if isinstance(cases, int) else None
         plan = Plan(seed, tuple(strategies), count, stop_on_first=True, known=Known(known))
         campaign = Campaign(self._target, plan, self._findings / f"{time.time_ns()}")
-        if isinstance(cases, int):
+        if count is not None and count > 0:
             campaign.run()
-        else:
+        elif not isinstance(cases, int):
             campaign.run_cases(case if isinstance(case, Case) else _as_case(case) for case in cases)
-        if campaign.progress.kept_back and not campaign.progress.cases:
-            raise ValueError("nothing was sent: all cases name addresses beyond this machine's loopback")
+        if not campaign.progress.cases:
+            why = "all cases name addresses beyond this machine's loopback"
+            raise ValueError(f"nothing was sent: {why if campaign.progress.kept_back else 'there is no case'}")
         findings = [finding for finding in campaign.progress.findings if finding.fails]
         assert not findings, "\n".join(map(_describe, findings))
         return campaign.progress
@@ -99,9 +104,9 @@ class NodeUnderTest:
 
 
 def _describe(finding: CampaignFinding) -> str:
-    place = f", at {finding.group}" if finding.group != finding.symptom else ""
+    text = f" ({finding.symptom})" if finding.group != finding.symptom else ""
     tried = f"reproduced {finding.reproduced} of {finding.tries}"
-    return printable(f"{finding.symptom}{place}: {tried}, {len(finding.messages)} messages in {finding.folder}")
+    return printable(f"{finding.title}{text}: {tried}, {len(finding.messages)} messages in {finding.folder}")
 
 
 def _as_case(messages: CaseMessages | bytes) -> Case:

@@ -49,6 +49,8 @@ def minimize(
     status.clear()
     print(f"{before} became {_size(finding)}")
     print(f"failed {finding.reproduced} of {counted(finding.tries, 'time')}")
+    if finding.unfinished:
+        print("the time ran out before the case was fully reduced: run this again, or with a longer --time")
     return code or (BAD_INPUT if finding.reproduced else 0)
 
 

@@ -9,6 +9,7 @@ from scapy_chitchat.cli.common import counted
 from scapy_chitchat.fuzz.campaign import Campaign, CampaignProgress
 from scapy_chitchat.fuzz.coverage.explorer import Explorer
 from scapy_chitchat.fuzz.finding import CampaignFinding
+from scapy_chitchat.fuzz.titles import title_of
 from scapy_chitchat.net.text import printable
 
 
@@ -25,9 +26,9 @@ def summary(campaign: Campaign) -> Iterable[str]:
     """Yield the lines about a campaign: what was run, and what was found."""
     progress = campaign.progress
     yield (
-        f"{counted(progress.cases, 'case')}, {counted(progress.messages, 'message')} in {progress.seconds:.0f} s, "
-        f"{progress.narrowing:.0f} s of it to start nodes and reduce cases; "
-        f"{progress.rate:,.0f} cases per second otherwise"
+        f"{counted(progress.cases, 'case')}, {counted(progress.messages, 'message')} in {progress.seconds:.0f} s: "
+        f"{progress.sending:.0f} s for cases ({progress.rate:,.0f} per second), "
+        f"{progress.starting:.0f} s to restart the node, {progress.reducing:.0f} s to reduce findings"
     )
     if progress.by_strategy:
         yield "  " + ", ".join(f"{name} {count:,}" for name, count in progress.by_strategy.most_common())
@@ -47,28 +48,29 @@ def _about_target(campaign: Campaign) -> Iterable[str]:
     elif not target.knows_cluster:
         yield "  the cluster_id is not known, so the node refused all Syns: give it with --cluster-id"
     if target.command:
-        yield f"  the node was started {counted(target.starts, 'time')}"
+        yield f"  the node was started {counted(target.starts, 'time')}, the last time in {target.start_seconds:.2f} s"
     yield f"  the slowest answer took {target.slowest:.2f} s"
 
 
 def _all_findings(campaign: Campaign) -> Iterable[str]:
     """Yield several lines about each new finding, and one about each that is known or allowed by the protocol."""
     progress = campaign.progress
-    new = [finding for finding in progress.findings if finding.fails]
+    numbered = list(enumerate(progress.findings, 1))  # as their folders are
+    new = [(number, finding) for number, finding in numbered if finding.fails]
     yield f"{_count_findings(progress)}:" if new else "no findings"
-    for number, finding in enumerate(new, 1):
+    for number, finding in new:
         yield from _about_finding(number, finding)
-    known = [finding for finding in progress.findings if finding.known]
-    by_design = [finding for finding in progress.findings if finding.by_design and not finding.known]
+    known = [(number, finding) for number, finding in numbered if finding.known]
+    by_design = [(number, finding) for number, finding in numbered if finding.by_design and not finding.known]
     for title, others in (("known", known), ("allowed by the protocol", by_design)):
         if others:
             yield f"{title}:"
-        for finding in others:
-            yield f"  {printable(finding.group)}; seen {counted(finding.seen, 'time')}; {printable(finding.folder)}"
+        for number, finding in others:
+            yield printable(f"  {number}. {finding.title}; seen {counted(finding.seen, 'time')}; {finding.folder}")
     if progress.suspicions:
         yield "not reproduced on a fresh node:"
     for group, times in progress.suspicions.items():
-        yield f"  {printable(group)}; {counted(times, 'time')}"
+        yield f"  {printable(title_of(group))}; {counted(times, 'time')}"
     if unmet := campaign.plan.known.unmet(finding.group for finding in progress.findings):
         yield f"known findings that did not occur: {', '.join(map(printable, unmet))}"
 
@@ -81,7 +83,7 @@ def _count_findings(progress: CampaignProgress) -> str:
 def _about_finding(number: int, finding: CampaignFinding) -> Iterable[str]:
     tried = f"reproduced {finding.reproduced} of {finding.tries}" if finding.tries else "not tried again"
     first = f"{finding.strategy}, after {finding.after_seconds:.0f} s"
-    yield f"  {number}. {printable(finding.group)}"
+    yield f"  {number}. {printable(finding.title)}"
     if finding.group != finding.symptom:
         yield f"     {printable(finding.symptom[:160])}"
     if finding.is_restart:
@@ -89,6 +91,8 @@ def _about_finding(number: int, finding: CampaignFinding) -> Iterable[str]:
     size = f"{counted(len(finding.messages), 'message')}, {counted(finding.size, 'byte')}"
     yield f"     {size}; {tried}; seen {counted(finding.seen, 'time')}"
     yield f"     found by {first}; {printable(finding.folder)}"
+    if finding.unfinished:
+        yield f"     not fully reduced; finish with: {printable(finding.minimize_command)}"
 
 
 def lines_reached(explorer: Explorer) -> Iterable[str]:

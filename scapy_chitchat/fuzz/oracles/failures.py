@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""All failures that oracles can find, with the sentences of the reports. docs/oracles.md explains each.
+"""All failures that oracles can find, with their groups. docs/oracles.md explains each.
 
-The sentences never change, because users list them as known findings.
+The groups never change, because users list them as known findings. titles.py has the sentences for reports.
 """
 
 from __future__ import annotations

@@ -1,0 +1,66 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Checks that the listener at a node's address is the node that the fuzzer started. Nothing is sent for this."""
+
+from __future__ import annotations
+
+import errno
+import socket
+import time
+
+from scapy_chitchat.fuzz.process import Process, TargetDownError
+from scapy_chitchat.net.addresses import join_address
+from scapy_chitchat.net.queues import sockets_at
+from scapy_chitchat.net.udp import Address
+
+RELEASE_SECONDS = 5.0
+"""The longest time that a node may take to release its port after its command has ended."""
+
+
+class NodePort:
+    """The UDP port at which nodes are started, one after the other."""
+
+    def __init__(self, address: Address) -> None:
+        self.is_indirect = False
+        """True if a process that is no descendant of the command listens for the node, as with ``docker run -p``."""
+        self._address = address
+        self._was_direct = False
+        self._was_used = False
+        self._unrelated: set[int] = set()
+        """Sockets with the same port number that get nothing for this address, such as those for IPv6 only."""
+
+    def require_free(self) -> None:
+        """Raise TargetDownError if the port is in use. A node that was just ended gets time to release it."""
+        until = time.monotonic() + (RELEASE_SECONDS if self._was_used else 0.0)
+        while self._is_taken():
+            if time.monotonic() >= until:
+                raise self._taken_error()
+            time.sleep(0.002)
+        self._was_used = True
+        self._unrelated = sockets_at(self._address)
+
+    def require_owner(self, process: Process) -> None:
+        """Raise TargetDownError if another process has bound the port while ``process`` was starting."""
+        listening = sockets_at(self._address) - self._unrelated
+        own = listening & process.sockets()
+        others = listening - own
+        self._was_direct |= bool(own)
+        if self._was_direct and others and process.exit_code is None and others & sockets_at(self._address):
+            raise self._taken_error()
+        self.is_indirect = not self._was_direct
+
+    def _is_taken(self) -> bool:
+        """Return True if the port cannot be bound, also because of a socket at 0.0.0.0 or ::, or with SO_REUSEPORT."""
+        with socket.socket(socket.AF_INET6 if ":" in self._address[0] else socket.AF_INET, socket.SOCK_DGRAM) as test:
+            try:
+                test.bind(self._address)
+            except OSError as error:  # other errors: a privileged port, or the address of another machine
+                return error.errno == errno.EADDRINUSE or (
+                    error.errno == errno.EACCES and bool(sockets_at(self._address))
+                )
+        return False
+
+    def _taken_error(self) -> TargetDownError:
+        who = "another process, or a node that outlived its command," if self.is_indirect else "another process"
+        return TargetDownError(
+            f"{who} listens at {join_address(*self._address[:2])}: stop it, or start the node at another address"
+        )
