@@ -168,6 +168,8 @@ class Campaign:
         self._fatal: Counter[str] = Counter()
         """The number of batches after which the target was down, by strategy."""
         self._needs_start = False
+        self._end = math.inf
+        """The seconds after which ``run`` sends no more cases."""
         self._history: list[bytes] = []
         self._cases_since_start = 0
         self._next_send = 0.0
@@ -176,6 +178,7 @@ class Campaign:
         """Send cases until the plan is done, or until the first finding if the plan says so. Raises TargetDownError."""
         self._start_target()
         self.progress.started, self.progress.narrowing = time.monotonic(), 0.0
+        self._end = math.inf if self.plan.seconds is None else self.plan.seconds
         if is_reachable(self.target.address):
             self._warn("other machines reach the target: let it listen at 127.0.0.1 only")
         self.target.context = with_captured(self.target.context, self._captured)
@@ -224,7 +227,7 @@ class Campaign:
         return self.plan.stop_on_first and any(finding.fails for finding in self.progress.findings)
 
     def _is_over(self) -> bool:
-        is_time_up = self.plan.seconds is not None and self.progress.seconds >= self.plan.seconds
+        is_time_up = self.progress.seconds >= self._end
         return is_time_up or (self.plan.cases is not None and self.progress.cases >= self.plan.cases)
 
     def _start_target(self) -> None:
@@ -271,17 +274,20 @@ class Campaign:
         """Choose the strategy of the next batch. Return its name, and the largest number of cases for the batch."""
         untried = [name for name in self._weights if self._times_chosen[name] < STRATEGIES[name].single_cases]
         if self._saves_starts():
-            names = [name for name in self._weights if not STRATEGIES[name].single_cases] or list(self._weights)
-            fewest = min(self._fatal[name] for name in names)
-            strategy = self._chooser.weighted(
-                [(self._weights[name], name) for name in names if self._fatal[name] == fewest]
-            )
+            strategy = self._safe_strategy()
         elif untried and self._chooser.chance(UNTRIED_SHARE):
             strategy = self._chooser.pick(untried)
         else:
             strategy = self._chooser.weighted([(weight, name) for name, weight in self._weights.items()])
         self._times_chosen[strategy] += 1
         return strategy, self._batch_sizes[strategy]
+
+    def _safe_strategy(self) -> str:
+        """Return a strategy that is unlikely to cost a restart: the more cases the target survived, the likelier."""
+        names = [name for name in self._weights if not STRATEGIES[name].single_cases] or list(self._weights)
+        fewest = min(self._fatal[name] for name in names)
+        sent = self.progress.by_strategy
+        return self._chooser.weighted([(1 + sent[name], name) for name in names if self._fatal[name] == fewest])
 
     def _context_for(self, strategy: str) -> Context:
         """Return the target's ids. If ``learns`` is set for the strategy, add the target's digest and the corpus."""
@@ -317,7 +323,12 @@ class Campaign:
         else:
             with self._reducing():
                 self._add_finding(failure, batch, earlier, self.target.context)
-        self._start_target()
+        self._restart_unless_late()
+
+    def _restart_unless_late(self) -> None:
+        """Start a fresh target, except after the end of the plan's time, when it would get no case."""
+        if not (self.target.command and self.progress.seconds >= self._end):
+            self._start_target()
 
     @contextmanager
     def _reducing(self) -> Iterator[None]:
@@ -373,7 +384,7 @@ class Campaign:
             self.progress.suspicions[failure.group] += 1
         self._needs_start = True
         if self.target.starts > starts or not self._saves_starts():
-            self._start_target()
+            self._restart_unless_late()
 
     def _is_kept(self, finding: CampaignFinding, run_seconds: float) -> bool:
         """Return True if a finding is kept, although its case did not fail in every try.

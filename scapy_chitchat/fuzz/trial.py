@@ -64,7 +64,7 @@ def narrow_finding(
         if not finding.tries and trial.last_failing:
             finding.messages, finding.tries, finding.reproduced = trial.last_failing, 1, 1
         elif not finding.tries:  # the last batch alone may not be enough
-            finding.messages = history or finding.messages
+            finding.messages, finding.tries = history or finding.messages, min(trial.tries, 1)
         finding.stderr = trial.stderr or finding.stderr
 
 
@@ -156,6 +156,8 @@ class Trial:
     def __init__(self, target: Target, finding: CampaignFinding, deadline: float = math.inf) -> None:
         """``deadline``: the value of ``time.monotonic`` by which the last start must be over."""
         self._deadline = deadline
+        self.tries = 0
+        """The number of cases that were sent."""
         self.last_failing: CaseMessages = ()
         """The last case that made a target fail as the finding did."""
         self.target = target
@@ -198,6 +200,7 @@ class Trial:
             if is_stored_case and not self.last_failing:
                 raise TargetDownError("the case was not sent, because it names other machines: see --allow-remote")
             return None
+        self.tries += 1
         started = time.monotonic()
         self.target.send(messages, patience)
         failure = self.target.failure(patience)

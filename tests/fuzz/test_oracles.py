@@ -29,6 +29,7 @@ from scapy_chitchat.fuzz.pause import Pause
 from scapy_chitchat.fuzz.process import fill_placeholders
 from scapy_chitchat.fuzz.registry import CaseMessages, Strategy
 from scapy_chitchat.fuzz.target import Failure, Target
+from scapy_chitchat.fuzz.titles import TITLES
 from scapy_chitchat.fuzz.trial import narrow_finding
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.records.classes import Ack, BadCluster, KeyValueOp, Message, SetMaxVersionOp, Syn
@@ -101,7 +102,9 @@ def test_each_failure_is_explained() -> None:
     known = [failure for failure in vars(failures).values() if isinstance(failure, Failure)]
     known += failures.SPREADS.values()
     assert len(known) > 20
-    rows = {f"| {failure.kind}{', by design' if failure.by_design else ''} | {failure.symptom} |" for failure in known}
+    rows = {
+        f"| {one.kind}{', by design' * one.by_design} | {TITLES[one.group]} | `{one.group}` |" for one in known
+    }
     assert not {row for row in rows if row not in text}
 
 
