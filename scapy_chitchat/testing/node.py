@@ -104,9 +104,9 @@ class NodeUnderTest:
 
 
 def _describe(finding: CampaignFinding) -> str:
-    text = f" ({finding.symptom})" if finding.group != finding.symptom else ""
+    what = f"{finding.symptom}, at {finding.group}" if finding.group != finding.symptom else finding.title
     tried = f"reproduced {finding.reproduced} of {finding.tries}"
-    return printable(f"{finding.title}{text}: {tried}, {len(finding.messages)} messages in {finding.folder}")
+    return printable(f"{what}: {tried}, {len(finding.messages)} messages in {finding.folder}")
 
 
 def _as_case(messages: CaseMessages | bytes) -> Case:
