@@ -26,6 +26,7 @@ from scapy_chitchat.fuzz.messages import ack, entry, section, syn_ack
 from scapy_chitchat.fuzz.oracles import failures, watched_target
 from scapy_chitchat.fuzz.oracles.witness import KEYS, Witness
 from scapy_chitchat.fuzz.pause import Pause
+from scapy_chitchat.fuzz.port import NodePort
 from scapy_chitchat.fuzz.process import fill_placeholders
 from scapy_chitchat.fuzz.registry import CaseMessages, Strategy
 from scapy_chitchat.fuzz.target import Failure, Target
@@ -102,9 +103,7 @@ def test_each_failure_is_explained() -> None:
     known = [failure for failure in vars(failures).values() if isinstance(failure, Failure)]
     known += failures.SPREADS.values()
     assert len(known) > 20
-    rows = {
-        f"| {one.kind}{', by design' * one.by_design} | {TITLES[one.group]} | `{one.group}` |" for one in known
-    }
+    rows = {f"| {one.kind}{', by design' * one.by_design} | {TITLES[one.group]} | `{one.group}` |" for one in known}
     assert not {row for row in rows if row not in text}
 
 
@@ -250,7 +249,14 @@ def lossy(node: int, share: float) -> Iterator[int]:
             opened_socket.close()
 
 
+@pytest.fixture
+def relay_allowed(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Lets a node start although the test's relay listens at the target's address."""
+    monkeypatch.setattr(NodePort, "require_free", lambda port: None)
+
+
 @pytest.mark.long
+@pytest.mark.usefixtures("relay_allowed")
 def test_loss_is_no_finding(peer: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     node = free_port()
     with lossy(node, 0.05) as port:
@@ -260,6 +266,7 @@ def test_loss_is_no_finding(peer: Path, tmp_path: Path, monkeypatch: pytest.Monk
 
 
 @pytest.mark.long
+@pytest.mark.usefixtures("relay_allowed")
 def test_a_lossy_network_neither_blames_the_node_nor_hides_what_is_wrong(peer: Path) -> None:
     """The owner of the witness tells again what was lost, as often as it takes."""
     node = free_port()

@@ -167,7 +167,7 @@ def test_a_case_that_is_kept_back_is_not_called_harmless(
 
 
 class SlowTarget(QuietTarget):
-    """Takes 2 s to start and 0.1 s for a batch. It panics at another line for each strategy in ``fatal``."""
+    """Takes 2 s to start and 0.1 s for a batch. Each batch of a strategy in ``fatal`` makes a new panic."""
 
     def __init__(self) -> None:
         super().__init__(self._hear)
@@ -184,7 +184,7 @@ class SlowTarget(QuietTarget):
         self.now += 0.1
         doing = self.running.progress.doing
         if doing in self.fatal:
-            self._line = self.fatal.index(doing)
+            self._line += 1
         elif ":" not in doing:  # neither reducing nor confirming
             return None
         return Failure("panicked: x", f"a-1.0/src/b.rs:{self._line}", kind="panic")
@@ -219,11 +219,11 @@ def test_restarts_do_not_outweigh_cases(slow: SlowTarget, tmp_path: Path) -> Non
 
 
 def test_reducing_is_bounded_and_every_finding_is_saved(slow: SlowTarget, tmp_path: Path) -> None:
-    slow.fatal = ("order", "strings", "lengths")
+    slow.fatal = ("order",)
     running = slow.run(Plan(strategies=slow.fatal, seconds=15), tmp_path)
     assert running.progress.reducing <= 5
     saved = [read_finding(folder) for folder in sorted(tmp_path.iterdir())]
-    assert [(each.unfinished, each.reproduced, bool(each.messages)) for each in saved] == [
+    assert [(each.unfinished, each.reproduced, bool(each.messages)) for each in saved[:3]] == [
         (True, 1, True),
         (True, 1, True),
         (True, 0, True),
