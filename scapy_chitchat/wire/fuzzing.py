@@ -23,6 +23,7 @@ _NODES = 8
 _ODD_LISTS = 0.4
 _EDGES = (2**16, 2**32, 2**63 - 1, 2**63, MAX_U64 - 1, MAX_U64)
 _DISCARD_PORT = 9
+_IDENTITY = ("node_id", "generation_id", "ip", "port")
 
 
 class Unset(list[Any]):
@@ -70,10 +71,19 @@ class RandItems(VolatileValue[list[Packet]]):
             yield item
 
 
+def introduce(digest: list[Packet], delta: Sequence[Packet], entry: type[Packet]) -> None:
+    """Add an item of layer ``entry`` to a random digest for most nodes of a delta, so that a node takes their keys."""
+    named = [[item.fields.get(name) for name in _IDENTITY] for item in digest]
+    for item in delta:
+        values = [item.fields.get(name) for name in _IDENTITY]
+        if digest and None not in values and values not in named and random.randrange(4):
+            digest.append(_item(entry, **dict(zip(_IDENTITY, values, strict=True))))
+
+
 def _identity(number: int) -> dict[str, Any]:
     """Return the ChitchatId of a made-up node. Nodes gossip to its address, so that is a port of this machine."""
     ip = f"127.66.0.{number + 1}" if number % 4 else "::1"
-    known = {"node_id": f"fuzz-{number}", "generation_id": 1} if random.randrange(8) else {}
+    known = {"node_id": f"fuzz-{number}", "generation_id": 1} if random.randrange(3) else {}
     return {**known, "ip": ip, "port": _DISCARD_PORT}
 
 

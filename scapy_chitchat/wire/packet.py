@@ -21,7 +21,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import cache
 from itertools import repeat
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar, cast
 
 from scapy.fields import AnyField, Field, PacketListField, RawVal, StrField
 from scapy.packet import NoPayload, Packet
@@ -30,7 +30,7 @@ from scapy.volatile import VolatileValue
 from scapy_chitchat.wire.conditions import ABSENT, BareField, inner, is_in
 from scapy_chitchat.wire.errors import BreakOff, UnbuildableError
 from scapy_chitchat.wire.fields import ODD_SHARE, NoteField, TagField, measured_by
-from scapy_chitchat.wire.fuzzing import Unset
+from scapy_chitchat.wire.fuzzing import Unset, introduce
 from scapy_chitchat.wire.headers import HEADER_SIZE
 from scapy_chitchat.wire.incomplete import explain_missing_bytes
 
@@ -293,6 +293,8 @@ class WirePacket(Packet):
                 if measured_by(field) and field.name not in kargs and not random.randrange(ODD_SHARE):
                     odd = field.randval()
                     kargs[field.name] = odd._fix() if isinstance(odd, VolatileValue) else odd
+            if {"digest", "delta"} <= kargs.keys() - self.fields.keys():
+                introduce(kargs["digest"], kargs["delta"], cast(Any, self.fieldtype["digest"]).cls)
         clone: WirePacket = super().clone_with(payload, **kargs)
         clone.as_read = self.as_read
         return clone
