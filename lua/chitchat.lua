@@ -31,106 +31,117 @@ local NAMES = {
 }
 
 local F = {
-  magic = ProtoField.uint16("chitchat.magic", "Magic", base.HEX, nil, nil, "The number that every message starts with."),
+  magic = ProtoField.uint16("chitchat.magic", "Magic", base.HEX, nil, nil, "The number that every message starts with. Nodes drop other datagrams."),
   version = ProtoField.uint8("chitchat.version", "Version", base.DEC, NAMES.version, nil, "The protocol version: 0, or 1 with compressed digests."),
   type = ProtoField.uint8("chitchat.type", "Type", base.DEC, NAMES.type, nil, "The type of the message: Syn, SynAck, Ack or BadCluster."),
-  digest_count = ProtoField.uint16("chitchat.digest_count", "Digest count", base.DEC, nil, nil, "How many items digest has."),
-  digest_blocks = ProtoField.none("chitchat.digest_blocks", "Digest blocks", "The compressed stream that holds digest, block by block."),
+  digest_count = ProtoField.uint16("chitchat.digest_count", "Digest Count", base.DEC, nil, nil, "The number of entries in the digest."),
+  digest_blocks = ProtoField.none("chitchat.digest_blocks", "Digest Blocks", "The compressed stream that holds the digest, block by block."),
   digest = ProtoField.none("chitchat.digest", "Digest", "How much the sender knows about each node, in the order of the message."),
-  cluster_id_len = ProtoField.uint16("chitchat.cluster_id_len", "Cluster ID len", base.DEC, nil, nil, "How many bytes cluster_id has."),
+  cluster_id_len = ProtoField.uint16("chitchat.cluster_id_len", "Cluster ID Length", base.DEC + base.UNIT_STRING, { " byte", " bytes" }, nil, "The length of the cluster ID in bytes."),
   cluster_id = ProtoField.string("chitchat.cluster_id", "Cluster ID", base.NONE, "The cluster of the sender; a node of another cluster answers BadCluster."),
-  delta_blocks = ProtoField.none("chitchat.delta_blocks", "Delta blocks", "The compressed stream that holds delta, block by block."),
+  delta_blocks = ProtoField.none("chitchat.delta_blocks", "Delta Blocks", "The compressed stream that holds the delta, block by block."),
   delta = ProtoField.none("chitchat.delta", "Delta", "The changes that the receiver lacks: sections, each beginning with a Node operation."),
   block = ProtoField.none("chitchat.block", "Block", "A block of a compressed stream. The last block consists of its type only."),
-  block_type = ProtoField.uint8("chitchat.block.type", "Block type", base.DEC, NAMES.block_type, nil, "Whether the data is compressed; the last block has no data."),
-  block_len = ProtoField.uint16("chitchat.block.len", "Len", base.DEC, nil, nil, "How many bytes data has."),
+  block_type = ProtoField.uint8("chitchat.block.type", "Type", base.DEC, NAMES.block_type, nil, "Whether the data is compressed; the last block has no data."),
+  block_len = ProtoField.uint16("chitchat.block.len", "Length", base.DEC + base.UNIT_STRING, { " byte", " bytes" }, nil, "The length of the data in bytes."),
   block_data = ProtoField.bytes("chitchat.block.data", "Data", base.NONE, "A piece of the stream, at most 16,384 bytes before compression."),
-  node_digest = ProtoField.none("chitchat.node_digest", "NodeDigest", "An entry of a digest: how much the sender knows about one node."),
-  node_digest_node_id_len = ProtoField.uint16("chitchat.node_digest.node_id_len", "NodeDigest node ID len", base.DEC, nil, nil, "How many bytes node_id has."),
-  node_digest_node_id = ProtoField.string("chitchat.node_digest.node_id", "NodeDigest node ID", base.NONE, "The name of the node; it stays the same after a restart."),
-  node_digest_generation_id = ProtoField.uint64("chitchat.node_digest.generation_id", "NodeDigest generation ID", base.DEC, nil, nil, "The run of the node: a later start has a higher number."),
-  node_digest_generation_time = ProtoField.absolute_time("chitchat.node_digest.generation_time", "NodeDigest generation time", base.UTC, "The generation ID as a date, where it counts seconds or nanoseconds since 1970."),
-  node_digest_ip_version = ProtoField.uint8("chitchat.node_digest.ip_version", "NodeDigest IP version", base.DEC, nil, nil, "Whether ip is an address of IPv4 or IPv6: 4 or 6."),
-  node_digest_ip = ProtoField.ipv4("chitchat.node_digest.ip", "NodeDigest IP", "The IP address of the node."),
-  node_digest_ipv6 = ProtoField.ipv6("chitchat.node_digest.ipv6", "NodeDigest IPv6", "The IP address of the node."),
-  node_digest_port = ProtoField.uint16("chitchat.node_digest.port", "NodeDigest port", base.DEC, nil, nil, "The UDP port of the node."),
+  node_digest = ProtoField.none("chitchat.node_digest", "Digest Entry", "An entry of a digest: how much the sender knows about one node."),
+  node_digest_node_id_len = ProtoField.uint16("chitchat.node_digest.node_id_len", "Node ID Length", base.DEC + base.UNIT_STRING, { " byte", " bytes" }, nil, "The length of the node ID in bytes."),
+  node_digest_node_id = ProtoField.string("chitchat.node_digest.node_id", "Node ID", base.NONE, "The name of the node; it stays the same after a restart."),
+  node_digest_generation_id = ProtoField.uint64("chitchat.node_digest.generation_id", "Generation ID", base.DEC, nil, nil, "Identifies one start of the node: a later start has a higher number."),
+  node_digest_generation_time = ProtoField.absolute_time("chitchat.node_digest.generation_time", "Generation Time", base.UTC, "The generation ID as a date, where it counts seconds or nanoseconds since 1970."),
+  node_digest_ip_version = ProtoField.uint8("chitchat.node_digest.ip_version", "IP Version", base.DEC, nil, nil, "The version of the IP address that follows: 4 or 6."),
+  node_digest_ip = ProtoField.ipv4("chitchat.node_digest.ip", "IP", "The IP address that the node advertises. Receivers send gossip to it."),
+  node_digest_ipv6 = ProtoField.ipv6("chitchat.node_digest.ipv6", "IPv6", "The IP address that the node advertises. Receivers send gossip to it."),
+  node_digest_port = ProtoField.uint16("chitchat.node_digest.port", "Port", base.DEC, nil, nil, "The UDP port that the node advertises. Receivers send gossip to it."),
   node_digest_heartbeat = ProtoField.uint64("chitchat.node_digest.heartbeat", "Heartbeat", base.DEC, nil, nil, "A counter of the node: while it rises, other nodes consider the node alive."),
-  node_digest_last_gc_version = ProtoField.uint64("chitchat.node_digest.last_gc_version", "NodeDigest last GC version", base.DEC, nil, nil, "The node's deleted keys up to this version have been garbage-collected."),
-  node_digest_max_version = ProtoField.uint64("chitchat.node_digest.max_version", "NodeDigest max version", base.DEC, nil, nil, "The highest version of the node's keys that the sender has."),
-  node_op = ProtoField.none("chitchat.node_op", "NodeOp", "The start of a section of a delta: the operations after it are about this node."),
-  node_op_tag = ProtoField.uint8("chitchat.node_op.tag", "NodeOp tag", base.DEC, NAMES.node_op_tag, nil, "Which kind of item this is."),
-  node_op_node_id_len = ProtoField.uint16("chitchat.node_op.node_id_len", "NodeOp node ID len", base.DEC, nil, nil, "How many bytes node_id has."),
-  node_op_node_id = ProtoField.string("chitchat.node_op.node_id", "NodeOp node ID", base.NONE, "The name of the node; it stays the same after a restart."),
-  node_op_generation_id = ProtoField.uint64("chitchat.node_op.generation_id", "NodeOp generation ID", base.DEC, nil, nil, "The run of the node: a later start has a higher number."),
-  node_op_generation_time = ProtoField.absolute_time("chitchat.node_op.generation_time", "NodeOp generation time", base.UTC, "The generation ID as a date, where it counts seconds or nanoseconds since 1970."),
-  node_op_ip_version = ProtoField.uint8("chitchat.node_op.ip_version", "NodeOp IP version", base.DEC, nil, nil, "Whether ip is an address of IPv4 or IPv6: 4 or 6."),
-  node_op_ip = ProtoField.ipv4("chitchat.node_op.ip", "NodeOp IP", "The IP address of the node."),
-  node_op_ipv6 = ProtoField.ipv6("chitchat.node_op.ipv6", "NodeOp IPv6", "The IP address of the node."),
-  node_op_port = ProtoField.uint16("chitchat.node_op.port", "NodeOp port", base.DEC, nil, nil, "The UDP port of the node."),
-  node_op_last_gc_version = ProtoField.uint64("chitchat.node_op.last_gc_version", "NodeOp last GC version", base.DEC, nil, nil, "The node's deleted keys up to this version have been garbage-collected."),
-  node_op_from_version_excluded = ProtoField.uint64("chitchat.node_op.from_version_excluded", "From version excluded", base.DEC, nil, nil, "The section has the changes after this version; 0: all key-values."),
-  key_value_op = ProtoField.none("chitchat.key_value_op", "KeyValueOp", "A changed key of the node whose section this is."),
-  key_value_op_node_id = ProtoField.string("chitchat.key_value_op.node_id", "KeyValueOp node ID", base.NONE, "The name of the node; it stays the same after a restart."),
-  key_value_op_generation_id = ProtoField.uint64("chitchat.key_value_op.generation_id", "KeyValueOp generation ID", base.DEC, nil, nil, "The run of the node: a later start has a higher number."),
-  key_value_op_tag = ProtoField.uint8("chitchat.key_value_op.tag", "KeyValueOp tag", base.DEC, NAMES.node_op_tag, nil, "Which kind of item this is."),
-  key_value_op_key_len = ProtoField.uint16("chitchat.key_value_op.key_len", "Key len", base.DEC, nil, nil, "How many bytes key has."),
-  key_value_op_key = ProtoField.string("chitchat.key_value_op.key", "Key", base.NONE, "The key."),
-  key_value_op_value_len = ProtoField.uint16("chitchat.key_value_op.value_len", "Value len", base.DEC, nil, nil, "How many bytes value has."),
-  key_value_op_value = ProtoField.string("chitchat.key_value_op.value", "Value", base.NONE, "The value."),
-  key_value_op_version = ProtoField.uint64("chitchat.key_value_op.version", "KeyValueOp version", base.DEC, nil, nil, "The version of this change; each change of a node gets the next number."),
+  node_digest_last_gc_version = ProtoField.uint64("chitchat.node_digest.last_gc_version", "Last GC Version", base.DEC, nil, nil, "The node's deleted keys up to this version have been garbage-collected."),
+  node_digest_max_version = ProtoField.uint64("chitchat.node_digest.max_version", "Max Version", base.DEC, nil, nil, "The highest version of the node's keys that the sender has."),
+  node_op = ProtoField.none("chitchat.node_op", "Section", "The start of a section of a delta: the operations after it are about this node."),
+  node_op_tag = ProtoField.uint8("chitchat.node_op.tag", "Tag", base.DEC, NAMES.node_op_tag, nil, "The kind of item that follows."),
+  node_op_node_id_len = ProtoField.uint16("chitchat.node_op.node_id_len", "Node ID Length", base.DEC + base.UNIT_STRING, { " byte", " bytes" }, nil, "The length of the node ID in bytes."),
+  node_op_node_id = ProtoField.string("chitchat.node_op.node_id", "Node ID", base.NONE, "The name of the node; it stays the same after a restart."),
+  node_op_generation_id = ProtoField.uint64("chitchat.node_op.generation_id", "Generation ID", base.DEC, nil, nil, "Identifies one start of the node: a later start has a higher number."),
+  node_op_generation_time = ProtoField.absolute_time("chitchat.node_op.generation_time", "Generation Time", base.UTC, "The generation ID as a date, where it counts seconds or nanoseconds since 1970."),
+  node_op_ip_version = ProtoField.uint8("chitchat.node_op.ip_version", "IP Version", base.DEC, nil, nil, "The version of the IP address that follows: 4 or 6."),
+  node_op_ip = ProtoField.ipv4("chitchat.node_op.ip", "IP", "The IP address that the node advertises. Receivers send gossip to it."),
+  node_op_ipv6 = ProtoField.ipv6("chitchat.node_op.ipv6", "IPv6", "The IP address that the node advertises. Receivers send gossip to it."),
+  node_op_port = ProtoField.uint16("chitchat.node_op.port", "Port", base.DEC, nil, nil, "The UDP port that the node advertises. Receivers send gossip to it."),
+  node_op_last_gc_version = ProtoField.uint64("chitchat.node_op.last_gc_version", "Last GC Version", base.DEC, nil, nil, "The node's deleted keys up to this version have been garbage-collected."),
+  node_op_from_version_excluded = ProtoField.uint64("chitchat.node_op.from_version_excluded", "From Version Excluded", base.DEC, nil, nil, "The section has the changes after this version; 0: all key-values."),
+  key_value_op = ProtoField.none("chitchat.key_value_op", "Key-Value", "A changed key of the node whose section this is."),
+  key_value_op_node_id = ProtoField.string("chitchat.key_value_op.node_id", "Node ID", base.NONE, "The name of the node; it stays the same after a restart."),
+  key_value_op_generation_id = ProtoField.uint64("chitchat.key_value_op.generation_id", "Generation ID", base.DEC, nil, nil, "Identifies one start of the node: a later start has a higher number."),
+  key_value_op_tag = ProtoField.uint8("chitchat.key_value_op.tag", "Tag", base.DEC, NAMES.node_op_tag, nil, "The kind of item that follows."),
+  key_value_op_key_len = ProtoField.uint16("chitchat.key_value_op.key_len", "Key Length", base.DEC + base.UNIT_STRING, { " byte", " bytes" }, nil, "The length of the key in bytes."),
+  key_value_op_key = ProtoField.string("chitchat.key_value_op.key", "Key", base.NONE, "The name of a key of the section's node. Only that node changes it."),
+  key_value_op_value_len = ProtoField.uint16("chitchat.key_value_op.value_len", "Value Length", base.DEC + base.UNIT_STRING, { " byte", " bytes" }, nil, "The length of the value in bytes."),
+  key_value_op_value = ProtoField.string("chitchat.key_value_op.value", "Value", base.NONE, "The value of the key in this version. It is empty for a deleted key."),
+  key_value_op_version = ProtoField.uint64("chitchat.key_value_op.version", "Version", base.DEC, nil, nil, "The version of this change; each change of a node gets the next number."),
   key_value_op_status = ProtoField.uint8("chitchat.key_value_op.status", "Status", base.DEC, NAMES.key_value_op_status, nil, "Set, Delete (a tombstone until it is collected) or DeleteAfterTtl (visible until it is collected)."),
-  set_max_version_op = ProtoField.none("chitchat.set_max_version_op", "SetMaxVersionOp", "The highest version of a node that has no key-values to send."),
-  set_max_version_op_node_id = ProtoField.string("chitchat.set_max_version_op.node_id", "SetMaxVersionOp node ID", base.NONE, "The name of the node; it stays the same after a restart."),
-  set_max_version_op_generation_id = ProtoField.uint64("chitchat.set_max_version_op.generation_id", "SetMaxVersionOp generation ID", base.DEC, nil, nil, "The run of the node: a later start has a higher number."),
-  set_max_version_op_tag = ProtoField.uint8("chitchat.set_max_version_op.tag", "SetMaxVersionOp tag", base.DEC, NAMES.node_op_tag, nil, "Which kind of item this is."),
-  set_max_version_op_max_version = ProtoField.uint64("chitchat.set_max_version_op.max_version", "SetMaxVersionOp max version", base.DEC, nil, nil, "The highest version of the node's keys."),
-  malformed_load = ProtoField.bytes("chitchat.malformed.load", "Bytes that cannot be read", base.NONE, "The rest of the message after the first error."),
-  trailing_data = ProtoField.bytes("chitchat.trailing_data", "Bytes after the message", base.NONE, "Nodes ignore them."),
+  set_max_version_op = ProtoField.none("chitchat.set_max_version_op", "Set Max Version", "The highest version of a node that has no key-values to send."),
+  set_max_version_op_node_id = ProtoField.string("chitchat.set_max_version_op.node_id", "Node ID", base.NONE, "The name of the node; it stays the same after a restart."),
+  set_max_version_op_generation_id = ProtoField.uint64("chitchat.set_max_version_op.generation_id", "Generation ID", base.DEC, nil, nil, "Identifies one start of the node: a later start has a higher number."),
+  set_max_version_op_tag = ProtoField.uint8("chitchat.set_max_version_op.tag", "Tag", base.DEC, NAMES.node_op_tag, nil, "The kind of item that follows."),
+  set_max_version_op_max_version = ProtoField.uint64("chitchat.set_max_version_op.max_version", "Max Version", base.DEC, nil, nil, "The highest version of the node's keys."),
+  malformed_load = ProtoField.bytes("chitchat.malformed.load", "Undecoded Data", base.NONE, "The rest of the message after the first error."),
+  trailing_data = ProtoField.bytes("chitchat.trailing_data", "Trailing Data", base.NONE, "Bytes after the end of the message. Nodes ignore them."),
+  finding = ProtoField.string("chitchat.finding", "Finding", base.NONE, "The code of an error or warning about the message, such as bad-utf8."),
+  finding_severity = ProtoField.string("chitchat.finding.severity", "Severity", base.NONE, "Error if a node drops the message, otherwise Warning or Note."),
+  finding_meaning = ProtoField.string("chitchat.finding.meaning", "Meaning", base.NONE, "What the expert item means for a node."),
   finding_detail = ProtoField.string("chitchat.finding.detail", "Detail", base.NONE, "The place, names or values that a finding is about."),
-  src_node = ProtoField.string("chitchat.src_node", "Source node", base.NONE, "The name of the sender, from digests."),
-  dst_node = ProtoField.string("chitchat.dst_node", "Destination node", base.NONE, "The name of the receiver, from digests."),
-  response_in = ProtoField.framenum("chitchat.response_in", "Response in", base.NONE, frametype.RESPONSE, nil, "The answer to this message."),
-  response_to = ProtoField.framenum("chitchat.response_to", "Response to", base.NONE, frametype.REQUEST, nil, "The message that this one answers."),
-  response_time = ProtoField.relative_time("chitchat.response_time", "Response time", "How long the answer took."),
-  near_datagram_limit = ProtoField.string("chitchat.near_datagram_limit", "Near datagram limit", base.NONE, "Deprecated: use chitchat.digest_near_limit."),
+  exchange = ProtoField.none("chitchat.exchange", "Exchange", "The two ends of this message, and its request and response."),
+  src_node = ProtoField.string("chitchat.src_node", "Source Node", base.NONE, "The node ID of the sender, learned from digests."),
+  dst_node = ProtoField.string("chitchat.dst_node", "Destination Node", base.NONE, "The node ID of the receiver, learned from digests."),
+  src = ProtoField.string("chitchat.src", "Source", base.NONE, "The node ID of the sender if it is known, otherwise its address and port."),
+  dst = ProtoField.string("chitchat.dst", "Destination", base.NONE, "The node ID of the receiver if it is known, otherwise its address and port."),
+  response_in = ProtoField.framenum("chitchat.response_in", "Response In", base.NONE, frametype.RESPONSE, nil, "The response to this message is in this frame."),
+  response_to = ProtoField.framenum("chitchat.response_to", "Request In", base.NONE, frametype.REQUEST, nil, "This is the response to the message in this frame."),
+  response_time = ProtoField.relative_time("chitchat.response_time", "Response Time", "The time between the request and this response."),
+  near_datagram_limit = ProtoField.string("chitchat.near_datagram_limit", "Near Datagram Limit", base.NONE, "Deprecated: use chitchat.digest_near_limit."),
+  node_id = ProtoField.string("chitchat.node_id", "Node ID", base.NONE, "The sender, the receiver, or a node in the digest or the delta."),
+  digest_entries = ProtoField.uint32("chitchat.digest_entries", "Digest Entries", base.DEC, nil, nil, "The number of nodes in the digest, in V0 and V1."),
 }
 PROTOCOL.fields = F
 
 -- What there is to say of a message: the same findings, by the same names, as everywhere else.
 local EXPERTS = {}
-local function finding(code, severity, text)
+local function finding(code, level, group, severity, summary, meaning)
   local name = "chitchat." .. string.gsub(code, "-", "_")
-  local is_error = severity == "ERROR"
-  local group = is_error and expert.group.MALFORMED or expert.group.PROTOCOL
-  local registered = ProtoExpert.new(name, text, group, expert.severity[severity])
-  EXPERTS[code] = { expert = registered, is_error = is_error, severity = severity, text = text }
+  EXPERTS[code] = {
+    expert = ProtoExpert.new(name, summary, expert.group[group], expert.severity[level]),
+    is_error = level == "ERROR", is_finding = group == "MALFORMED" or group == "PROTOCOL",
+    severity = level, severity_name = severity, summary = summary, text = meaning,
+  }
 end
-finding("bad-magic", "ERROR", "The magic number is not chitchat's: a node drops the message.")
-finding("too-short", "ERROR", "The message is shorter than the header: a node drops the message.")
-finding("bad-version", "ERROR", "The protocol version is unknown to nodes up to 0.13: they drop the message.")
-finding("bad-type", "ERROR", "The message type is unknown: a node drops the message.")
-finding("bad-zstd", "ERROR", "A block cannot be decompressed to at most 65,535 bytes: a node drops the message.")
-finding("bad-tag", "ERROR", "The type of an operation is unknown: a node drops the message.")
-finding("bad-block-type", "ERROR", "The type of a block is unknown: a node drops the message.")
-finding("field-short", "ERROR", "The message or a compressed stream ends within a field: a node drops the message.")
-finding("bad-ip-version", "ERROR", "The IP version of an address is neither 4 nor 6: a node drops the message.")
-finding("bad-status", "ERROR", "The deletion status of a key-value is unknown: a node drops the message.")
-finding("string-short", "ERROR", "A string is longer than the rest of the message: a node drops the message.")
-finding("bad-utf8", "ERROR", "A string is not valid UTF-8: a node drops the message.")
-finding("block-short", "ERROR", "A block is longer than the rest of the message: a node drops the message.")
-finding("no-node", "ERROR", "An operation comes before the first Node operation: a node drops the message.")
-finding("duplicate-node", "ERROR", "The delta has two sections about the same node: a node drops the message.")
-finding("version-order", "ERROR", "The versions in a section do not rise: a node drops the message.")
-finding("trailing-bytes", "WARN", "There are bytes after the end of the message: a node ignores them.")
-finding("duplicate-digest", "WARN", "A node is in the digest twice: the receiver uses the last entry.")
-finding("unsorted-digest", "NOTE", "The digest is not sorted by node: it was not written by a chitchat node.")
-finding("digest-near-limit", "WARN", "The digest nearly fills a datagram: above 65,403 bytes, a Syn can make nodes up to 0.13 panic and stop gossiping. Before that, set all nodes to V1 or shorten their node_ids.")
-finding("non-ascii-key", "WARN", "A key starts with a non-ASCII character: nodes up to 0.13 panic and stop gossiping.")
-finding("lowered-max-version", "WARN", "A SetMaxVersion is lower than a version before it in its section: nodes up to 0.13 panic and stop gossiping.")
-finding("reset", "NOTE", "A section starts again from version 0 after garbage collection: receivers with an older copy discard it.")
-finding("cut", "WARN", "The capture has only the first part of the datagram: the rest cannot be checked.")
-finding("stream-limit", "WARN", "The stream is larger than scapy-chitchat decompresses: the rest cannot be checked.")
-finding("legacy-zstd", "WARN", "A block in a format of zstd before 0.8, which a node reads and this dissector does not: no verdict.")
+finding("bad-magic", "ERROR", "MALFORMED", "Error", "Bad magic number", "The magic number is not chitchat's: a node drops the message.")
+finding("too-short", "ERROR", "MALFORMED", "Error", "Message shorter than header", "The message is shorter than the header: a node drops the message.")
+finding("bad-version", "ERROR", "MALFORMED", "Error", "Unknown protocol version", "The protocol version is unknown to nodes up to 0.13: they drop the message.")
+finding("bad-type", "ERROR", "MALFORMED", "Error", "Unknown message type", "The message type is unknown: a node drops the message.")
+finding("bad-zstd", "ERROR", "MALFORMED", "Error", "Decompression failed", "A block cannot be decompressed to at most 65,535 bytes: a node drops the message.")
+finding("bad-tag", "ERROR", "MALFORMED", "Error", "Unknown operation", "The type of an operation is unknown: a node drops the message.")
+finding("bad-block-type", "ERROR", "MALFORMED", "Error", "Unknown block type", "The type of a block is unknown: a node drops the message.")
+finding("field-short", "ERROR", "MALFORMED", "Error", "Field exceeds message", "The message or a compressed stream ends within a field: a node drops the message.")
+finding("bad-ip-version", "ERROR", "MALFORMED", "Error", "Unknown IP version", "The IP version of an address is neither 4 nor 6: a node drops the message.")
+finding("bad-status", "ERROR", "MALFORMED", "Error", "Unknown key status", "The deletion status of a key-value is unknown: a node drops the message.")
+finding("string-short", "ERROR", "MALFORMED", "Error", "String exceeds message", "A string is longer than the rest of the message: a node drops the message.")
+finding("bad-utf8", "ERROR", "MALFORMED", "Error", "Invalid UTF-8", "A string is not valid UTF-8: a node drops the message.")
+finding("block-short", "ERROR", "MALFORMED", "Error", "Block exceeds message", "A block is longer than the rest of the message: a node drops the message.")
+finding("no-node", "ERROR", "MALFORMED", "Error", "Operation outside a section", "An operation comes before the first Node operation: a node drops the message.")
+finding("duplicate-node", "ERROR", "MALFORMED", "Error", "Duplicate section in delta", "The delta has two sections about the same node: a node drops the message.")
+finding("version-order", "ERROR", "MALFORMED", "Error", "Versions out of order", "The versions in a section do not rise: a node drops the message.")
+finding("trailing-bytes", "WARN", "PROTOCOL", "Warning", "Trailing bytes", "There are bytes after the end of the message: a node ignores them.")
+finding("duplicate-digest", "WARN", "PROTOCOL", "Warning", "Duplicate node in digest", "A node is in the digest twice: the receiver uses the last entry.")
+finding("unsorted-digest", "NOTE", "PROTOCOL", "Note", "Digest not sorted", "The digest is not sorted by node: it was not written by a chitchat node.")
+finding("digest-near-limit", "WARN", "PROTOCOL", "Warning", "Digest near size limit", "The digest nearly fills a datagram: above 65,403 bytes, a Syn can make nodes up to 0.13 panic and stop gossiping. Before that, set all nodes to V1 or shorten their node_ids.")
+finding("non-ascii-key", "WARN", "PROTOCOL", "Warning", "Non-ASCII key (node panics)", "A key starts with a non-ASCII character: nodes up to 0.13 panic and stop gossiping.")
+finding("lowered-max-version", "WARN", "PROTOCOL", "Warning", "Max version lowered (node panics)", "A SetMaxVersion is lower than a version before it in its section: nodes up to 0.13 panic and stop gossiping.")
+finding("reset", "NOTE", "PROTOCOL", "Note", "Node state reset", "A section starts again from version 0 after garbage collection: receivers with an older copy discard it.")
+finding("cut", "WARN", "PROTOCOL", "Warning", "Message truncated in capture", "The capture has only the first part of the datagram: the rest cannot be checked.")
+finding("stream-limit", "WARN", "PROTOCOL", "Warning", "Decompression limit reached", "The stream is larger than scapy-chitchat decompresses: the rest cannot be checked.")
+finding("legacy-zstd", "WARN", "PROTOCOL", "Warning", "Legacy zstd block not decoded", "A block in a format of zstd before 0.8, which a node reads and this dissector does not: no verdict.")
+finding("no-response", "WARN", "SEQUENCE", "Warning", "Response missing", "The capture has no response to this message.")
+finding("bad-cluster", "WARN", "RESPONSE_CODE", "Warning", "Cluster ID rejected", "The sender is in another cluster than the Syn named.")
 PROTOCOL.experts = (function()
   local registered = {}
   for _, each in pairs(EXPERTS) do
@@ -1511,9 +1522,7 @@ do
   end
 
   function recall(message)
-    if message.visible then
-      return
-    elseif message.pinfo.visited then
+    if message.pinfo.visited then
       message.known = KNOWN[message.pinfo.number]
       return
     end
@@ -1565,6 +1574,16 @@ PROTOCOL.init = forget_messages
 --
 -- What every generated dissector stands on: numbers and text out of bytes, findings, and the careful way through a layer.
 --
+-- How the parts skip and cache. Wireshark dissects a frame once when it loads the file, and again for each filter and click.
+--   * With a visible tree (a click, tshark -V), everything is read and shown.
+--   * Otherwise wanted() asks Wireshark which fields a filter, column or tap needs, and only those are added to the tree.
+--   * The first pass reads every list, for findings, node names and pairing (checks.lua, names.lua, conversation.lua).
+--   * For a message without findings, known.lua keeps the Info text and where each list ends. Later passes then skip a list
+--     unless one of its fields is wanted. A message with the same bytes as a recent one is skipped on the first pass, too.
+--   * A skipped list leaves no counts and no notes. So a field that is computed from lists goes into computed.lua, which
+--     turns skipping off whenever that field is wanted.
+--   * stream.lua caches decompressed blocks by their bytes. Texts, addresses and dates have small caches of their own.
+--
 -- A message's bytes are taken into a Lua string once, because reading a number from a string costs a fifth of what it costs
 -- to make a range and ask that. Ranges are made for the tree alone, always after the bounds were checked: an exception of
 -- Wireshark's that passes through Lua leaks call depth, and after a hundred of them Lua refuses to work.
@@ -1581,6 +1600,7 @@ local concat, min = table.concat, math.min
 local add, add_le, add_packet_field, referenced = TreeItem.add, TreeItem.add_le, TreeItem.add_packet_field, TreeItem.referenced
 local range = Tvb.range -- by its name it costs less than by calling the Tvb, most of all on 4.4
 local set_generated, set_len, set_text = TreeItem.set_generated, TreeItem.set_len, TreeItem.set_text
+local set_hidden = TreeItem.set_hidden
 
 -- Wireshark gives up on a frame with more than 1,000,000 items (its preference gui.max_tree_items), and a hundred thousand can
 -- take half a second (benchmarks/wireshark_mutations.py). A message of real nodes has fewer.
@@ -1687,7 +1707,39 @@ local function printable(text)
     text = gsub(text, "\226\128[\142\143\168-\174]", escaped) -- U+200E, U+200F, U+2028 to U+202E: marks, separators
     text = gsub(text, "\226\129[\166-\169]", escaped) -- U+2066 to U+2069: isolates
   end
-  return shortened and text .. "…" or text
+  return shortened and text .. "..." or text
+end
+
+-- "1 key", "2 keys"
+local function plural(count, noun)
+  return count .. " " .. noun .. (count == 1 and "" or "s")
+end
+
+local ADDRESS_TEXTS = { count = 0 } -- by the bytes of an address, which are never five
+
+-- An IP address of 4 or 16 bytes as it is written before a port: 10.0.0.1 or [::1].
+local function address_text(raw)
+  local text = ADDRESS_TEXTS[raw]
+  if not text then
+    if #raw == 4 then
+      text = format("%d.%d.%d.%d", byte(raw, 1, 4))
+    else
+      text = ":" .. gsub(raw, "..", function(group)
+        return format("%x:", big_endian(group, 0, 2))
+      end)
+      for zeros = 8, 2, -1 do -- the longest run of zeros is left out
+        local first, last = find(text, string.rep(":0", zeros) .. ":", 1, true)
+        if first then
+          text = sub(text, 1, first) .. sub(text, last)
+          break
+        end
+      end
+      text = "[" .. gsub(gsub(text, "^:(%x)", "%1"), "(%x):$", "%1") .. "]"
+    end
+    ADDRESS_TEXTS = ADDRESS_TEXTS.count < 10000 and ADDRESS_TEXTS or { count = 0 }
+    ADDRESS_TEXTS[raw], ADDRESS_TEXTS.count = text, ADDRESS_TEXTS.count + 1
+  end
+  return text
 end
 
 -- What may not stand in a line as it is: control characters, and bytes that are not ASCII. One range is the quickest to find.
@@ -1710,8 +1762,13 @@ end
 
 -- Puts a finding on an item of the tree. What is special about this one stands below it: Wireshark groups by text.
 local function report(message, code, item, detail)
-  local on = item or message.root
-  on:add_proto_expert_info(EXPERTS[code].expert)
+  local on, known = item or message.root, EXPERTS[code]
+  on:add_proto_expert_info(known.expert)
+  if known.is_finding then
+    set_hidden(add(on, F.finding, code), true)
+    set_hidden(add(on, F.finding_severity, known.severity_name), true)
+  end
+  set_generated(add(on, F.finding_meaning, known.text), true)
   if detail then
     on:add(F.finding_detail, detail):set_generated(true)
   end
@@ -1777,7 +1834,7 @@ end
 --
 -- `reader` is a place in bytes: message, bytes, tvb, at, stop, tree (nil: nothing is to be shown), stream (the name of the
 -- list whose decompressed bytes these are), inside (whether this is an item of a list), show (whether the list's fields are
--- looked at, where that is known already).
+-- looked at, where that is known already), branch (of the last item that was read carefully).
 -- Each take_…() reads one field, shows it and moves behind it.
 ---------------------------------------------------------------------------------------------------------------------------
 
@@ -1790,11 +1847,11 @@ local function take(reader, name, size, code)
   return at
 end
 
--- A number; gives its value where it has at most four bytes.
+-- A number. The value of one with eight bytes may be a text of digits.
 local function take_le(reader, field, name, size, code)
   local at = take(reader, name, size, code or "field-short")
   local item = reader.tree and add_le(reader.tree, field, reader.tvb(at, size))
-  return size <= 4 and little_endian(reader.bytes, at, size), item
+  return size <= 4 and little_endian(reader.bytes, at, size) or decimal(reader.bytes, at), item
 end
 
 -- Bytes that Wireshark itself knows how to show.
@@ -1873,7 +1930,8 @@ local function take_ip_version(reader, field, name, refused_as)
 end
 
 local function take_address(reader, ipv4, ipv6, name, version)
-  return take_bytes(reader, version == 4 and ipv4 or ipv6, name, ADDRESS_SIZES[version])
+  local at = take_bytes(reader, version == 4 and ipv4 or ipv6, name, ADDRESS_SIZES[version])
+  return sub(reader.bytes, at + 1, reader.at)
 end
 
 ---------------------------------------------------------------------------------------------------------------------------
@@ -1956,9 +2014,24 @@ local function open_section(message, item, at, fields)
   return section.is_told and section
 end
 
-local function close_section(message, at)
-  if message.section then
-    set_len(message.section.item, at - message.section.at)
+-- "10 nodes, 57 keys": the items of a list by kind. `before`: an earlier tally, to count only the items of one section.
+local function tally_words(list, tally, before)
+  local words = {}
+  for _, kind in ipairs(list.counted) do
+    if not (before and kind.opens) then
+      words[#words + 1] = plural((tally[kind] or 0) - (before and before[kind] or 0), kind.noun)
+    end
+  end
+  return concat(words, ", ")
+end
+
+local function close_section(message, at, list)
+  local section = message.section
+  if section then
+    set_len(section.item, at - section.at)
+    if section.before then
+      section.item:append_text(", " .. tally_words(list, message.tallies[list.name], section.before) .. (section.flag or ""))
+    end
     message.section = nil
   end
 end
@@ -1983,7 +2056,7 @@ local function read_carefully(reader, kind)
   local branch = tree and open_branch(reader, kind.field)
   reader.tree = branch
   local done, result = pcall(kind.careful, reader)
-  reader.tree = tree
+  reader.tree, reader.branch = tree, branch
   if branch then
     set_len(branch, reader.at - start)
     if reader.at == start then
@@ -2025,7 +2098,7 @@ local function read_items_within(reader, list, count)
     local kind = only or by_tag[byte(bytes, at + 1)]
     local quick, opens = kind and kind.quick, tree and kind and kind.opens
     if opens then
-      close_section(message, at)
+      close_section(message, at, list)
       tree, reader.tree = branch, branch
     end
     local next_at = quick and quick(message, reader.stream, bytes, at, stop, tvb, tree)
@@ -2037,13 +2110,20 @@ local function read_items_within(reader, list, count)
     if opens then
       tree = message.section.item
       reader.tree = tree
+      if message.visible and #list.counted > 1 then
+        local before = {}
+        for _, each in ipairs(list.counted) do
+          before[each] = tally[each]
+        end
+        message.section.before = before
+      end
     end
     at = next_at
     read = read + 1
     tally[kind] = (tally[kind] or 0) + 1
     budget = budget - kind.items
     if budget < 0 and tree then
-      close_section(message, at)
+      close_section(message, at, list)
       branch:append_text(" [too many items for a tree, the rest is only checked]")
       tree, reader.tree = nil, nil
     end
@@ -2067,17 +2147,26 @@ local function read_items(reader, list, count)
   local section = message.section
   reader.tree, reader.inside, message.section = branch, true, nil
   local done, trouble = pcall(read_items_within, reader, list, count)
-  close_section(message, reader.at)
+  close_section(message, reader.at, list)
   reader.tree, reader.inside, message.section = tree, inside, section
   if branch then
     set_len(branch, reader.at - start)
+    if message.visible and #list.counted > 0 then
+      branch:append_text(" (" .. tally_words(list, message.tallies[list.name]) .. ")")
+    end
   end
   if not done then
     error(trouble, 0)
   end
+  message.complete[list.name] = not (reader.stream and message.trouble)
   if not reader.stream and not inside then
     message.ends[list.name] = reader.at
   end
+end
+
+-- Whether all items of a list were read, so that counted() is their number.
+local function is_complete(message, list)
+  return message.tallies[list] and (not message.trouble or message.complete[list])
 end
 
 -- How many items of a list, or of one kind in it, were read; nil when the list was not read at all.
@@ -2099,6 +2188,9 @@ end
 -- A whole message
 ---------------------------------------------------------------------------------------------------------------------------
 
+-- The fields that are computed from lists: see computed.lua.
+local NEED_LISTS = {}
+
 -- Reads the datagram in `tvb` with the careful reader of its first layer. Gives the message as far as it could be read.
 local function read_message(read, tvb, pinfo, tree)
   local size = tvb:len()
@@ -2109,9 +2201,11 @@ local function read_message(read, tvb, pinfo, tree)
     -- an ICMP error quotes the start of what it is about; the first fragment is all there is where IP does not reassemble
     cut = captured_short or pinfo.in_error_pkt or pinfo.fragmented,
     root = tree:add(PROTOCOL, tvb:range(0, size)), parent = tree, visible = tree.visible, is_asked = is_asked,
-    values = {}, tallies = {}, notes = {}, ends = {}, remarks = {}, budget = MOST_TREE_ITEMS,
+    values = {}, tallies = {}, notes = {}, ends = {}, complete = {}, remarks = {}, budget = MOST_TREE_ITEMS,
   }
-  recall(message)
+  if not (message.visible or wanted(message, NEED_LISTS)) then
+    recall(message)
+  end
   local reader = {
     message = message, bytes = message.bytes, tvb = tvb, at = 0, stop = size, tree = is_asked and message.root,
     values = message.values,
@@ -2122,7 +2216,9 @@ local function read_message(read, tvb, pinfo, tree)
     show_rest(reader)
   elseif reader.at < size then
     local rest = add(message.root, F.trailing_data, tvb(reader.at, size - reader.at))
-    remark(message, "trailing-bytes", rest, "bytes: %d", size - reader.at)
+    local is_repeated = reader.at >= 3 and sub(message.bytes, reader.at + 1, reader.at + 2) == sub(message.bytes, 1, 2)
+    local hint = is_repeated and "; they begin like a message, so Linux may have coalesced datagrams (GRO)" or ""
+    remark(message, "trailing-bytes", rest, "bytes: %d%s", size - reader.at, hint)
   end
   if captured_short and message.trouble ~= "cut" then
     report(message, "cut", nil, format("%d bytes were captured", size))
@@ -2216,13 +2312,14 @@ do
   local LEGACY_FRAME = "[\30\34-\39]\181\47\253"
 
   -- What a compressed block holds: a string, and the range of a data source where Wireshark made one; or nil, a reason, and
-  -- what that is called where it is no fault of the block's. `visible`: somebody sees that data source.
-  function decompress(data, span, name, visible)
-    local content = not (native and visible) and kept(data)
+  -- what that is called where it is no fault of the block's. Wireshark's decoder adds a tab named `name` to a visible
+  -- frame, so it is used there only for the sole block of a stream.
+  function decompress(data, span, name, visible, is_sole)
+    local content = not (native and visible and is_sole) and kept(data)
     if content then
       return content
     end
-    local size = native and plain_frame_size(data)
+    local size = native and (is_sole or not visible) and plain_frame_size(data)
     if size then
       local worked, source = pcall(native, span, name)
       if not worked then
@@ -2244,7 +2341,7 @@ do
 end
 
 -- Adds the bytes that a block holds, as far as they can be decompressed.
-local function hold(held, reader, at, size, is_compressed, block_start)
+local function hold(held, reader, at, size, is_compressed, block_start, is_last)
   if held.stopped then
     return
   end
@@ -2252,8 +2349,14 @@ local function hold(held, reader, at, size, is_compressed, block_start)
   local message, list = reader.message, held.list
   local content, source, code = sub(reader.bytes, at + 1, at + size), nil, nil
   if is_compressed then
-    local name = format("Decompressed %s, block %d", list.name, held.blocks)
-    content, source, code = decompress(content, reader.tvb(at, size), name, message.visible)
+    local is_sole = is_last and held.blocks == 1
+    content, source, code = decompress(content, reader.tvb(at, size), "Decompressed " .. list.name, message.visible, is_sole)
+    held.is_compressed = true
+    if content and message.visible and reader.branch then
+      reader.branch:append_text(format(", %d decompressed", #content))
+    end
+  elseif held.show and size > 0 then
+    source = reader.tvb(at, size) -- its items are shown in the message itself
   end
   if not content then
     held.stopped = true
@@ -2271,12 +2374,12 @@ local function hold(held, reader, at, size, is_compressed, block_start)
   held.source = held.blocks == 1 and source or nil
 end
 
--- The data source for what the blocks hold: what Wireshark made of the only block, or the blocks put together.
+-- The data source for what the blocks hold: the only block or what Wireshark made of it, or the blocks put together.
 local function source_of(held, stream)
   if held.source then
     return held.source:tvb()
   end
-  return ByteArray.new(stream, true):tvb("Decompressed " .. held.list.name)
+  return ByteArray.new(stream, true):tvb((held.is_compressed and "Decompressed " or "Reassembled ") .. held.list.name)
 end
 
 -- Reads the items that the blocks hold, in a data source of their own.
@@ -2305,7 +2408,8 @@ local function read_blocks_within(reader, blocks, held)
     kind = block[row.type]
     if kind ~= row.last and PROTOCOL.prefs.decompress then
       held.block = reader.tree
-      hold(held, reader, block[row.data], block[row.size_from], kind == row.compressed, start)
+      local is_last = byte(reader.bytes, reader.at + 1) == row.last
+      hold(held, reader, block[row.data], block[row.size_from], kind == row.compressed, start, is_last)
     end
   until kind == row.last
 end
@@ -2443,7 +2547,8 @@ do
     return before and #found == 1 and found[1] or nil
   end
 
-  local function own_entry(speaker, digest)
+  -- Of a digest that was read in part, only the address counts: the sender's entry may be among the missing.
+  local function own_entry(speaker, digest, is_whole)
     local best
     for index, run in ipairs(digest.runs) do
       if run.address == speaker.address then
@@ -2454,7 +2559,7 @@ do
         return index
       end
     end
-    return best or #digest.runs == 1 and 1 or only_rising(speaker, digest)
+    return best or is_whole and (#digest.runs == 1 and 1 or only_rising(speaker, digest)) or nil
   end
 
   -- Learns from a digest who sends it. Gives the index of the sender's own entry, or nil. Nodes send the same Syn to several
@@ -2463,7 +2568,7 @@ do
     local digest = message.notes.digest
     if speaker.heard ~= message.bytes then
       speaker.heard = message.bytes
-      speaker.own = own_entry(speaker, digest)
+      speaker.own = own_entry(speaker, digest, not message.trouble)
       if speaker.own then
         local run = digest.runs[speaker.own]
         tell(speaker, run, message.pinfo.number)
@@ -2594,7 +2699,7 @@ end
 local function delta_of(message)
   local delta = message.notes.delta
   if not delta then
-    delta = { known = {}, sections = {} }
+    delta = { known = {}, sections = {}, keys = 0 }
     message.notes.delta = delta
   end
   return delta
@@ -2613,25 +2718,32 @@ local function check_node_op(
   delta.known[identity] = true
   delta.high, delta.low = 0, 0
   local from_high, from_low = halves(bytes, from_version_excluded_at)
-  local section = { name = node_id, identity = identity, from = from_high * 4294967296 + from_low, keys = 0 }
+  local section = { name = node_id, identity = identity, from = from_high * 4294967296 + from_low }
   delta.section = section
   delta.sections[#delta.sections + 1] = section
   local gc_high, gc_low = halves(bytes, last_gc_version_at)
   if from_high + from_low == 0 and gc_high + gc_low > 0 then
+    delta.has_reset = true
+    if message.section then
+      message.section.flag = " [Reset]"
+    end
     local collected = decimal(bytes, last_gc_version_at)
     remark(message, "reset", item, "node '%s', collected up to version %s%s", printable(node_id), collected, in_delta(at))
   end
 end
 
 -- The versions of a section's key-values rise, from above 0 or above the SetMaxVersion before them.
-local function check_key_value_op(message, stream, bytes, at, item, key, version_at)
+local function check_key_value_op(message, stream, bytes, at, item, key, version_at, status_at)
   local delta = message.notes.delta or delta_of(message)
   local high, low = halves(bytes, version_at)
   local section = delta.section
   if not section then
     out_of_sequence(message, delta, "no-node", item, at, "there is no Node operation before this one")
   else
-    section.keys, section.first_key = section.keys + 1, section.first_key or key
+    delta.keys, delta.first_key = delta.keys + 1, delta.first_key or key
+    if byte(bytes, status_at + 1) == 1 then
+      delta.has_deletion = true
+    end
   end
   if section and (high < delta.high or high == delta.high and low <= delta.low) then
     local detail = format("version %s of key '%s' does not rise", decimal(bytes, version_at), printable(key))
@@ -2656,7 +2768,7 @@ end
 
 CHECKS.node_digest = { check_node_digest, "node_id", "generation_id", "ip_version", "port" }
 CHECKS.node_op = { check_node_op, "node_id", "node_id_len", "last_gc_version", "from_version_excluded" }
-CHECKS.key_value_op = { check_key_value_op, "key", "version" }
+CHECKS.key_value_op = { check_key_value_op, "key", "version", "status" }
 CHECKS.set_max_version_op = { check_set_max_version_op, "max_version" }
 
 local HEADER_SIZE, DIGEST_NEAR_LIMIT = 4, 58956
@@ -2690,7 +2802,7 @@ end
 -- Items, innermost first.
 local LAYERS = {
   {
-    key = "block", name = "Block", shows = { "block", "block_type", "block_len", "block_data" }, tells = {},
+    key = "block", name = "Block", shows = { "block", "block_type", "block_len", "block_data" }, section_fields = {}, summaries = { { texts = { "Block: end of stream" }, fields = {}, when = { "type", 0 } }, { texts = { "Block: zstd, ", " bytes" }, fields = { "len" }, when = { "type", 1 } }, { texts = { "Block: uncompressed, ", " bytes" }, fields = { "len" } } }, noun = "",
     fields = {
       { name = "type", kind = "known", key = "block_type", size = 1, names = "block_type", breaks = true, refused_as = "bad-block-type", short_as = "field-short" },
       { name = "len", kind = "number", key = "block_len", size = 2, unless = { "type", 0 } },
@@ -2698,25 +2810,25 @@ local LAYERS = {
     },
   },
   {
-    key = "node_digest", name = "NodeDigest", shows = { "node_digest", "node_digest_node_id_len", "node_digest_node_id", "node_digest_generation_id", "node_digest_generation_time", "node_digest_ip_version", "node_digest_ip", "node_digest_ipv6", "node_digest_port", "node_digest_heartbeat", "node_digest_last_gc_version", "node_digest_max_version" }, tells = {},
+    key = "node_digest", name = "NodeDigest", shows = { "node_digest", "node_digest_node_id_len", "node_digest_node_id", "node_digest_generation_id", "node_digest_generation_time", "node_digest_ip_version", "node_digest_ip", "node_digest_ipv6", "node_digest_port", "node_digest_heartbeat", "node_digest_last_gc_version", "node_digest_max_version" }, section_fields = {}, summaries = { { texts = { "", " (", ":", "): heartbeat ", ", max version ", "" }, fields = { "node_id", "ip", "port", "heartbeat", "max_version" } } }, noun = "node",
     fields = {
       { name = "node_id_len", kind = "number", key = "node_digest_node_id_len", size = 2 },
-      { name = "node_id", kind = "text", key = "node_digest_node_id", size_from = "node_id_len", label = "" },
+      { name = "node_id", kind = "text", key = "node_digest_node_id", size_from = "node_id_len" },
       { name = "generation_id", kind = "number", key = "node_digest_generation_id", size = 8, time = "node_digest_generation_time" },
       { name = "ip_version", kind = "ip_version", key = "node_digest_ip_version", size = 1, refused_as = "bad-ip-version" },
       { name = "ip", kind = "address", key = "node_digest_ip", size_from = "ip_version" },
       { name = "port", kind = "number", key = "node_digest_port", size = 2 },
       { name = "heartbeat", kind = "number", key = "node_digest_heartbeat", size = 8 },
       { name = "last_gc_version", kind = "number", key = "node_digest_last_gc_version", size = 8 },
-      { name = "max_version", kind = "number", key = "node_digest_max_version", size = 8, label = "max version " },
+      { name = "max_version", kind = "number", key = "node_digest_max_version", size = 8 },
     },
   },
   {
-    key = "node_op", name = "NodeOp", shows = { "node_op", "node_op_tag", "node_op_node_id_len", "node_op_node_id", "node_op_generation_id", "node_op_generation_time", "node_op_ip_version", "node_op_ip", "node_op_ipv6", "node_op_port", "node_op_last_gc_version", "node_op_from_version_excluded" }, tells = {}, opens = { "key_value_op_node_id", "key_value_op_generation_id", "set_max_version_op_node_id", "set_max_version_op_generation_id" },
+    key = "node_op", name = "NodeOp", shows = { "node_op", "node_op_tag", "node_op_node_id_len", "node_op_node_id", "node_op_generation_id", "node_op_generation_time", "node_op_ip_version", "node_op_ip", "node_op_ipv6", "node_op_port", "node_op_last_gc_version", "node_op_from_version_excluded" }, section_fields = {}, summaries = { { texts = { "Section: ", ", after version ", "" }, fields = { "node_id", "from_version_excluded" } } }, noun = "node", opens = { "key_value_op_node_id", "key_value_op_generation_id", "set_max_version_op_node_id", "set_max_version_op_generation_id" },
     fields = {
       { name = "tag", kind = "known", key = "node_op_tag", size = 1, names = "node_op_tag", is_tag = true, refused_as = "bad-tag", short_as = "field-short" },
       { name = "node_id_len", kind = "number", key = "node_op_node_id_len", size = 2 },
-      { name = "node_id", kind = "text", key = "node_op_node_id", size_from = "node_id_len", label = "", repeated = 1 },
+      { name = "node_id", kind = "text", key = "node_op_node_id", size_from = "node_id_len", repeated = 1 },
       { name = "generation_id", kind = "number", key = "node_op_generation_id", size = 8, time = "node_op_generation_time", repeated = 2 },
       { name = "ip_version", kind = "ip_version", key = "node_op_ip_version", size = 1, refused_as = "bad-ip-version" },
       { name = "ip", kind = "address", key = "node_op_ip", size_from = "ip_version" },
@@ -2726,22 +2838,22 @@ local LAYERS = {
     },
   },
   {
-    key = "key_value_op", name = "KeyValueOp", shows = { "key_value_op", "key_value_op_node_id", "key_value_op_generation_id", "key_value_op_tag", "key_value_op_key_len", "key_value_op_key", "key_value_op_value_len", "key_value_op_value", "key_value_op_version", "key_value_op_status" }, tells = { "key_value_op_node_id", "key_value_op_generation_id" },
+    key = "key_value_op", name = "KeyValueOp", shows = { "key_value_op", "key_value_op_node_id", "key_value_op_generation_id", "key_value_op_tag", "key_value_op_key_len", "key_value_op_key", "key_value_op_value_len", "key_value_op_value", "key_value_op_version", "key_value_op_status" }, section_fields = { "key_value_op_node_id", "key_value_op_generation_id" }, summaries = { { texts = { "", " [deleted] (version ", ")" }, fields = { "key", "version" }, when = { "status", 1 } }, { texts = { "", " = ", " [TTL] (version ", ")" }, fields = { "key", "value", "version" }, when = { "status", 2 } }, { texts = { "", " = ", " (version ", ")" }, fields = { "key", "value", "version" } } }, noun = "key",
     fields = {
       { name = "tag", kind = "known", key = "key_value_op_tag", size = 1, names = "node_op_tag", is_tag = true, refused_as = "bad-tag", short_as = "field-short" },
       { name = "key_len", kind = "number", key = "key_value_op_key_len", size = 2 },
-      { name = "key", kind = "text", key = "key_value_op_key", size_from = "key_len", label = "" },
+      { name = "key", kind = "text", key = "key_value_op_key", size_from = "key_len" },
       { name = "value_len", kind = "number", key = "key_value_op_value_len", size = 2 },
-      { name = "value", kind = "text", key = "key_value_op_value", size_from = "value_len", label = "" },
+      { name = "value", kind = "text", key = "key_value_op_value", size_from = "value_len" },
       { name = "version", kind = "number", key = "key_value_op_version", size = 8 },
       { name = "status", kind = "known", key = "key_value_op_status", size = 1, names = "key_value_op_status", refused_as = "bad-status", short_as = "field-short" },
     },
   },
   {
-    key = "set_max_version_op", name = "SetMaxVersionOp", shows = { "set_max_version_op", "set_max_version_op_node_id", "set_max_version_op_generation_id", "set_max_version_op_tag", "set_max_version_op_max_version" }, tells = { "set_max_version_op_node_id", "set_max_version_op_generation_id" },
+    key = "set_max_version_op", name = "SetMaxVersionOp", shows = { "set_max_version_op", "set_max_version_op_node_id", "set_max_version_op_generation_id", "set_max_version_op_tag", "set_max_version_op_max_version" }, section_fields = { "set_max_version_op_node_id", "set_max_version_op_generation_id" }, summaries = { { texts = { "Set Max Version: ", "" }, fields = { "max_version" } } }, noun = "",
     fields = {
       { name = "tag", kind = "known", key = "set_max_version_op_tag", size = 1, names = "node_op_tag", is_tag = true, refused_as = "bad-tag", short_as = "field-short" },
-      { name = "max_version", kind = "number", key = "set_max_version_op_max_version", size = 8, label = "max version " },
+      { name = "max_version", kind = "number", key = "set_max_version_op_max_version", size = 8 },
     },
   },
 }
@@ -2861,19 +2973,43 @@ do
   end
 
   -- An item says whose it is, in generated fields of its own.
-  local function tell_section(tells, section, branch)
-    for index = 1, #tells do
-      set_generated(add(branch, tells[index], section[index]), true)
+  local function add_section_fields(section_fields, section, branch)
+    for index = 1, #section_fields do
+      set_generated(add(branch, section_fields[index], section[index]), true)
     end
+  end
+
+  -- The form of an item's line, given a function that returns the value of a field.
+  local function summary_form(kind, value_of)
+    for _, form in ipairs(kind.summaries) do
+      if not form.when or value_of(form.when[1]) == form.when[2] then
+        return form
+      end
+    end
+  end
+
+  local function careful_summary(kind, values)
+    local form = summary_form(kind, function(name)
+      return values[name]
+    end)
+    local line = form.texts[1]
+    for index, name in ipairs(form.fields) do
+      local as_text = kind.kinds[name] == "address" and address_text or kind.kinds[name] == "text" and printable or tostring
+      line = line .. (values[name] and as_text(values[name]) or "") .. form.texts[index + 1]
+    end
+    return line
   end
 
   local function careful_reader(kind)
     return function(reader)
       local start, message, values = reader.at, reader.message, {}
       if message.section and message.section.is_told then
-        tell_section(kind.tells, message.section, reader.tree)
+        add_section_fields(kind.section_fields, message.section, reader.tree)
       end
       local repeats = take_fields(reader, kind.fields, values)
+      if message.visible and reader.tree then
+        set_text(reader.tree, careful_summary(kind, values))
+      end
       local section = kind.opens and open_section(message, reader.tree, start, kind.opens)
       if section then
         section[1], section[2], section[3], section[4] = repeats[1], repeats[2], repeats[3], repeats[4]
@@ -2908,21 +3044,50 @@ do
     return plain
   end
 
-  -- What stands for a field in the label of its item.
-  local function words_of(bytes, leaf)
-    if leaf.kind ~= "text" then
-      return leaf.label .. decimal(bytes, ENDS[leaf.base] + leaf.offset)
+  -- The line of the item that was read last.
+  local function quick_summary(forms, bytes)
+    local ends, index, form = ENDS, 1, forms[1]
+    while form.leaf and byte(bytes, ends[form.leaf.base] + form.leaf.offset + 1) ~= form.equals do
+      index = index + 1
+      form = forms[index]
     end
-    local value = TEXTS[leaf.step]
-    return IS_PLAIN[value] and value or printable(value)
+    local leaves, parts = form.leaves, form.parts
+    for number = 1, #leaves do
+      local leaf = leaves[number]
+      local size, at, value = leaf.size, ends[leaf.base] + leaf.offset, nil
+      if size then
+        value = size == 8 and decimal(bytes, at) or little_endian(bytes, at, size)
+      elseif leaf.kind == "text" then
+        value = TEXTS[leaf.step]
+        value = IS_PLAIN[value] and value or printable(value)
+      else
+        value = address_text(sub(bytes, at + 1, ends[leaf.step]))
+      end
+      parts[2 * number] = value
+    end
+    return concat(parts)
   end
 
-  local function label_of(kind, bytes)
-    local first, second = kind.labelled[1], kind.labelled[2]
-    if second then
-      return kind.label .. words_of(bytes, first) .. ", " .. words_of(bytes, second)
+  -- The forms of an item's line, with the places of their fields; nil if only the careful reader can write them.
+  local function placed_summaries(kind)
+    local forms = {}
+    for index, form in ipairs(kind.summaries) do
+      local placed = { leaves = {}, parts = { form.texts[1] } }
+      if form.when then
+        placed.leaf, placed.equals = kind.leaves[form.when[1]], form.when[2]
+        if not placed.leaf or placed.leaf.size ~= 1 then
+          return nil
+        end
+      end
+      for number, name in ipairs(form.fields) do
+        if not kind.leaves[name] then
+          return nil
+        end
+        placed.leaves[number], placed.parts[2 * number], placed.parts[2 * number + 1] = kind.leaves[name], "", form.texts[number + 1]
+      end
+      forms[index] = placed
     end
-    return first and kind.label .. words_of(bytes, first) or kind.name
+    return forms
   end
 
   -- The leaves of an item that are going to be looked at.
@@ -2937,14 +3102,14 @@ do
   end
 
   -- Gives what shows an item that was read.
-  local function shower(kind)
-    local field, leaves, tells, opens = kind.field, kind.leaves, kind.tells, kind.opens
+  local function tree_builder(kind, summaries)
+    local field, leaves, section_fields, opens = kind.field, kind.leaves, kind.section_fields, kind.opens
     local picked, picked_at, is_wanted -- as long as nobody looks at other fields
     return function(message, bytes, at, stop, tvb, tree)
       local item, shown
       if message.visible then
         item, shown = add(tree, field, range(tvb, at, stop - at)), leaves
-        set_text(item, label_of(kind, bytes))
+        set_text(item, quick_summary(summaries, bytes))
       else
         if picked_at ~= wanted_changes then
           picked, picked_at, is_wanted = pick(leaves), wanted_changes, WANTED[kind.key]
@@ -2954,7 +3119,7 @@ do
       local branch, ends = item or tree, ENDS
       local section = message.section
       if section and section.is_told then
-        tell_section(tells, section, branch)
+        add_section_fields(section_fields, section, branch)
       end
       for index = 1, #shown do
         local leaf = shown[index]
@@ -2990,14 +3155,14 @@ do
   -- careful reader can read.
   local function place(kind, version)
     local steps, known, leaves, offset = {}, {}, {}, 0
-    kind.leaves, kind.labelled, kind.repeated, kind.label = leaves, {}, {}, kind.name .. ": "
+    kind.leaves, kind.repeated = leaves, {}
     for _, field in ipairs(kind.fields) do
       local condition = field.only_if or field.unless
       if not IN_ITEMS[field.kind] or condition and condition[1] ~= "version" then
         return nil
       elseif not condition or is_there(field, {}, version) then
         local leaf = { key = field.key, field = field.shown, field_v6 = field.shown_v6, kind = field.kind }
-        leaf.label, leaf.size, leaf.base, leaf.offset = field.label, field.size, #steps, offset
+        leaf.size, leaf.base, leaf.offset = field.size, #steps, offset
         leaves[#leaves + 1], leaves[field.name] = leaf, leaf
         if field.size then
           offset = offset + field.size
@@ -3017,35 +3182,27 @@ do
         if field.time then
           leaves[#leaves + 1] = { key = field.time, field = field.shown_time, base = leaf.base, offset = leaf.offset }
         end
-        kind.labelled[#kind.labelled + 1] = field.label and leaf
         kind.repeated[field.repeated or 0] = leaf
       end
     end
     return steps, known, offset
   end
 
-  -- The check of an item as a whole, if there is one; the number of the text that it wants; and the places that it wants. If
-  -- there are four, the first is a text.
-  local function checked_places(kind)
-    local wants = CHECKS[kind.key] or {}
-    local function place_of(index)
-      local leaf = kind.leaves[wants[index]] or {}
-      return leaf.base, leaf.offset, leaf.step
-    end
-    local base1, offset1, text = place_of(2)
-    local base2, offset2 = place_of(3)
-    local base3, offset3 = place_of(4)
-    return wants[1], text, base1, offset1, base2, offset2, base3, offset3, place_of(5)
+  -- The check of an item as a whole, if there is one, and the leaves of the up to four fields that it wants.
+  local function check_of(kind)
+    local wants, leaves = CHECKS[kind.key] or {}, kind.leaves
+    return wants[1], leaves[wants[2]], leaves[wants[3]], leaves[wants[4]], leaves[wants[5]]
   end
 
   -- The quick reader of an item: see the top of runtime.lua.
   local function quick_reader(kind, version)
     local steps, known, rest = place(kind, version)
-    if not steps then
+    local summaries = steps and placed_summaries(kind)
+    if not summaries then
       return nil
     end
-    local step_count, known_count, show = #steps, #known, shower(kind)
-    local check, text, base1, offset1, base2, offset2, base3, offset3, base4, offset4 = checked_places(kind)
+    local step_count, known_count, show = #steps, #known, tree_builder(kind, summaries)
+    local check, first, second, third, fourth = check_of(kind)
     return function(message, stream, bytes, at, stop, tvb, tree)
       local ends, here = ENDS, at
       ends[0] = at
@@ -3084,13 +3241,11 @@ do
       end
       local item = tree and show(message, bytes, at, here, tvb, tree)
       if check then
-        if base3 then
-          local second, third, fourth = ends[base2] + offset2, ends[base3] + offset3, ends[base4] + offset4
-          check(message, stream, bytes, at, item, TEXTS[text], second, third, fourth)
-        else
-          local first = text and TEXTS[text] or ends[base1] + offset1
-          check(message, stream, bytes, at, item, first, base2 and ends[base2] + offset2)
-        end
+        check(
+          message, stream, bytes, at, item, first.step and TEXTS[first.step] or ends[first.base] + first.offset,
+          second and ends[second.base] + second.offset, third and ends[third.base] + third.offset,
+          fourth and ends[fourth.base] + fourth.offset
+        )
       end
       return here
     end
@@ -3118,9 +3273,13 @@ do
   -- The readers of an item in messages of a version, and what lists want to know of it.
   local function kind_in(version, layer)
     local kind = { key = layer.key, name = layer.name, field = F[layer.key], fields = layer.fields, opens = layer.opens }
-    kind.shows, kind.items, kind.tells = layer.shows, #layer.shows, {}
-    for index, key in ipairs(layer.tells) do
-      kind.tells[index] = F[key]
+    kind.shows, kind.items, kind.section_fields = layer.shows, #layer.shows, {}
+    kind.summaries, kind.noun, kind.kinds = layer.summaries, layer.noun, {}
+    for _, field in ipairs(layer.fields) do
+      kind.kinds[field.name] = field.kind
+    end
+    for index, key in ipairs(layer.section_fields) do
+      kind.section_fields[index] = F[key]
     end
     kind.careful, kind.quick = careful_reader(kind), quick_reader(kind, version)
     return kind
@@ -3132,12 +3291,13 @@ do
       if field.kind == "items" or field.kind == "blocks" then
         local list = { name = field.name, field = field.shown, refused_as = field.refused_as, row = field }
         local within = { kinds[field.only] }
-        for tag, name in pairs(field.by_tag or {}) do
+        for tag = 0, field.by_tag and 255 or -1 do
           list.by_tag = list.by_tag or {}
-          list.by_tag[tag], within[#within + 1] = kinds[name], kinds[name]
+          list.by_tag[tag], within[#within + 1] = kinds[field.by_tag[tag]], kinds[field.by_tag[tag]]
         end
-        list.only, list.fields = kinds[field.only], { field.key, "malformed_load" }
+        list.only, list.fields, list.counted = kinds[field.only], { field.key, "malformed_load" }, {}
         for _, kind in ipairs(within) do
+          list.counted[#list.counted + 1] = kind.noun ~= "" and kind or nil
           for _, key in ipairs(kind.shows) do
             list.fields[#list.fields + 1] = key
           end
@@ -3176,6 +3336,9 @@ do
   function read_layers(reader)
     local values = reader.values
     take_fields(reader, HEADER, values)
+    if F.exchange and reader.message.visible then -- filled in when the message has been read
+      reader.message.exchange = set_generated(add(reader.tree, F.exchange, range(reader.tvb, 0, 0)), true)
+    end
     local body = BODIES[values[SELECTS_BODY]]
     if reader.message.trouble then
       show_rest(reader)
@@ -3212,66 +3375,125 @@ if MAGIC ~= "" then
 end
 
 ------------------------------------------------------------------------------------------------------------------------
+-- computed.lua
+------------------------------------------------------------------------------------------------------------------------
+
+--
+-- Fields that are computed from the lists of a message. Each is declared in OWN_FIELDS of dissector.py.
+
+local COMPUTED_FIELDS = {}
+
+-- `compute(message, show)` calls show(value) for each value of the field. Whenever the field is asked for, no list is skipped.
+local function computed(name, compute, is_hidden)
+  NEED_LISTS[#NEED_LISTS + 1] = name
+  COMPUTED_FIELDS[#COMPUTED_FIELDS + 1] = { names = { name }, field = F[name], compute = compute, is_hidden = is_hidden }
+end
+
+computed("digest_entries", function(message, show)
+  show(is_complete(message, "digest") and counted(message, "digest"))
+end)
+
+computed("node_id", function(message, show)
+  local seen = {}
+  local function show_once(name)
+    if name and not seen[name] then
+      seen[name] = true
+      show(name)
+    end
+  end
+  show_once(message.source)
+  show_once(message.destination)
+  for _, run in ipairs(message.notes.digest and message.notes.digest.runs or {}) do
+    show_once(run.name)
+  end
+  for _, section in ipairs(message.notes.delta and message.notes.delta.sections or {}) do
+    show_once(section.name)
+  end
+end, true)
+
+local function show_computed(message)
+  for _, each in ipairs(COMPUTED_FIELDS) do
+    if wanted(message, each.names) then
+      local mark = each.is_hidden and set_hidden or set_generated
+      each.compute(message, function(value)
+        if value then
+          mark(add(message.root, each.field, value), true)
+        end
+      end)
+    end
+  end
+end
+
+------------------------------------------------------------------------------------------------------------------------
+-- summary.lua
+------------------------------------------------------------------------------------------------------------------------
+
+--
+-- The text of the Info column, without the two ends of the message.
+
+local summary
+
+do
+  -- "3 keys of node-0 (readiness, ...)", "57 keys of 10 nodes (readiness, ...)"
+  local function delta_words(delta, at_least)
+    local sections = delta and delta.sections or {}
+    if #sections == 0 then
+      return "no changes"
+    end
+    local whose = #sections == 1 and printable(sections[1].name) or plural(#sections, "node")
+    local keys = delta.first_key and " (" .. printable(delta.first_key) .. (delta.keys > 1 and ", ...)" or ")") or ""
+    return at_least .. plural(delta.keys, "key") .. " of " .. whose .. keys
+  end
+
+  -- Whether a node refuses the message or nothing can be said of that; otherwise, what the delta does to a node's state.
+  local function flags(message)
+    local code, delta = message.trouble, message.notes.delta
+    if code then
+      return format(EXPERTS[code].is_error and " [Malformed: %s]" or " [%s]", code)
+    end
+    return delta and (delta.has_reset and " [Reset]" or "") .. (delta.has_deletion and " [Deleted]" or "") or ""
+  end
+
+  -- Gives the words before the count of a list: none if it is complete; nil if nothing is known of it.
+  local function qualifier(message, list)
+    return is_complete(message, list) and "" or (counted(message, list) or 0) > 0 and "at least " or nil
+  end
+
+  -- "SynAck V1 [Deleted], 5 nodes, 3 keys of node-0 (readiness, ...)"
+  function summary(message)
+    local values = message.values
+    if not message.has_header then
+      return "Chitchat" .. flags(message)
+    end
+    local line = NAMES.type[values.type] .. " " .. NAMES.version[values.version] .. flags(message)
+    if values.cluster_id then
+      line = line .. ", cluster " .. printable(values.cluster_id)
+    end
+    local digest, delta = qualifier(message, "digest"), qualifier(message, "delta")
+    if digest then
+      line = line .. ", " .. digest .. plural(counted(message, "digest"), "node")
+    end
+    if delta and (delta == "" or message.notes.delta and #message.notes.delta.sections > 0) then
+      line = line .. ", " .. delta_words(message.notes.delta, delta)
+    end
+    return line
+  end
+end
+
+------------------------------------------------------------------------------------------------------------------------
 -- conversation.lua
 ------------------------------------------------------------------------------------------------------------------------
 
 --
--- What one line says of a message, and which message answers which.
-
-local MOST_SECTIONS = 2 -- that are named in a line
-
--- "delta node-0: 3 keys (readiness, …), node-1: 1 key (leader), 4 more"
-local function delta_words(sections)
-  local words = {}
-  for index = 1, min(#sections, MOST_SECTIONS) do
-    local section = sections[index]
-    local keys = section.first_key and printable(section.first_key) .. (section.keys > 1 and ", …" or "")
-    local said = format("%d key%s", section.keys, section.keys == 1 and "" or "s")
-    words[index] = printable(section.name) .. ": " .. said .. (keys and " (" .. keys .. ")" or "")
-  end
-  if #sections > MOST_SECTIONS then
-    words[#words + 1] = #sections - MOST_SECTIONS .. " more"
-  end
-  return "delta " .. (#words > 0 and concat(words, ", ") or "empty")
-end
-
--- "SynAck V1, digest 5, delta node-0: 3 keys (readiness, …)"
-local function summary(message)
-  local values = message.values
-  local kind, version = NAMES.type[values.type or -1], NAMES.version[values.version or -1]
-  if not kind or not version or message.trouble == "bad-magic" then
-    return "Chitchat"
-  end
-  local words = { kind .. " " .. version }
-  if values.cluster_id then
-    words[#words + 1] = "cluster " .. printable(values.cluster_id)
-  end
-  -- of a list that was not read to its end nothing may be known
-  local entries, operations = counted(message, "digest"), counted(message, "delta")
-  if entries and (entries > 0 or not message.trouble) then
-    words[#words + 1] = "digest " .. entries
-  end
-  if operations and (operations > 0 or not message.trouble) then
-    words[#words + 1] = delta_words(message.notes.delta and message.notes.delta.sections or {})
-  end
-  return concat(words, ", ")
-end
-
--- Whether a node refuses the message, or why nothing can be said of that.
-local function verdict(message)
-  local code = message.trouble
-  if not code then
-    return ""
-  end
-  return EXPERTS[code].is_error and format(" [Malformed: %s]", code) or format(" [%s]", code)
-end
+-- Which message answers which, and the end of a message's dissection.
 
 -- Gossip has no transaction number, but an answer shows what it answers. A SynAck repeats the heartbeat that the Syn's
 -- sender stated of itself; the sections of an Ack start where the SynAck's digest stood, or at 0. A socket is read in order, so
 -- what is older than an answered message and was not answered was lost.
 --
 -- Where that leaves a choice, or there is nothing to go by, it is the oldest of the messages that came together at last: a
--- node answers at once, and after a pause in the order in which they came.
+-- node answers at once, and after a pause in the order in which they came. If a message was read only in part, the
+-- choice is a guess, so older messages go on waiting.
 local TOGETHER = 0.05 -- seconds
 local MOST_WAITING = 64 -- for one answer, between two addresses
 local MOST_ENTRIES = 1000000 -- of the digests that are kept for it; more than that is hostile
@@ -3306,13 +3528,13 @@ local function heartbeat_of(digest, speaker)
 end
 
 -- The place in a queue of the Syn that is answered with this heartbeat. The answering node may know a higher one than the Syn
--- stated; then it is the latest below.
+-- stated; then it is the latest below, or the latest whose heartbeat was not read.
 local function answered_syn(queue, heartbeat)
   local best
   for index, each in ipairs(queue) do
     if each.heartbeat == heartbeat then
       return index
-    elseif each.heartbeat and each.heartbeat < heartbeat then
+    elseif each.heartbeat and each.heartbeat < heartbeat or not each.heartbeat and each.is_partial then
       best = index
     end
   end
@@ -3348,16 +3570,16 @@ local function answered_last(queue, sections)
   for index = #queue, 1, -1 do
     if queue[index].time < queue[#queue].time - TOGETHER and best then
       break
-    elseif not sections or starts_there(sections, queue[index].digest) then
+    elseif not sections or queue[index].is_partial or starts_there(sections, queue[index].digest) then
       best = index
     end
   end
   return best
 end
 
-local function take_first(queue)
-  local first = table.remove(queue, 1)
-  entries_kept = entries_kept - (first.digest and #first.digest.runs or 0)
+local function remove(queue, index)
+  local digest = table.remove(queue, index).digest
+  entries_kept = entries_kept - (digest and #digest.runs or 0)
 end
 
 -- Notes what a message answers, and that it may be answered. `from` and `to`: the speakers at its addresses.
@@ -3376,8 +3598,8 @@ local function track(message, time, from, to)
   if index then
     answered[queue[index].frame .. to.address .. from.address] = frame
     answers[frame .. from.address .. to.address] = { frame = queue[index].frame, time = time - queue[index].time }
-    for _ = 1, index do
-      take_first(queue)
+    for each = index, (message.trouble or queue[index].is_partial) and index or 1, -1 do
+      remove(queue, each)
     end
   end
   if IS_ANSWERED[kind] then
@@ -3386,9 +3608,10 @@ local function track(message, time, from, to)
     waiting[key] = queue
     local heartbeat = own and digest_number(message.notes.digest, own, "heartbeat")
     queue[#queue + 1] = { frame = frame, time = time, heartbeat = heartbeat, digest = message.notes.digest }
+    queue[#queue].is_partial = message.trouble
     entries_kept = entries_kept + (message.notes.digest and #message.notes.digest.runs or 0)
     if #queue > MOST_WAITING then
-      take_first(queue)
+      remove(queue, 1)
     end
     if entries_kept > MOST_ENTRIES then
       waiting, entries_kept = {}, 0
@@ -3405,53 +3628,79 @@ local function exact(seconds)
 end
 
 -- By name in F: what a message says of its conversation.
-local TOLD = { "src_node", "dst_node", "response_in", "response_to", "response_time" }
+local TOLD = { "exchange", "src_node", "dst_node", "src", "dst", "response_in", "response_to", "response_time" }
 
-local function tell_conversation(message, source, destination, exchange)
-  local response, request = answered[exchange], answers[exchange]
-  if source then
-    message.root:add(F.src_node, source):set_generated(true)
-  end
-  if destination then
-    message.root:add(F.dst_node, destination):set_generated(true)
-  end
-  if response then
-    message.root:add(F.response_in, response):set_generated(true)
-  end
-  if request then
-    message.root:add(F.response_to, request.frame):set_generated(true)
-    message.root:add(F.response_time, exact(request.time)):set_generated(true)
-  end
+local function end_text(address, port)
+  return format(find(tostring(address), ":", 1, true) and "[%s]:%d" or "%s:%d", address, port)
 end
 
--- On the first pass notes who speaks and what answers what; always shows what is known.
+local function tell_conversation(message, response, request)
+  local pinfo, source, destination = message.pinfo, message.source, message.destination
+  local tree = message.exchange or set_generated(add(message.root, F.exchange), true)
+  local from, to = source or end_text(pinfo.src, pinfo.src_port), destination or end_text(pinfo.dst, pinfo.dst_port)
+  set_hidden(add(tree, F.src, from), true)
+  set_hidden(add(tree, F.dst, to), true)
+  if source then
+    set_generated(add(tree, F.src_node, source), true)
+  end
+  if destination then
+    set_generated(add(tree, F.dst_node, destination), true)
+  end
+  if response then
+    set_generated(add(tree, F.response_in, response), true)
+  end
+  if request then
+    set_generated(add(tree, F.response_to, request.frame), true)
+    set_generated(add(tree, F.response_time, exact(request.time)), true)
+  end
+  if message.visible then
+    local links = (request and ", request in " .. request.frame or "") .. (response and ", response in " .. response or "")
+    set_text(tree, "Exchange: " .. printable(from) .. " → " .. printable(to) .. links)
+  end
+  return tree
+end
+
+-- On the first pass notes who speaks and what answers what; always shows what is known. Gives the end of the Info text.
 local function follow_conversation(message)
-  local pinfo = message.pinfo
+  local pinfo, kind = message.pinfo, message.values.type
   local from, to = format("%s|%d", pinfo.src, pinfo.src_port), format("%s|%d", pinfo.dst, pinfo.dst_port)
-  local frame = pinfo.number
-  if not pinfo.visited then
+  local frame, visited = pinfo.number, pinfo.visited
+  if not visited then
     track(message, pinfo.rel_ts, speaker_at(from), speaker_at(to))
   end
   local source, destination = name_at(from, frame), name_at(to, frame)
-  if wanted(message, TOLD) then
-    tell_conversation(message, source, destination, frame .. from .. to)
+  message.source, message.destination = source, destination
+  local is_told = wanted(message, TOLD)
+  local exchange = (is_told or visited) and frame .. from .. to
+  local tree = is_told and tell_conversation(message, answered[exchange], answers[exchange]) or nil
+  local text = (source or destination) and format(", %s → %s", printable(source or "?"), printable(destination or "?")) or ""
+  if kind == 3 then
+    report(message, "bad-cluster", tree)
+  elseif visited and IS_ANSWERED[kind] and not answered[exchange] then
+    report(message, "no-response", tree)
+    text = text .. " (no response)"
   end
-  return (source or destination) and format("%s → %s ", printable(source or "?"), printable(destination or "?")) or ""
+  return text
 end
 
 local function describe(message)
-  local columns, who = message.pinfo.cols, ""
-  if not message.trouble and not message.pinfo.in_error_pkt then
-    who = follow_conversation(message)
+  local columns, values, ends = message.pinfo.cols, message.values, ""
+  message.has_header = NAMES.type[values.type or -1] and NAMES.version[values.version or -1] and message.trouble ~= "bad-magic"
+  if message.has_header and not message.pinfo.in_error_pkt then
+    ends = follow_conversation(message)
+  elseif message.exchange then
+    set_hidden(message.exchange, true)
+  end
+  if message.is_asked then
+    show_computed(message)
   end
   columns.protocol = PROTOCOL.name
-  message.description = message.known or summary(message) .. verdict(message)
+  message.description = message.known or summary(message)
   if not message.visible and tostring(columns.info) == "(info)" then
     return -- that is how Wireshark says that nobody looks at columns
   end
-  local text = who .. message.description
-  message.root:append_text(", " .. text)
-  columns.info = text
+  message.root:append_text(", " .. message.description)
+  columns.info = message.description .. ends
 end
 
 function finish(message)
@@ -3994,7 +4243,15 @@ end
 -- of that pile up that memory is no longer near; collecting early and in large steps makes a visible tree up to twice as fast.
 -- Without one there is little garbage beside what is kept, and the usual pace is better.
 local PAUSES = { [true] = 110, [false] = 200 } -- by whether the tree is visible
-collectgarbage("setstepmul", 5000)
+local function tune_collector(name, value)
+  if _VERSION >= "Lua 5.5" then
+    collectgarbage("param", name, value)
+  else
+    collectgarbage("set" .. name, value)
+  end
+end
+tune_collector("stepmul", 5000)
+local pause
 
 -- The message in a datagram; nil where nothing is behind what is to be passed over.
 local function unwrapped(tvb)
@@ -4025,7 +4282,10 @@ local function dissect(tvb, pinfo, tree)
   elseif not inside or is_foreign(inside, pinfo) then
     return 0
   end
-  collectgarbage("setpause", PAUSES[tree.visible])
+  if pause ~= PAUSES[tree.visible] then
+    pause = PAUSES[tree.visible]
+    tune_collector("pause", pause)
+  end
   local message = read_message(read_layers, inside, pinfo, tree)
   finish(message)
   remember(message)

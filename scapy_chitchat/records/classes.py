@@ -12,7 +12,7 @@ class _AboutNode(Record, frozen=True):
     node_id: str
     """The name of the node; it stays the same after a restart."""
     generation_id: int
-    """The run of the node: a later start has a higher number."""
+    """Identifies one start of the node: a later start has a higher number."""
     gossip_advertise_addr: str
     """The address of the node: IP address and UDP port, as in 10.0.0.1:7280 or [::1]:7280."""
 

@@ -27,7 +27,7 @@ from scapy.fields import AnyField, Field, PacketListField, RawVal, StrField
 from scapy.packet import NoPayload, Packet
 from scapy.volatile import VolatileValue
 
-from scapy_chitchat.wire.conditions import ABSENT, BareField, inner, is_in
+from scapy_chitchat.wire.conditions import ABSENT, BareField, OnlyIf, inner, is_in
 from scapy_chitchat.wire.errors import BreakOff, UnbuildableError
 from scapy_chitchat.wire.fields import ODD_SHARE, NoteField, TagField, measured_by
 from scapy_chitchat.wire.fuzzing import Unset, introduce
@@ -56,6 +56,13 @@ class WirePacket(Packet):
     """The meaning of each field in a sentence, by its name in packets and records."""
     field_labels: ClassVar[Mapping[str, str]] = {}
     """Labels of fields in Wireshark that differ from the field's name."""
+    item_label: ClassVar[str] = ""
+    """The label of an item of this layer in Wireshark, if it differs from the layer's name."""
+    item_summaries: ClassVar[Mapping[OnlyIf | None, str]] = {}
+    """Templates for an item's line in Wireshark, such as ``"{key} = {value}"``. The first with a true condition, or
+    with None, is used. Without any, the line has the label and the texts of the item."""
+    counted_as: ClassVar[str] = ""
+    """The noun with which Wireshark counts items of this layer in the line of their list or section, such as "key"."""
     is_described: ClassVar[bool] = True
     """Whether conditions may look for a field in this layer."""
     pack: ClassVar[Callable[..., bytes] | None] = None

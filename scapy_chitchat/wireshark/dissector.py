@@ -13,11 +13,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from scapy_chitchat import __version__
-from scapy_chitchat.records.checks import CODES
 from scapy_chitchat.wire import layers
 from scapy_chitchat.wire.headers import ANSWERED_BY, HEADER_SIZE
-from scapy_chitchat.wire.protocol import DIGEST_NEAR_LIMIT, UDP_PORTS
+from scapy_chitchat.wire.protocol import DIGEST_NEAR_LIMIT, UDP_PORTS, DeletionStatus, MessageType
 from scapy_chitchat.wireshark.c import tables as c_tables
+from scapy_chitchat.wireshark.experts import EXPERTS, finding_expert
 from scapy_chitchat.wireshark.filters import FILTERS
 from scapy_chitchat.wireshark.lua import tables as lua_tables
 from scapy_chitchat.wireshark.lua.source import literal, quoted
@@ -29,8 +29,8 @@ COMMAND = "scapy-chitchat wireshark generate"
 LUA = ("protocol", "zstd", "known", "runtime", "stream", "layers", "dissector")
 """The parts in Lua that every protocol has."""
 CHITCHAT_LUA = (
-    *("protocol", "zstd", "tables", "known", "runtime", "stream", "names", "checks", "layers", "conversation"),
-    *("older", "statistics", "dissector"),
+    *("protocol", "zstd", "tables", "known", "runtime", "stream", "names", "checks", "layers", "computed"),
+    *("summary", "conversation", "older", "statistics", "dissector"),
 )
 """The parts in Lua of the dissector for chitchat."""
 LIBRARIES = ("zstd", "tables")
@@ -38,28 +38,22 @@ LIBRARIES = ("zstd", "tables")
 
 C = (
     *("compat.h", "protocol.c", "types.h", "text.c", "runtime.c", "lists.c", "stream.c", "zstd.c", "layers.c"),
-    *("names.c", "checks.c", "conversation.c", "older.c", "dissector.c"),
+    *("names.c", "checks.c", "computed.c", "summary.c", "conversation.c", "older.c", "dissector.c"),
 )
 """The parts in C."""
 
-UNSEEN = {"unusual-blocks"}
-"""Findings that need a compressor, which a dissector does not have."""
-
-FINDINGS = {code: (known.severity, known.text) for code, known in CODES.items() if code not in UNSEEN} | {
-    "legacy-zstd": (
-        "warning",
-        "A block in a format of zstd before 0.8, which a node reads and this dissector does not: no verdict.",
-    )
-}
-"""Severity and text of each finding of the dissectors."""
-
 OWN_FIELDS = {
-    "src_node": ("string", "Source node", "The name of the sender, from digests."),
-    "dst_node": ("string", "Destination node", "The name of the receiver, from digests."),
-    "response_in": ("response", "Response in", "The answer to this message."),
-    "response_to": ("request", "Response to", "The message that this one answers."),
-    "response_time": ("relative_time", "Response time", "How long the answer took."),
-    "near_datagram_limit": ("string", "Near datagram limit", "Deprecated: use chitchat.digest_near_limit."),
+    "exchange": ("none", "Exchange", "The two ends of this message, and its request and response."),
+    "src_node": ("string", "Source Node", "The node ID of the sender, learned from digests."),
+    "dst_node": ("string", "Destination Node", "The node ID of the receiver, learned from digests."),
+    "src": ("string", "Source", "The node ID of the sender if it is known, otherwise its address and port."),
+    "dst": ("string", "Destination", "The node ID of the receiver if it is known, otherwise its address and port."),
+    "response_in": ("response", "Response In", "The response to this message is in this frame."),
+    "response_to": ("request", "Request In", "This is the response to the message in this frame."),
+    "response_time": ("relative_time", "Response Time", "The time between the request and this response."),
+    "near_datagram_limit": ("string", "Near Datagram Limit", "Deprecated: use chitchat.digest_near_limit."),
+    "node_id": ("string", "Node ID", "The sender, the receiver, or a node in the digest or the delta."),
+    "digest_entries": ("uint32", "Digest Entries", "The number of nodes in the digest, in V0 and V1."),
 }
 """Fields that the hand-written parts for chitchat add: type, label and meaning."""
 
@@ -119,7 +113,8 @@ def _filled(text: str, protocol: DissectedProtocol, values: Mapping[str, object]
     known = {
         "VERSION": __version__, "WRITTEN_BY": protocol.written_by, "NAME": protocol.name, "TITLE": protocol.title,
         "FILTER": protocol.filter, "PORTS": protocol.ports, "HEADER_SIZE": HEADER_SIZE,
-        "DIGEST_NEAR_LIMIT": DIGEST_NEAR_LIMIT, **values,
+        "DIGEST_NEAR_LIMIT": DIGEST_NEAR_LIMIT, "DELETE": int(DeletionStatus.Delete),
+        "BAD_CLUSTER": int(MessageType.BadCluster), **values,
     }  # fmt: skip
     return re.sub("@([A-Z_]+)@", lambda found: str(known[found[1]]), text)
 
@@ -127,13 +122,12 @@ def _filled(text: str, protocol: DissectedProtocol, values: Mapping[str, object]
 def lua(protocol: DissectedProtocol = CHITCHAT) -> str:
     """Return the dissector of a protocol in Lua. Raises CannotDescribeError for a field of an unknown kind."""
     tables = Tables(protocol.root, protocol.filter, protocol.own_fields)
-    levels = {"error": "ERROR", "warning": "WARN", "note": "NOTE"}
-    own = {code: ("error", code.replace("-", " ")) for code in tables.codes()}
+    own = {code: finding_expert(code, "error", code.replace("-", " ")) for code in tables.codes()}
     values = {
         **lua_tables.written(tables),
         "FINDINGS": "\n".join(
-            f"finding({quoted(code)}, {quoted(levels[kind])}, {quoted(text)})"
-            for code, (kind, text) in {**own, **FINDINGS}.items()
+            f"finding({', '.join(map(quoted, (code, expert.level, *expert)))})"
+            for code, expert in {**own, **EXPERTS}.items()
         ),
         "FILTERS": literal([[each.label.replace("//", "/"), each.condition] for each in FILTERS]),
         "ANSWERS": literal(ANSWERS),
@@ -150,12 +144,11 @@ def lua(protocol: DissectedProtocol = CHITCHAT) -> str:
 
 def c() -> str:
     """Return the dissector for chitchat in C."""
-    groups = {"error": "PI_MALFORMED, PI_ERROR", "warning": "PI_PROTOCOL, PI_WARN", "note": "PI_PROTOCOL, PI_NOTE"}
     findings = []
-    for code, (kind, text) in FINDINGS.items():
+    for code, expert in EXPERTS.items():
         name = code.replace("-", "_")
-        names = f'{name.upper()}, "{code}", "{CHITCHAT.filter}.{name}"'
-        findings.append(f"    FINDING({names}, {groups[kind]}, {quoted(text)})")
+        names = f'{name.upper()}, "{code}", "{CHITCHAT.filter}.{name}", PI_{expert.group}, PI_{expert.level}'
+        findings.append(f"    FINDING({names}, {', '.join(map(quoted, expert[1:]))})")
     values = {
         **c_tables.written(Tables(CHITCHAT.root, CHITCHAT.filter, CHITCHAT.own_fields)),
         "FINDINGS": " \\\n".join(findings),

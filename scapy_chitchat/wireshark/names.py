@@ -14,6 +14,11 @@ def snake_case(name: str) -> str:
 _AS_WRITTEN = {"id": "ID", "ip": "IP", "gc": "GC", "ipv6": "IPv6", "udp": "UDP"}
 
 
+def label(name: str) -> str:
+    """Return ``node_id_len`` as ``Node ID Length``, in the style of Wireshark's own labels."""
+    return " ".join({**_AS_WRITTEN, "len": "Length"}.get(word, word.capitalize()) for word in name.split("_"))
+
+
 def title(name: str, *, inside: bool = False) -> str:
     """Return ``last_gc_version`` as ``Last GC version`` or, for use ``inside`` a text, ``last GC version``."""
     words = " ".join(_AS_WRITTEN.get(word, word) for word in name.split("_"))

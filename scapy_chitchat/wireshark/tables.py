@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable, Iterator, Mapping
+from string import Formatter
 from typing import Any, NamedTuple, TypeAlias
 
 from scapy.fields import Field
@@ -17,7 +18,7 @@ from scapy.packet import Packet
 from scapy_chitchat.wire.conditions import inner
 from scapy_chitchat.wire.fields import as_is
 from scapy_chitchat.wire.stream import decompress_block
-from scapy_chitchat.wireshark.names import snake_case, title
+from scapy_chitchat.wireshark.names import label, snake_case, title
 
 Layer: TypeAlias = type[Packet]
 Row: TypeAlias = dict[str, Any]
@@ -40,9 +41,6 @@ NUMBERS = ("number", "known", "magic", "ip_version")
 TIMES = {"generation_id": "generation_time"}
 """Fields that may be seconds or nanoseconds since 1970, and the field that shows the date."""
 
-LABELLED = {"NodeDigest": ("node_id", "max_version"), "SetMaxVersionOp": ("max_version",)}
-"""The fields in the label of an item, where these are not just its texts."""
-
 
 class CannotDescribeError(TypeError):
     """No dissector can be generated, because of one field; the message names the field."""
@@ -60,11 +58,15 @@ class ShownField(NamedTuple):
     names: str = ""
     """The key in ``Tables.names`` of the names of its values, if they have names."""
     is_hexadecimal: bool = False
+    counts_bytes: bool = False
 
 
 ALWAYS = {
-    "malformed.load": ("bytes", "Bytes that cannot be read", "The rest of the message after the first error."),
-    "trailing_data": ("bytes", "Bytes after the message", "Nodes ignore them."),
+    "malformed.load": ("bytes", "Undecoded Data", "The rest of the message after the first error."),
+    "trailing_data": ("bytes", "Trailing Data", "Bytes after the end of the message. Nodes ignore them."),
+    "finding": ("string", "Finding", "The code of an error or warning about the message, such as bad-utf8."),
+    "finding.severity": ("string", "Severity", "Error if a node drops the message, otherwise Warning or Note."),
+    "finding.meaning": ("string", "Meaning", "What the expert item means for a node."),
     "finding.detail": ("string", "Detail", "The place, names or values that a finding is about."),
 }
 """Fields that every dissector has: type, label and meaning."""
@@ -151,10 +153,10 @@ class Tables:
             if layer in self.items:
                 first_line = (layer.__doc__ or "").strip().split("\n")[0]
                 name = f"{self.prefix}.{self.key(layer)}"
-                yield self.key(layer), ShownField("none", name, layer.__name__, first_line)
+                yield self.key(layer), ShownField("none", name, self.item_label(layer), first_line)
             yield from self._shown_in(layer)
-        for name, (form, label, meaning) in extra.items():
-            yield name.replace(".", "_"), ShownField(form, f"{self.prefix}.{name}", label, meaning)
+        for name, (form, text, meaning) in extra.items():
+            yield name.replace(".", "_"), ShownField(form, f"{self.prefix}.{name}", text, meaning)
 
     def _shown_in(self, layer: Layer) -> Iterator[tuple[str, ShownField]]:
         """Yield the key and the description of each field that Wireshark shows in a layer.
@@ -167,16 +169,16 @@ class Tables:
         prefix = ".".join(filter(None, (self.prefix, self.key(layer))))
         for owner, field in fields:
             key, kind, name = self.key(layer, field.name), kind_of(field), f"{prefix}.{field.name}"
-            form, label = FORMS.get(kind, f"uint{field.sz * 8}"), self.label(layer, field)
-            meaning = self._meaning(owner, field)
-            yield key, ShownField(form, name, label, meaning, self._names(key, field), kind == "magic")
+            form, text = FORMS.get(kind, f"uint{field.sz * 8}"), getattr(owner, "field_labels", {}).get(field.name)
+            text, meaning = text or label(field.name), self._meaning(owner, field)
+            counts_bytes = bool(getattr(field, "length_of", None))
+            yield key, ShownField(form, name, text, meaning, self._names(key, field), kind == "magic", counts_bytes)
             if kind == "address":
-                yield f"{key}v6", ShownField("ipv6", f"{name}v6", f"{label}v6", meaning)
+                yield f"{key}v6", ShownField("ipv6", f"{name}v6", f"{text}v6", meaning)
             if field.name in TIMES and layer in self.items and owner is layer:
                 time, number = TIMES[field.name], title(field.name, inside=True)
-                label = f"{layer.__name__} {title(time, inside=True)}"
                 meaning = f"The {number} as a date, where it counts seconds or nanoseconds since 1970."
-                yield self.key(layer, time), ShownField("absolute_time", f"{prefix}.{time}", label, meaning)
+                yield self.key(layer, time), ShownField("absolute_time", f"{prefix}.{time}", label(time), meaning)
 
     def _names(self, key: str, field: Any) -> str:
         """Return the key under which ``self.names`` has the names of a field's values; "" if the values have none.
@@ -189,18 +191,32 @@ class Tables:
             self.names[known] = names
         return known if names else ""
 
-    def label(self, layer: Layer, field: Any) -> str:
-        """Return the label of a field. It begins with the name of the layer if others have a field of this name."""
-        own: Mapping[str, str] = getattr(layer, "field_labels", {})
-        sharing = {
-            self.key(other)
-            for other in (*self.messages, *self.items)
-            for each in (*self.fields(other), *self.carried(self.section(other)))
-            if each.name == field.name
-        }
-        if field.name in own or layer in self.messages or len(sharing) == 1:
-            return own.get(field.name, title(field.name))
-        return f"{layer.__name__} {title(field.name, inside=True)}"
+    @staticmethod
+    def item_label(layer: Layer) -> str:
+        """Return the label of the items of a layer."""
+        return getattr(layer, "item_label", "") or label(snake_case(layer.__name__))
+
+    def summaries(self, layer: Layer) -> list[Row]:
+        """Return the forms of an item's line: ``texts`` around the values of ``fields``, and perhaps a condition.
+
+        The condition ``when`` is the name of a field and its value. The last form has none.
+        """
+        fields = {field.name: kind_of(field) for field in self.fields(layer)}
+        texts = ", ".join(f"{{{name}}}" for name, kind in fields.items() if kind == "text")
+        templates = dict(getattr(layer, "item_summaries", {}))
+        templates[None] = templates.pop(None, ": ".join(filter(None, (self.item_label(layer), texts))))
+        forms = []
+        for when, template in templates.items():
+            form: Row = {"texts": [""], "fields": []}
+            for text, name, _, _ in Formatter().parse(template):
+                form["texts"][-1] += text
+                if name is not None:
+                    if fields.get(name) not in (*NUMBERS, "text", "address"):
+                        raise CannotDescribeError(f"{layer.__name__}.{name}: no field that a summary can show")
+                    form["fields"].append(name)
+                    form["texts"].append("")
+            forms.append({**form, "when": (when.field, int(when.equals))} if when else form)
+        return forms
 
     def _meaning(self, layer: Layer, field: Any) -> str:
         """Return the sentence that explains a field to users of Wireshark."""
@@ -208,13 +224,13 @@ class Tables:
             if field.name in described.field_docs:
                 return str(described.field_docs[field.name])
         if getattr(field, "length_of", None):
-            return f"How many bytes {field.length_of} has."
+            return f"The length of the {title(field.length_of, inside=True)} in bytes."
         if getattr(field, "count_of", None):
-            return f"How many items {field.count_of} has."
+            return f"The number of entries in the {title(field.count_of, inside=True)}."
         return {
-            "known": "Which kind of item this is.",
-            "ip_version": f"Whether {getattr(field, 'version_of', '')} is an address of IPv4 or IPv6: 4 or 6.",
-            "blocks": f"The compressed stream that holds {getattr(field, 'holds', '')}, block by block.",
+            "known": "The kind of item that follows.",
+            "ip_version": "The version of the IP address that follows: 4 or 6.",
+            "blocks": f"The compressed stream that holds the {getattr(field, 'holds', '')}, block by block.",
         }.get(kind_of(field), "")
 
     # --- what the readers know ---
@@ -242,12 +258,18 @@ class Tables:
         """Return a dict that describes the list items of class ``layer``: ``key``, ``name``, and the keys of fields.
 
         ``shows``: the item and all fields shown in it. Some are copied from the first item of the section: a KeyValueOp
-        also shows the node_id of its NodeOp. ``tells``: the copied fields in items of ``layer``. ``opens``, only if
-        ``layer`` is that of a first item: the fields in other items that are copied from it.
+        also shows the node_id of its NodeOp. ``section_fields``: the copied fields in items of ``layer``. ``opens``,
+        only if ``layer`` is that of a first item: the fields in other items that are copied from it.
         """
         told = {each: [self.key(each, field.name) for field in self.carried(self.section(each))] for each in self.items}
         opens = [key for each in self.items if self.section(each) is layer for key in told[each]]
-        facts = {"key": self.key(layer), "name": layer.__name__, "shows": self.keys(layer), "tells": told[layer]}
+        facts: Row = {
+            "key": self.key(layer),
+            "name": layer.__name__,
+            "shows": self.keys(layer),
+            "section_fields": told[layer],
+        }
+        facts |= {"summaries": self.summaries(layer), "noun": getattr(layer, "counted_as", "")}
         return {**facts, "opens": opens} if opens else facts
 
     def rows(self, layer: Layer) -> list[Row]:
@@ -290,8 +312,6 @@ class Tables:
             row["short_as"] = getattr(field, "short_as", None)
         if layer in self.items:
             row["time"] = self.key(layer, TIMES[field.name]) if field.name in TIMES else None
-            if field.name in LABELLED.get(layer.__name__, (field.name,) if kind == "text" else ()):
-                row["label"] = "" if kind == "text" else f"{title(field.name).lower()} "
             repeated = [each.name for each in self.carried(layer)]
             row["repeated"] = repeated.index(field.name) + 1 if field.name in repeated else None
         if conditional is not field:

@@ -13,7 +13,9 @@ from pathlib import Path
 
 import pytest
 
+from scapy_chitchat import read_messages
 from tests.support import ROOT
+from tests.support.tools import want
 
 PAGE = ROOT / "docs" / "contributing.md"
 COPIED = ("scapy_chitchat", "tests", "docs", "examples", "lua", "pcaps", "README.md", "pyproject.toml")
@@ -171,6 +173,27 @@ def test_both_dissectors_show_something_new(changed: tuple[Path, str]) -> None:
     shown = run(copy, "-c", f"WANTED = {NEW[recipe][2]!r}\n{SHOW}")
     assert "shown True" in shown
     assert "shown False" not in shown
+
+
+COUNT_FRAMES = """
+from pathlib import Path
+from tests.support.tsharks import DISSECTORS
+
+for tshark in filter(None, (found.values[0] for found in DISSECTORS)):
+    print(tshark.run(Path("pcaps/story.pcap.gz"), "-2", "-Y", "chitchat.delta_nodes == 1").count("\\n"))
+"""
+
+
+@pytest.mark.long
+def test_both_dissectors_show_a_computed_field(tmp_path: Path) -> None:
+    want("tshark")
+    copy = copy_of(tmp_path, *COPIED)
+    _, _, text = PAGE.read_text(encoding="utf-8").partition("## To add a computed field")
+    assert len(apply_recipe(copy, re.findall(r"^```diff\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)[0])) == 3
+    run(copy, "-m", "tests.regenerate")
+    deltas = [each.values().get("delta", ()) for each in read_messages(ROOT / "pcaps" / "story.pcap.gz")]
+    expected = sum([item["op"] for item in delta].count("Node") == 1 for delta in deltas)
+    assert set(run(copy, "-c", COUNT_FRAMES).split()) == {str(expected)} != {"0"}
 
 
 def test_a_new_problem_is_in_the_diagnosis_the_report_and_the_metrics(tmp_path: Path) -> None:

@@ -8,8 +8,6 @@
 typedef struct {
     identity_t identity;
     uint64_t from; /* the version that it starts behind */
-    unsigned keys;
-    text_t first_key;
 } delta_section_t;
 
 struct checks {
@@ -19,6 +17,9 @@ struct checks {
     wmem_map_t *seen; /* from the first entry on that is out of order: the identities of all */
     wmem_array_t *sections; /* of the delta */
     wmem_map_t *nodes; /* the identities that these are of */
+    unsigned keys; /* in all sections */
+    text_t first_key;
+    bool has_reset, has_deletion;
     uint64_t version; /* the highest of the present section */
     code_t trouble; /* the first thing that a node refuses of the delta as a whole */
     proto_item *item;
@@ -110,9 +111,8 @@ static void check_node_digest(reader_t *reader, unsigned start, const node_diges
         else if (!is_in_order)
             remark(message, CODE_UNSORTED_DIGEST, reader->tree, "'%s' is out of place (at byte %u of the %s)",
                    printable(message, entry->node_id), start, counted_in);
-    } else {
-        wmem_array_append_one(checks->identities, identity);
     }
+    wmem_array_append_one(checks->identities, identity);
     checks->last = identity;
 }
 
@@ -142,9 +142,12 @@ static void check_node_op(reader_t *reader, unsigned start, const node_op_t *op)
         checks->sections = wmem_array_new(message->pinfo->pool, sizeof(delta_section_t));
     const delta_section_t section = { .identity = identity, .from = op->from_version_excluded };
     wmem_array_append_one(checks->sections, section);
-    if (op->from_version_excluded == 0 && op->last_gc_version > 0)
+    if (op->from_version_excluded == 0 && op->last_gc_version > 0) {
+        checks->has_reset = true;
+        message->section.flag = " [Reset]";
         remark(message, CODE_RESET, reader->tree, "node '%s', collected up to version %" PRIu64 "%s",
                printable(message, op->node_id), op->last_gc_version, where(reader, start));
+    }
 }
 
 /* The section that an operation is in, or NULL. */
@@ -165,8 +168,9 @@ static void check_key_value_op(reader_t *reader, unsigned start, const key_value
     message_t *message = reader->message;
     struct checks *checks = checks_of(message);
     delta_section_t *section = section_around(reader, checks, start);
-    if (section && section->keys++ == 0)
-        section->first_key = op->key;
+    if (section && checks->keys++ == 0)
+        checks->first_key = op->key;
+    checks->has_deletion |= section && op->status == STATUS_DELETE;
     if (section && op->version <= checks->version && checks->trouble == NO_TROUBLE)
         out_of_sequence(checks, CODE_VERSION_ORDER, reader->tree,
                         wmem_strdup_printf(message->pinfo->pool, "version %" PRIu64 " of key '%s' does not rise%s",
@@ -221,8 +225,5 @@ static void check_message(message_t *message)
         remark(message, CODE_DIGEST_NEAR_LIMIT, NULL, "%u bytes, entries: %u", size, counted(message, LIST_DIGEST));
     else
         remark(message, CODE_DIGEST_NEAR_LIMIT, NULL, "%u bytes", size);
-    proto_item *earlier = proto_tree_add_string(message->root, field_near_datagram_limit, message->tvb, 0, 0,
-                                                "chitchat.digest_near_limit");
-    if (earlier != message->root)
-        proto_item_set_hidden(earlier);
+    show_hidden(message, message->root, field_near_datagram_limit, "chitchat.digest_near_limit");
 }

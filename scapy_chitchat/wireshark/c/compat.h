@@ -8,6 +8,8 @@
 #include <epan/conversation.h>
 #include <epan/expert.h>
 #include <epan/packet.h>
+#include <epan/to_str.h>
+#include <epan/unit_strings.h>
 #include <epan/prefs.h>
 #include <epan/proto_data.h>
 #include <epan/range.h>

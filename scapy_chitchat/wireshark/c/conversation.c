@@ -1,68 +1,15 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * What one line says of a message, and which message answers which.
+ * Which message answers which, and the end of a message's dissection.
  */
-
-#define MOST_SECTIONS 2 /* that are named in a line */
-
-/* "delta node-0: 3 keys (readiness, …), node-1: 1 key (leader), 4 more" */
-static void add_delta_words(const message_t *message, wmem_strbuf_t *line)
-{
-    const wmem_array_t *sections = message->checks ? message->checks->sections : NULL;
-    const unsigned count = sections ? wmem_array_get_count((wmem_array_t *)sections) : 0;
-    wmem_strbuf_append(line, count ? ", delta" : ", delta empty");
-    for (unsigned index = 0; index < MIN(count, MOST_SECTIONS); index++) {
-        const delta_section_t *section = (delta_section_t *)wmem_array_index((wmem_array_t *)sections, index);
-        wmem_strbuf_append_printf(line, "%s %s: %u key%s", index ? "," : "", printable(message, section->identity.node_id),
-                                  section->keys, section->keys == 1 ? "" : "s");
-        if (section->keys)
-            wmem_strbuf_append_printf(
-                line, " (%s%s)", printable(message, section->first_key), section->keys > 1 ? ", …" : "");
-    }
-    if (count > MOST_SECTIONS)
-        wmem_strbuf_append_printf(line, ", %u more", count - MOST_SECTIONS);
-}
-
-/* Whether there is something to say of a list: of one that was not read to its end nothing may be known. */
-static bool is_known(const message_t *message, list_id_t list)
-{
-    return message->was_read[list] && (counted(message, list) > 0 || message->trouble == NO_TROUBLE);
-}
-
-/* "SynAck V1, digest 5, delta node-0: 3 keys (readiness, …)" */
-static const char *summary(const message_t *message)
-{
-    const char *type = try_val_to_str((uint32_t)message->values.type, NAMES_type);
-    const char *version = try_val_to_str((uint32_t)message->values.version, NAMES_version);
-    if (!type || !version || message->trouble == CODE_BAD_MAGIC)
-        return "Chitchat";
-    wmem_strbuf_t *line = wmem_strbuf_new(message->pinfo->pool, type);
-    wmem_strbuf_append_printf(line, " %s", version);
-    if (message->values.cluster_id.bytes)
-        wmem_strbuf_append_printf(line, ", cluster %s", printable(message, message->values.cluster_id));
-    if (is_known(message, LIST_DIGEST))
-        wmem_strbuf_append_printf(line, ", digest %u", counted(message, LIST_DIGEST));
-    if (is_known(message, LIST_DELTA))
-        add_delta_words(message, line);
-    return wmem_strbuf_get_str(line);
-}
-
-/* Whether a node refuses the message, or why nothing can be said of that. */
-static const char *verdict(const message_t *message)
-{
-    if (message->trouble == NO_TROUBLE)
-        return "";
-    const finding_t *finding = &FINDINGS[message->trouble];
-    return wmem_strdup_printf(
-        message->pinfo->pool, finding->is_error ? " [Malformed: %s]" : " [%s]", finding->code);
-}
 
 /* Gossip has no transaction number, but an answer shows what it answers. A SynAck repeats the heartbeat that the Syn's
  * sender stated of itself; the sections of an Ack start where the SynAck's digest stood, or at 0. A socket is read in order,
  * so what is older than an answered message and was not answered was lost.
  *
  * Where that leaves a choice, or there is nothing to go by, it is the oldest of the messages that came together at last: a
- * node answers at once, and after a pause in the order in which they came. */
+ * node answers at once, and after a pause in the order in which they came. If a message was read only in part, the
+ * choice is a guess, so older messages go on waiting. */
 #define TOGETHER 0.05 /* seconds */
 #define MOST_WAITING 64 /* for one answer, between two addresses */
 
@@ -70,6 +17,7 @@ static const char *verdict(const message_t *message)
 typedef struct {
     speaker_t *from;
     speaker_t *to;
+    bool expects_response;
     uint32_t response_in; /* frame numbers, or 0 */
     uint32_t response_to;
     nstime_t response_time;
@@ -81,6 +29,7 @@ typedef struct waiting {
     exchange_t *exchange;
     uint32_t frame;
     nstime_t time;
+    bool is_partial; /* it was not read to its end */
     bool states_heartbeat; /* its sender's own */
     uint64_t heartbeat;
     digest_t digest;
@@ -130,24 +79,25 @@ static queue_t *queue_of(const speaker_t *from, const speaker_t *to, uint64_t ty
     return queue;
 }
 
-static void drop_first(queue_t *queue)
+/* Removes the message that `link` points to. */
+static void drop(queue_t *queue, waiting_t **link)
 {
-    waiting_t *first = queue->first;
-    queue->first = first->next;
+    waiting_t *dropped = *link;
+    *link = dropped->next;
     queue->count--;
-    drop_digest(&first->digest);
-    wmem_free(wmem_file_scope(), first);
+    drop_digest(&dropped->digest);
+    wmem_free(wmem_file_scope(), dropped);
 }
 
 /* The Syn that is answered with this heartbeat. The answering node may know a higher one than the Syn stated; then it is the
- * latest below. */
+ * latest below, or the latest whose heartbeat was not read. */
 static waiting_t *answered_syn(const queue_t *queue, uint64_t heartbeat)
 {
     waiting_t *best = NULL;
     for (waiting_t *each = queue->first; each; each = each->next) {
         if (each->states_heartbeat && each->heartbeat == heartbeat)
             return each;
-        if (each->states_heartbeat && each->heartbeat < heartbeat)
+        if (each->states_heartbeat ? each->heartbeat < heartbeat : each->is_partial)
             best = each;
     }
     return best;
@@ -187,7 +137,7 @@ static waiting_t *answered_last(const message_t *message, const queue_t *queue)
         last = last->next;
     waiting_t *best = NULL;
     for (waiting_t *each = queue->first; each; each = each->next) {
-        if (!start_there(behind, &each->digest))
+        if (!each->is_partial && !start_there(behind, &each->digest))
             continue;
         nstime_t between;
         nstime_delta(&between, &last->time, &each->time);
@@ -199,23 +149,32 @@ static waiting_t *answered_last(const message_t *message, const queue_t *queue)
 }
 
 /* Notes which message this one answers: those before it were lost. */
-static void answer(const packet_info *pinfo, exchange_t *exchange, queue_t *queue, const waiting_t *answered)
+static void answer(const message_t *message, exchange_t *exchange, queue_t *queue, const waiting_t *answered)
 {
+    const packet_info *pinfo = message->pinfo;
     answered->exchange->response_in = pinfo->num;
     exchange->response_to = answered->frame;
     nstime_delta(&exchange->response_time, &pinfo->abs_ts, &answered->time);
-    while (queue->first != answered)
-        drop_first(queue);
-    drop_first(queue);
+    const bool is_guess = message->trouble != NO_TROUBLE || answered->is_partial;
+    waiting_t **link = &queue->first;
+    while (*link != answered) {
+        if (is_guess)
+            link = &(*link)->next;
+        else
+            drop(queue, link);
+    }
+    drop(queue, link);
 }
 
 static void wait_for_answer(
-    const packet_info *pinfo, exchange_t *exchange, queue_t *queue, const entry_t *own, const digest_t *digest)
+    const message_t *message, exchange_t *exchange, queue_t *queue, const entry_t *own, const digest_t *digest)
 {
+    const packet_info *pinfo = message->pinfo;
     waiting_t *waiting = wmem_new0(wmem_file_scope(), waiting_t);
     waiting->exchange = exchange;
     waiting->frame = pinfo->num;
     waiting->time = pinfo->abs_ts;
+    waiting->is_partial = message->trouble != NO_TROUBLE;
     waiting->states_heartbeat = own != NULL;
     waiting->heartbeat = own ? own->heartbeat : 0;
     waiting->digest = keep_digest(digest);
@@ -224,13 +183,12 @@ static void wait_for_answer(
         end = &(*end)->next;
     *end = waiting;
     if (++queue->count > MOST_WAITING)
-        drop_first(queue);
+        drop(queue, &queue->first);
 }
 
 /* Notes who speaks, what a message answers, and that it may be answered. */
 static void track(const message_t *message, exchange_t *exchange)
 {
-    const packet_info *pinfo = message->pinfo;
     const uint64_t type = message->values.type;
     const digest_t digest = digest_of(message);
     const entry_t *own = digest.count ? hear_digest(message, exchange->from, &digest) : NULL;
@@ -239,19 +197,18 @@ static void track(const message_t *message, exchange_t *exchange)
         if (digest.entries[index].run == exchange->to->run)
             repeated = &digest.entries[index];
     }
-    bool is_answered = false;
     for (size_t index = 0; index < array_length(ANSWERS); index++) {
-        is_answered = is_answered || ANSWERS[index][0] == type;
+        exchange->expects_response |= ANSWERS[index][0] == type;
         if (ANSWERS[index][1] != type)
             continue;
         queue_t *queue = queue_of(exchange->to, exchange->from, ANSWERS[index][0]);
         const waiting_t *answered =
             repeated ? answered_syn(queue, repeated->heartbeat) : answered_last(message, queue);
         if (answered)
-            answer(pinfo, exchange, queue, answered);
+            answer(message, exchange, queue, answered);
     }
-    if (is_answered)
-        wait_for_answer(pinfo, exchange, queue_of(exchange->from, exchange->to, type), own, &digest);
+    if (exchange->expects_response)
+        wait_for_answer(message, exchange, queue_of(exchange->from, exchange->to, type), own, &digest);
 }
 
 static speaker_t *speaker_of(const address *address, uint32_t port)
@@ -277,45 +234,73 @@ static const exchange_t *follow_conversation(const message_t *message)
 static void show_node(const message_t *message, int field, const text_t *name)
 {
     if (name)
-        show_generated(message->root, proto_tree_add_string(
-                                          message->root, field, message->tvb, 0, 0, (const char *)name->bytes));
+        show_generated(message->exchange, proto_tree_add_string(
+                                              message->exchange, field, message->tvb, 0, 0, (const char *)name->bytes));
 }
 
 static void show_frame(const message_t *message, int field, uint32_t frame)
 {
     if (frame)
-        show_generated(message->root, proto_tree_add_uint(message->root, field, message->tvb, 0, 0, frame));
+        show_generated(message->exchange, proto_tree_add_uint(message->exchange, field, message->tvb, 0, 0, frame));
 }
 
-/* Shows what is known of a conversation. Gives "node-0 → node-3 ". */
-static const char *show_conversation(const message_t *message, const exchange_t *exchange)
+/* The name of one end of a message, or else its address and port. */
+static text_t end_text(const message_t *message, const text_t *name, const address *ip, uint32_t port)
 {
-    const uint32_t frame = message->pinfo->num;
-    const text_t *from = name_at(exchange->from, frame), *to = name_at(exchange->to, frame);
-    if (message->root) {
-        show_node(message, field_src_node, from);
-        show_node(message, field_dst_node, to);
-        show_frame(message, field_response_in, exchange->response_in);
-        show_frame(message, field_response_to, exchange->response_to);
-        if (exchange->response_to)
-            show_generated(message->root, proto_tree_add_time(message->root, field_response_time, message->tvb, 0, 0,
-                                                              &exchange->response_time));
+    if (name)
+        return *name;
+    const char *host = address_to_str(message->pinfo->pool, ip);
+    const char *text = wmem_strdup_printf(message->pinfo->pool, strchr(host, ':') ? "[%s]:%u" : "%s:%u", host, port);
+    return (text_t){ (const uint8_t *)text, (unsigned)strlen(text) };
+}
+
+static void show_exchange(const message_t *message, const exchange_t *exchange, const text_t *from, const text_t *to)
+{
+    const packet_info *pinfo = message->pinfo;
+    proto_tree *tree = message->exchange;
+    const text_t source = end_text(message, from, &pinfo->src, pinfo->srcport);
+    const text_t destination = end_text(message, to, &pinfo->dst, pinfo->destport);
+    show_hidden(message, tree, field_src, (const char *)source.bytes);
+    show_hidden(message, tree, field_dst, (const char *)destination.bytes);
+    show_node(message, field_src_node, from);
+    show_node(message, field_dst_node, to);
+    show_frame(message, field_response_in, exchange->response_in);
+    show_frame(message, field_response_to, exchange->response_to);
+    if (exchange->response_to)
+        show_generated(tree, proto_tree_add_time(tree, field_response_time, message->tvb, 0, 0, &exchange->response_time));
+    if (!message->is_visible)
+        return;
+    proto_item_append_text(tree, ": %s → %s", printable(message, source), printable(message, destination));
+    if (exchange->response_to)
+        proto_item_append_text(tree, ", request in %u", exchange->response_to);
+    if (exchange->response_in)
+        proto_item_append_text(tree, ", response in %u", exchange->response_in);
+}
+
+static void describe(message_t *message)
+{
+    packet_info *pinfo = message->pinfo;
+    const exchange_t *exchange = has_header(message) && !pinfo->flags.in_error_pkt ? follow_conversation(message) : NULL;
+    const text_t *from = exchange ? name_at(exchange->from, pinfo->num) : NULL;
+    const text_t *to = exchange ? name_at(exchange->to, pinfo->num) : NULL;
+    const char *text = summary(message);
+    proto_item_append_text(message->root, ", %s", text);
+    col_add_str(pinfo->cinfo, COL_INFO, text);
+    if (from || to)
+        col_append_fstr(pinfo->cinfo, COL_INFO, ", %s → %s", from ? printable(message, *from) : "?",
+                        to ? printable(message, *to) : "?");
+    if (exchange && message->exchange)
+        show_exchange(message, exchange, from, to);
+    else if (message->exchange != message->root)
+        proto_item_set_hidden(message->exchange);
+    if (exchange && message->values.type == BAD_CLUSTER) {
+        report(message, CODE_BAD_CLUSTER, message->exchange, NULL);
+    } else if (exchange && PINFO_FD_VISITED(pinfo) && exchange->expects_response && !exchange->response_in) {
+        report(message, CODE_NO_RESPONSE, message->exchange, NULL);
+        col_append_str(pinfo->cinfo, COL_INFO, " (no response)");
     }
-    if (!from && !to)
-        return "";
-    return wmem_strdup_printf(message->pinfo->pool, "%s → %s ", from ? printable(message, *from) : "?",
-                              to ? printable(message, *to) : "?");
-}
-
-static void describe(const message_t *message)
-{
-    const exchange_t *exchange = NULL;
-    if (message->trouble == NO_TROUBLE && !message->pinfo->flags.in_error_pkt)
-        exchange = follow_conversation(message);
-    const char *who = exchange ? show_conversation(message, exchange) : "";
-    const char *text = summary(message), *judgement = verdict(message);
-    proto_item_append_text(message->root, ", %s%s%s", who, text, judgement);
-    col_add_fstr(message->pinfo->cinfo, COL_INFO, "%s%s%s", who, text, judgement);
+    if (message->root)
+        show_computed(message, from, to);
 }
 
 /* What there is to say of a message when it was read. */

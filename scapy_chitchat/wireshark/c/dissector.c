@@ -42,7 +42,9 @@ static void read_message(message_t *message)
         show_rest(&reader);
     } else if (reader.at < size) {
         proto_item *rest = show(&reader, field_trailing_data, reader.at, size - reader.at, ENC_NA);
-        remark(message, CODE_TRAILING_BYTES, rest, "bytes: %u", size - reader.at);
+        const bool is_repeated = reader.at >= 3 && size - reader.at >= 2 && !memcmp(reader.bytes + reader.at, reader.bytes, 2);
+        const char *hint = is_repeated ? "; they begin like a message, so Linux may have coalesced datagrams (GRO)" : "";
+        remark(message, CODE_TRAILING_BYTES, rest, "bytes: %u%s", size - reader.at, hint);
     }
     if (is_captured_short && message->trouble != CODE_CUT)
         report(message, CODE_CUT, NULL, wmem_strdup_printf(message->pinfo->pool, "%u bytes were captured", size));

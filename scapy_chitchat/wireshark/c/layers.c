@@ -96,21 +96,32 @@ static void keep_repeated(reader_t *reader, const field_t *field, item_t *item)
     }
 }
 
-/* "KeyValueOp: leader, node-1" */
-static void show_label(const reader_t *reader, const kind_t *kind, item_t *item)
+/* An IP address as it is written before a port: 10.0.0.1 or [::1]. */
+static const char *address_text(const message_t *message, text_t ip)
 {
-    wmem_strbuf_t *line = wmem_strbuf_new(reader->message->pinfo->pool, kind->name);
-    const char *between = ": ";
-    for (const field_t *field = kind->fields; field->name; field++) {
-        if (!field->label)
-            continue;
-        wmem_strbuf_append(line, between);
-        wmem_strbuf_append(line, field->label);
-        if (field->kind == TEXT)
-            wmem_strbuf_append(line, printable(reader->message, *text_at(item, field->value)));
-        else
-            wmem_strbuf_append_printf(line, "%" PRIu64, *number_at(item, field->value));
-        between = ", ";
+    address made;
+    set_address(&made, ip.size == 4 ? AT_IPv4 : AT_IPv6, (int)ip.size, ip.bytes);
+    const char *text = address_to_str(message->pinfo->pool, &made);
+    return ip.size == 4 ? text : wmem_strdup_printf(message->pinfo->pool, "[%s]", text);
+}
+
+/* "leader = node-1 (version 7)" */
+static void show_summary(const reader_t *reader, const kind_t *kind, item_t *item)
+{
+    const summary_t *form = kind->summaries;
+    while (form->when && *number_at(item, form->when->value) != form->equals)
+        form++;
+    wmem_strbuf_t *line = wmem_strbuf_new(reader->message->pinfo->pool, "");
+    for (const summary_part_t *part = form->parts;; part++) {
+        wmem_strbuf_append(line, part->text);
+        if (!part->field)
+            break;
+        if (part->field->kind == TEXT)
+            wmem_strbuf_append(line, printable(reader->message, *text_at(item, part->field->value)));
+        else if (part->field->kind != ADDRESS)
+            wmem_strbuf_append_printf(line, "%" PRIu64, *number_at(item, part->field->value));
+        else if (text_at(item, part->field->value)->size)
+            wmem_strbuf_append(line, address_text(reader->message, *text_at(item, part->field->value)));
     }
     proto_item_set_text(reader->tree, "%s", wmem_strbuf_get_str(line));
 }
@@ -124,13 +135,12 @@ static bool read_item_fields(reader_t *reader, kind_id_t id, item_t *item)
     if (kind->tells && reader->tree && message->section.is_told)
         tell_section(reader, kind->tells);
     TRY(read_fields(reader, kind->fields, item));
-    if (refusals == message->refusals) {
-        if (reader->tree && message->is_visible)
-            show_label(reader, kind, item);
-        check_item(reader, start, id, item);
-    }
+    if (reader->tree && message->is_visible)
+        show_summary(reader, kind, item);
     if (kind->opens && open_section(reader, start, id))
         keep_repeated(reader, kind->fields, item);
+    if (refusals == message->refusals)
+        check_item(reader, start, id, item);
     return true;
 }
 
@@ -139,6 +149,8 @@ static bool read_layers(reader_t *reader)
 {
     message_t *message = reader->message;
     TRY(read_fields(reader, FIELDS_OF_CHITCHAT, &message->values));
+    message->exchange = proto_item_add_subtree(show(reader, field_exchange, 0, 0, ENC_NA), branch_exchange);
+    show_generated(message->root, message->exchange);
     if (message->trouble != NO_TROUBLE)
         show_rest(reader);
     else if (message->values.type < array_length(BODIES) && BODIES[message->values.type])

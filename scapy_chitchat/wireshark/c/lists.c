@@ -38,10 +38,28 @@ static bool open_section(reader_t *reader, unsigned start, kind_id_t kind)
     return is_told;
 }
 
-static void close_section(reader_t *reader, proto_tree *list)
+/* "10 nodes, 57 keys": the items of a list by kind. `before`: earlier counts, to count only the items of one section. */
+static const char *count_words(const message_t *message, list_id_t id, const unsigned *before)
+{
+    const list_t *list = &LISTS[id];
+    wmem_strbuf_t *line = wmem_strbuf_new(message->pinfo->pool, "");
+    for (unsigned tag = 0; tag < MAX(list->tags, 1); tag++) {
+        const kind_id_t kind = list->tags ? list->by_tag[tag] : list->only;
+        if (kind == KIND_COUNT || !KINDS[kind].noun || (before && KINDS[kind].opens))
+            continue;
+        const unsigned count = message->counts[id][kind] - (before ? before[kind] : 0);
+        wmem_strbuf_append_printf(line, "%s%s", wmem_strbuf_get_len(line) ? ", " : "", plural(message, count, KINDS[kind].noun));
+    }
+    return wmem_strbuf_get_str(line);
+}
+
+static void close_section(reader_t *reader, proto_tree *tree, list_id_t list)
 {
     section_t *section = &reader->message->section;
-    reader->tree = list;
+    reader->tree = tree;
+    if (section->tree && reader->message->is_visible)
+        proto_item_append_text(section->tree, ", %s%s", count_words(reader->message, list, section->before),
+                               section->flag ? section->flag : "");
     close_branch(reader, section->tree, section->start);
     *section = (section_t){ 0 };
 }
@@ -65,6 +83,7 @@ static bool read_item(reader_t *reader, kind_id_t id, item_t *item)
     reader->tree = branch;
     const bool is_whole = read_item_fields(reader, id, item);
     reader->tree = tree;
+    reader->message->last_item = branch;
     close_branch(reader, branch, start);
     if (reader->at == start && branch != tree)
         proto_item_set_hidden(branch);
@@ -109,13 +128,15 @@ static bool read_items_within(reader_t *reader, list_id_t list, uint64_t count)
             return false;
         }
         if (reader->tree && KINDS[kind].opens)
-            close_section(reader, branch);
+            close_section(reader, branch, list);
         TRY(read_item(reader, kind, &item));
-        if (reader->tree && KINDS[kind].opens)
+        if (reader->tree && KINDS[kind].opens) {
             reader->tree = message->section.tree;
+            memcpy(message->section.before, message->counts[list], sizeof message->section.before);
+        }
         message->counts[list][kind]++;
         if (reader->tree && (message->budget -= KINDS[kind].leaves) < 0) {
-            close_section(reader, branch);
+            close_section(reader, branch, list);
             proto_item_append_text(branch, " [too many items for a tree, the rest is only checked]");
             reader->tree = NULL;
         }
@@ -137,13 +158,23 @@ static bool read_items(reader_t *reader, list_id_t list, uint64_t count)
     message->section = (section_t){ 0 };
     reader->tree = branch;
     const bool is_whole = read_items_within(reader, list, count);
-    close_section(reader, branch);
+    close_section(reader, branch, list);
     message->section = around;
     reader->tree = tree;
     close_branch(reader, branch, start);
+    const char *words = branch && message->is_visible ? count_words(message, list, NULL) : "";
+    if (*words)
+        proto_item_append_text(branch, " (%s)", words);
+    message->was_read_whole[list] = is_whole && !(reader->stream && message->trouble != NO_TROUBLE);
     if (!reader->stream)
         message->ends[list] = reader->at;
     return is_whole;
+}
+
+/* Whether all items of a list were read, so that counted() is their number. */
+static bool is_complete(const message_t *message, list_id_t list)
+{
+    return message->was_read[list] && (message->trouble == NO_TROUBLE || message->was_read_whole[list]);
 }
 
 /* How many items of a list were read. */

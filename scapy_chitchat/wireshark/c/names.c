@@ -209,7 +209,7 @@ static int own_entry(const message_t *message, speaker_t *speaker, const digest_
             return (int)index;
         }
     }
-    if (best >= 0)
+    if (best >= 0 || message->trouble != NO_TROUBLE) /* the sender's entry may be among those that were not read */
         return best;
     return digest->count == 1 && digest->entries[0].run != &stranger ? 0 : only_rising(message, speaker, digest);
 }

@@ -14,6 +14,11 @@
 #define DIGEST_NEAR_LIMIT @DIGEST_NEAR_LIMIT@
 static const unsigned ANSWERS[][2] = @ANSWERS@; /* a type of message, and one that answers it */
 
+#define STATUS_DELETE @DELETE@
+#define BAD_CLUSTER @BAD_CLUSTER@
+
+static const unit_name_string BYTES_UNIT = { " byte", " bytes" };
+
 /* What values are called. */
 @NAMES@
 
@@ -46,12 +51,16 @@ typedef struct {
     expert_field expert;
     const char *code;
     bool is_error;
+    bool is_finding; /* of the decoder: it follows from the bytes of the message alone */
+    const char *severity;
+    const char *meaning;
 } finding_t;
-#define FINDING(key, code, name, group, severity, text) { EI_INIT, code, severity == PI_ERROR },
+#define FINDING(key, code, name, group, level, severity, summary, meaning) \
+    { EI_INIT, code, level == PI_ERROR, group == PI_MALFORMED || group == PI_PROTOCOL, severity, meaning },
 static finding_t FINDINGS[] = { EACH_FINDING };
 #undef FINDING
-#define FINDING(key, code, name, group, severity, text) \
-    { &FINDINGS[CODE_##key].expert, { name, group, severity, text, EXPFILL } },
+#define FINDING(key, code, name, group, level, severity, summary, meaning) \
+    { &FINDINGS[CODE_##key].expert, { name, group, level, summary, EXPFILL } },
 static ei_register_info EXPERTS[] = { EACH_FINDING };
 
 typedef enum { @KIND_IDS@, KIND_COUNT } kind_id_t;

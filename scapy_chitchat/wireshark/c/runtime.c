@@ -18,17 +18,36 @@ static void show_generated(const proto_tree *tree, proto_item *item)
         proto_item_set_generated(item);
 }
 
+static void show_hidden(const message_t *message, proto_tree *tree, int field, const char *text)
+{
+    proto_item *item = proto_tree_add_string(tree, field, message->tvb, 0, 0, text);
+    if (item != tree)
+        proto_item_set_hidden(item);
+}
+
+static const char *plural(const message_t *message, unsigned count, const char *noun)
+{
+    return wmem_strdup_printf(message->pinfo->pool, "%u %s%s", count, noun, count == 1 ? "" : "s");
+}
+
 /* Puts a finding on an item of the tree. What is special about this one stands below it: Wireshark groups by text. */
 static void report(message_t *message, code_t code, proto_item *item, const char *detail)
 {
     proto_item *on = item ? item : message->root;
-    expert_add_info(message->pinfo, on, &FINDINGS[code].expert);
-    if (detail && on) {
-        proto_tree *below = proto_item_get_subtree(on);
-        if (!below)
-            below = proto_item_add_subtree(on, branch_finding);
-        show_generated(below, proto_tree_add_string(below, field_finding_detail, message->tvb, 0, 0, detail));
+    finding_t *known = &FINDINGS[code];
+    expert_add_info(message->pinfo, on, &known->expert);
+    if (!on)
+        return;
+    proto_tree *below = proto_item_get_subtree(on);
+    if (!below)
+        below = proto_item_add_subtree(on, branch_finding);
+    if (known->is_finding) {
+        show_hidden(message, below, field_finding, known->code);
+        show_hidden(message, below, field_finding_severity, known->severity);
     }
+    show_generated(below, proto_tree_add_string(below, field_finding_meaning, message->tvb, 0, 0, known->meaning));
+    if (detail)
+        show_generated(below, proto_tree_add_string(below, field_finding_detail, message->tvb, 0, 0, detail));
 }
 
 /* What makes a node refuse the message. Only the first thing counts: a node stops there. */

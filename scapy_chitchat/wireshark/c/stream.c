@@ -41,9 +41,13 @@ static void hold(reader_t *reader, const field_t *blocks, text_t data, bool is_c
             return;
         }
         held->size += (size_t)size;
+        held->is_compressed = true;
+        if (message->is_visible)
+            proto_item_append_text(message->last_item, ", %d decompressed", size);
     } else if (data.size > 0) {
         memcpy(grow(message, held, data.size), data.bytes, data.size);
         held->size += data.size;
+        held->raw_at = (unsigned)(data.bytes - reader->bytes);
     }
     const size_t limit = (size_t)stream_limit * 1024;
     if (held->size > limit) {
@@ -69,9 +73,14 @@ static bool read_held(reader_t *reader, list_id_t list)
     };
     if (reader->tree && is_wanted(message, LISTS[list].fields)) {
         within.tree = reader->tree;
-        within.tvb = tvb_new_child_real_data(message->tvb, held->bytes, within.stop, (int)within.stop);
-        add_new_data_source(
-            message->pinfo, within.tvb, wmem_strdup_printf(message->pinfo->pool, "Decompressed %s", within.stream));
+        if (held->blocks == 1 && !held->is_compressed && !held->is_stopped) { /* its items are shown in the message itself */
+            within.tvb = tvb_new_subset_length(message->tvb, (int)held->raw_at, (int)within.stop);
+        } else {
+            const char *made = held->is_compressed ? "Decompressed" : "Reassembled";
+            within.tvb = tvb_new_child_real_data(message->tvb, held->bytes, within.stop, (int)within.stop);
+            add_new_data_source(
+                message->pinfo, within.tvb, wmem_strdup_printf(message->pinfo->pool, "%s %s", made, within.stream));
+        }
     }
     read_items(&within, list, ALL_ITEMS);
     return true;

@@ -65,6 +65,8 @@ def _registered(shown: ShownField) -> str:
     """Return the arguments with which the C dissector registers the field ``shown`` in Wireshark."""
     names = f"VALS(NAMES_{shown.names})" if shown.names else "NULL"
     number = f"FT_{shown.form.upper()}, BASE_{'HEX' if shown.is_hexadecimal else 'DEC'}, {names}"
+    if shown.counts_bytes:
+        number = f"FT_{shown.form.upper()}, BASE_DEC | BASE_UNIT_STRING, &BYTES_UNIT"
     form, meaning = FORMS.get(shown.form, number), _values(shown.meaning or None)
     return f"{_values(shown.label)}, {_values(shown.name)}, {form}, {meaning}"
 
@@ -91,7 +93,7 @@ def _field(row: Row, values: str) -> str:
     """Return the C initializer for the field that ``row`` describes. ``values``: the C structure for field values."""
     kind, key = row["kind"], row["key"]
     members = {"kind": kind.upper(), "field": f"&field_{key}"}
-    for name in ("name", "size", "breaks", "expected", "room", "label", "repeated", "last", "compressed"):
+    for name in ("name", "size", "breaks", "expected", "room", "repeated", "last", "compressed"):
         if name in row:
             members[name] = _values(row[name])
     for name in ("refused_as", "short_as"):
@@ -132,8 +134,23 @@ def _kind(tables: Tables, layer: Layer) -> str:
     """Return the C text that describes one kind of list item. ``layer``: the layer of such items."""
     facts = tables.facts(layer)
     key, name, fields = facts["key"], _values(facts["name"]), _table_name(layer)
-    lists = f"{_pointers(facts['tells'])}, {_pointers(facts.get('opens', []))}"
-    return f"{{ {name}, &field_{key}, &branch_{key}, {fields}, {len(facts['shows'])}, {lists} }}"
+    lists = f"{_pointers(facts['section_fields'])}, {_pointers(facts.get('opens', []))}"
+    forms = ", ".join(_summary(tables, layer, form) for form in facts["summaries"])
+    words = f"(const summary_t[]){{ {forms} }}, {_values(facts['noun'] or None)}"
+    return f"{{ {name}, &field_{key}, &branch_{key}, {fields}, {len(facts['shows'])}, {lists}, {words} }}"
+
+
+def _summary(tables: Tables, layer: Layer, form: Row) -> str:
+    """Return the C initializer for one form of an item's line. ``form``: from ``Tables.summaries``."""
+    names = [field.name for field in tables.fields(layer)]
+
+    def pointer(name: str | None) -> str:
+        return f"&{_table_name(layer)}[{names.index(name)}]" if name else "NULL"
+
+    pairs = zip(form["texts"], [*form["fields"], None], strict=True)
+    parts = ", ".join(f"{{ {_values(text)}, {pointer(name)} }}" for text, name in pairs)
+    name, equals = form.get("when", (None, 0))
+    return f"{{ {pointer(name)}, {equals}, (const summary_part_t[]){{ {parts} }} }}"
 
 
 def _list(tables: Tables, row: Row) -> str:

@@ -108,6 +108,6 @@ static const char *printable(const message_t *message, text_t text)
         }
     }
     if (size < text.size)
-        wmem_strbuf_append(line, "…");
+        wmem_strbuf_append(line, "...");
     return wmem_strbuf_get_str(line);
 }

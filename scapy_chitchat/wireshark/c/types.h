@@ -44,7 +44,6 @@ typedef struct {
     size_t other;
     bool of_message; /* the other field is one of the message, not of this layer */
     uint64_t equals;
-    const char *label; /* what stands before its value in the label of its item; NULL: it is not there */
     unsigned repeated; /* its number among the fields that other items of the section repeat, from 1 */
     list_id_t list;
     bool is_counted;
@@ -53,10 +52,24 @@ typedef struct {
     uint64_t last, compressed; /* types of blocks */
 } field_t;
 
+/* A form of an item's line: texts, each but the last followed by the value of a field. */
+typedef struct {
+    const char *text;
+    const field_t *field;
+} summary_part_t;
+
+typedef struct {
+    const field_t *when; /* the form is used if this field has the value `equals`, or is NULL */
+    uint64_t equals;
+    const summary_part_t *parts;
+} summary_t;
+
 /* Items of a list that belong together: those behind one that opens a section stand below it, and say whose they are. */
 typedef struct {
     proto_tree *tree; /* NULL: there is none */
     unsigned start;
+    unsigned before[KIND_COUNT]; /* the counts of its list when it began */
+    const char *flag; /* for the end of its line, or NULL */
     bool is_told; /* somebody looks at the fields in which they say so */
     struct {
         const char *text; /* NULL: it is a number */
@@ -72,6 +85,8 @@ typedef struct {
     size_t room;
     unsigned blocks;
     bool is_stopped; /* nothing more is unpacked */
+    bool is_compressed; /* at least one block is */
+    unsigned raw_at; /* where the data of the last block are in the message */
 } held_t;
 
 typedef struct {
@@ -79,6 +94,8 @@ typedef struct {
     tvbuff_t *tvb;
     proto_tree *parent;
     proto_tree *root;
+    proto_tree *exchange; /* below the header; filled in when the message has been read */
+    proto_tree *last_item; /* the branch of the item that was read last */
     bool is_visible; /* somebody looks at the tree, not only at some fields */
     bool is_cut; /* there is only the first part of it */
     bool is_done; /* read to its end, and a node would have */
@@ -92,6 +109,7 @@ typedef struct {
     values_t values;
     held_t held[LIST_COUNT];
     bool was_read[LIST_COUNT];
+    bool was_read_whole[LIST_COUNT];
     unsigned ends[LIST_COUNT];
     unsigned counts[LIST_COUNT][KIND_COUNT];
     struct checks *checks; /* what the hand-written checks remember */
@@ -123,6 +141,8 @@ typedef struct {
     int leaves; /* so many items of the tree it takes */
     int *const *tells; /* the fields in which it says whose it is, to a NULL */
     int *const *opens; /* where it opens a section: those fields of the others, to a NULL */
+    const summary_t *summaries; /* the last has no condition */
+    const char *noun; /* with which lists and sections count it, or NULL */
 } kind_t;
 
 /* A list of items: of one kind, or of kinds that their first byte tells apart. */

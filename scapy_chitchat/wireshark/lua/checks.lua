@@ -115,7 +115,7 @@ end
 local function delta_of(message)
   local delta = message.notes.delta
   if not delta then
-    delta = { known = {}, sections = {} }
+    delta = { known = {}, sections = {}, keys = 0 }
     message.notes.delta = delta
   end
   return delta
@@ -134,25 +134,32 @@ local function check_node_op(
   delta.known[identity] = true
   delta.high, delta.low = 0, 0
   local from_high, from_low = halves(bytes, from_version_excluded_at)
-  local section = { name = node_id, identity = identity, from = from_high * 4294967296 + from_low, keys = 0 }
+  local section = { name = node_id, identity = identity, from = from_high * 4294967296 + from_low }
   delta.section = section
   delta.sections[#delta.sections + 1] = section
   local gc_high, gc_low = halves(bytes, last_gc_version_at)
   if from_high + from_low == 0 and gc_high + gc_low > 0 then
+    delta.has_reset = true
+    if message.section then
+      message.section.flag = " [Reset]"
+    end
     local collected = decimal(bytes, last_gc_version_at)
     remark(message, "reset", item, "node '%s', collected up to version %s%s", printable(node_id), collected, in_delta(at))
   end
 end
 
 -- The versions of a section's key-values rise, from above 0 or above the SetMaxVersion before them.
-local function check_key_value_op(message, stream, bytes, at, item, key, version_at)
+local function check_key_value_op(message, stream, bytes, at, item, key, version_at, status_at)
   local delta = message.notes.delta or delta_of(message)
   local high, low = halves(bytes, version_at)
   local section = delta.section
   if not section then
     out_of_sequence(message, delta, "no-node", item, at, "there is no Node operation before this one")
   else
-    section.keys, section.first_key = section.keys + 1, section.first_key or key
+    delta.keys, delta.first_key = delta.keys + 1, delta.first_key or key
+    if byte(bytes, status_at + 1) == @DELETE@ then
+      delta.has_deletion = true
+    end
   end
   if section and (high < delta.high or high == delta.high and low <= delta.low) then
     local detail = format("version %s of key '%s' does not rise", decimal(bytes, version_at), printable(key))
@@ -177,7 +184,7 @@ end
 
 CHECKS.node_digest = { check_node_digest, "node_id", "generation_id", "ip_version", "port" }
 CHECKS.node_op = { check_node_op, "node_id", "node_id_len", "last_gc_version", "from_version_excluded" }
-CHECKS.key_value_op = { check_key_value_op, "key", "version" }
+CHECKS.key_value_op = { check_key_value_op, "key", "version", "status" }
 CHECKS.set_max_version_op = { check_set_max_version_op, "max_version" }
 
 local HEADER_SIZE, DIGEST_NEAR_LIMIT = @HEADER_SIZE@, @DIGEST_NEAR_LIMIT@

@@ -1,61 +1,14 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
--- What one line says of a message, and which message answers which.
-
-local MOST_SECTIONS = 2 -- that are named in a line
-
--- "delta node-0: 3 keys (readiness, …), node-1: 1 key (leader), 4 more"
-local function delta_words(sections)
-  local words = {}
-  for index = 1, min(#sections, MOST_SECTIONS) do
-    local section = sections[index]
-    local keys = section.first_key and printable(section.first_key) .. (section.keys > 1 and ", …" or "")
-    local said = format("%d key%s", section.keys, section.keys == 1 and "" or "s")
-    words[index] = printable(section.name) .. ": " .. said .. (keys and " (" .. keys .. ")" or "")
-  end
-  if #sections > MOST_SECTIONS then
-    words[#words + 1] = #sections - MOST_SECTIONS .. " more"
-  end
-  return "delta " .. (#words > 0 and concat(words, ", ") or "empty")
-end
-
--- "SynAck V1, digest 5, delta node-0: 3 keys (readiness, …)"
-local function summary(message)
-  local values = message.values
-  local kind, version = NAMES.type[values.type or -1], NAMES.version[values.version or -1]
-  if not kind or not version or message.trouble == "bad-magic" then
-    return "Chitchat"
-  end
-  local words = { kind .. " " .. version }
-  if values.cluster_id then
-    words[#words + 1] = "cluster " .. printable(values.cluster_id)
-  end
-  -- of a list that was not read to its end nothing may be known
-  local entries, operations = counted(message, "digest"), counted(message, "delta")
-  if entries and (entries > 0 or not message.trouble) then
-    words[#words + 1] = "digest " .. entries
-  end
-  if operations and (operations > 0 or not message.trouble) then
-    words[#words + 1] = delta_words(message.notes.delta and message.notes.delta.sections or {})
-  end
-  return concat(words, ", ")
-end
-
--- Whether a node refuses the message, or why nothing can be said of that.
-local function verdict(message)
-  local code = message.trouble
-  if not code then
-    return ""
-  end
-  return EXPERTS[code].is_error and format(" [Malformed: %s]", code) or format(" [%s]", code)
-end
+-- Which message answers which, and the end of a message's dissection.
 
 -- Gossip has no transaction number, but an answer shows what it answers. A SynAck repeats the heartbeat that the Syn's
 -- sender stated of itself; the sections of an Ack start where the SynAck's digest stood, or at 0. A socket is read in order, so
 -- what is older than an answered message and was not answered was lost.
 --
 -- Where that leaves a choice, or there is nothing to go by, it is the oldest of the messages that came together at last: a
--- node answers at once, and after a pause in the order in which they came.
+-- node answers at once, and after a pause in the order in which they came. If a message was read only in part, the
+-- choice is a guess, so older messages go on waiting.
 local TOGETHER = 0.05 -- seconds
 local MOST_WAITING = 64 -- for one answer, between two addresses
 local MOST_ENTRIES = 1000000 -- of the digests that are kept for it; more than that is hostile
@@ -90,13 +43,13 @@ local function heartbeat_of(digest, speaker)
 end
 
 -- The place in a queue of the Syn that is answered with this heartbeat. The answering node may know a higher one than the Syn
--- stated; then it is the latest below.
+-- stated; then it is the latest below, or the latest whose heartbeat was not read.
 local function answered_syn(queue, heartbeat)
   local best
   for index, each in ipairs(queue) do
     if each.heartbeat == heartbeat then
       return index
-    elseif each.heartbeat and each.heartbeat < heartbeat then
+    elseif each.heartbeat and each.heartbeat < heartbeat or not each.heartbeat and each.is_partial then
       best = index
     end
   end
@@ -132,16 +85,16 @@ local function answered_last(queue, sections)
   for index = #queue, 1, -1 do
     if queue[index].time < queue[#queue].time - TOGETHER and best then
       break
-    elseif not sections or starts_there(sections, queue[index].digest) then
+    elseif not sections or queue[index].is_partial or starts_there(sections, queue[index].digest) then
       best = index
     end
   end
   return best
 end
 
-local function take_first(queue)
-  local first = table.remove(queue, 1)
-  entries_kept = entries_kept - (first.digest and #first.digest.runs or 0)
+local function remove(queue, index)
+  local digest = table.remove(queue, index).digest
+  entries_kept = entries_kept - (digest and #digest.runs or 0)
 end
 
 -- Notes what a message answers, and that it may be answered. `from` and `to`: the speakers at its addresses.
@@ -160,8 +113,8 @@ local function track(message, time, from, to)
   if index then
     answered[queue[index].frame .. to.address .. from.address] = frame
     answers[frame .. from.address .. to.address] = { frame = queue[index].frame, time = time - queue[index].time }
-    for _ = 1, index do
-      take_first(queue)
+    for each = index, (message.trouble or queue[index].is_partial) and index or 1, -1 do
+      remove(queue, each)
     end
   end
   if IS_ANSWERED[kind] then
@@ -170,9 +123,10 @@ local function track(message, time, from, to)
     waiting[key] = queue
     local heartbeat = own and digest_number(message.notes.digest, own, "heartbeat")
     queue[#queue + 1] = { frame = frame, time = time, heartbeat = heartbeat, digest = message.notes.digest }
+    queue[#queue].is_partial = message.trouble
     entries_kept = entries_kept + (message.notes.digest and #message.notes.digest.runs or 0)
     if #queue > MOST_WAITING then
-      take_first(queue)
+      remove(queue, 1)
     end
     if entries_kept > MOST_ENTRIES then
       waiting, entries_kept = {}, 0
@@ -189,53 +143,79 @@ local function exact(seconds)
 end
 
 -- By name in F: what a message says of its conversation.
-local TOLD = { "src_node", "dst_node", "response_in", "response_to", "response_time" }
+local TOLD = { "exchange", "src_node", "dst_node", "src", "dst", "response_in", "response_to", "response_time" }
 
-local function tell_conversation(message, source, destination, exchange)
-  local response, request = answered[exchange], answers[exchange]
-  if source then
-    message.root:add(F.src_node, source):set_generated(true)
-  end
-  if destination then
-    message.root:add(F.dst_node, destination):set_generated(true)
-  end
-  if response then
-    message.root:add(F.response_in, response):set_generated(true)
-  end
-  if request then
-    message.root:add(F.response_to, request.frame):set_generated(true)
-    message.root:add(F.response_time, exact(request.time)):set_generated(true)
-  end
+local function end_text(address, port)
+  return format(find(tostring(address), ":", 1, true) and "[%s]:%d" or "%s:%d", address, port)
 end
 
--- On the first pass notes who speaks and what answers what; always shows what is known.
+local function tell_conversation(message, response, request)
+  local pinfo, source, destination = message.pinfo, message.source, message.destination
+  local tree = message.exchange or set_generated(add(message.root, F.exchange), true)
+  local from, to = source or end_text(pinfo.src, pinfo.src_port), destination or end_text(pinfo.dst, pinfo.dst_port)
+  set_hidden(add(tree, F.src, from), true)
+  set_hidden(add(tree, F.dst, to), true)
+  if source then
+    set_generated(add(tree, F.src_node, source), true)
+  end
+  if destination then
+    set_generated(add(tree, F.dst_node, destination), true)
+  end
+  if response then
+    set_generated(add(tree, F.response_in, response), true)
+  end
+  if request then
+    set_generated(add(tree, F.response_to, request.frame), true)
+    set_generated(add(tree, F.response_time, exact(request.time)), true)
+  end
+  if message.visible then
+    local links = (request and ", request in " .. request.frame or "") .. (response and ", response in " .. response or "")
+    set_text(tree, "Exchange: " .. printable(from) .. " → " .. printable(to) .. links)
+  end
+  return tree
+end
+
+-- On the first pass notes who speaks and what answers what; always shows what is known. Gives the end of the Info text.
 local function follow_conversation(message)
-  local pinfo = message.pinfo
+  local pinfo, kind = message.pinfo, message.values.type
   local from, to = format("%s|%d", pinfo.src, pinfo.src_port), format("%s|%d", pinfo.dst, pinfo.dst_port)
-  local frame = pinfo.number
-  if not pinfo.visited then
+  local frame, visited = pinfo.number, pinfo.visited
+  if not visited then
     track(message, pinfo.rel_ts, speaker_at(from), speaker_at(to))
   end
   local source, destination = name_at(from, frame), name_at(to, frame)
-  if wanted(message, TOLD) then
-    tell_conversation(message, source, destination, frame .. from .. to)
+  message.source, message.destination = source, destination
+  local is_told = wanted(message, TOLD)
+  local exchange = (is_told or visited) and frame .. from .. to
+  local tree = is_told and tell_conversation(message, answered[exchange], answers[exchange]) or nil
+  local text = (source or destination) and format(", %s → %s", printable(source or "?"), printable(destination or "?")) or ""
+  if kind == @BAD_CLUSTER@ then
+    report(message, "bad-cluster", tree)
+  elseif visited and IS_ANSWERED[kind] and not answered[exchange] then
+    report(message, "no-response", tree)
+    text = text .. " (no response)"
   end
-  return (source or destination) and format("%s → %s ", printable(source or "?"), printable(destination or "?")) or ""
+  return text
 end
 
 local function describe(message)
-  local columns, who = message.pinfo.cols, ""
-  if not message.trouble and not message.pinfo.in_error_pkt then
-    who = follow_conversation(message)
+  local columns, values, ends = message.pinfo.cols, message.values, ""
+  message.has_header = NAMES.type[values.type or -1] and NAMES.version[values.version or -1] and message.trouble ~= "bad-magic"
+  if message.has_header and not message.pinfo.in_error_pkt then
+    ends = follow_conversation(message)
+  elseif message.exchange then
+    set_hidden(message.exchange, true)
+  end
+  if message.is_asked then
+    show_computed(message)
   end
   columns.protocol = PROTOCOL.name
-  message.description = message.known or summary(message) .. verdict(message)
+  message.description = message.known or summary(message)
   if not message.visible and tostring(columns.info) == "(info)" then
     return -- that is how Wireshark says that nobody looks at columns
   end
-  local text = who .. message.description
-  message.root:append_text(", " .. text)
-  columns.info = text
+  message.root:append_text(", " .. message.description)
+  columns.info = message.description .. ends
 end
 
 function finish(message)

@@ -15,7 +15,15 @@ end
 -- of that pile up that memory is no longer near; collecting early and in large steps makes a visible tree up to twice as fast.
 -- Without one there is little garbage beside what is kept, and the usual pace is better.
 local PAUSES = { [true] = 110, [false] = 200 } -- by whether the tree is visible
-collectgarbage("setstepmul", 5000)
+local function tune_collector(name, value)
+  if _VERSION >= "Lua 5.5" then
+    collectgarbage("param", name, value)
+  else
+    collectgarbage("set" .. name, value)
+  end
+end
+tune_collector("stepmul", 5000)
+local pause
 
 -- The message in a datagram; nil where nothing is behind what is to be passed over.
 local function unwrapped(tvb)
@@ -46,7 +54,10 @@ local function dissect(tvb, pinfo, tree)
   elseif not inside or is_foreign(inside, pinfo) then
     return 0
   end
-  collectgarbage("setpause", PAUSES[tree.visible])
+  if pause ~= PAUSES[tree.visible] then
+    pause = PAUSES[tree.visible]
+    tune_collector("pause", pause)
+  end
   local message = read_message(read_layers, inside, pinfo, tree)
   finish(message)
   remember(message)

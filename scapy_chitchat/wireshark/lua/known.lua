@@ -20,9 +20,7 @@ do
   end
 
   function recall(message)
-    if message.visible then
-      return
-    elseif message.pinfo.visited then
+    if message.pinfo.visited then
       message.known = KNOWN[message.pinfo.number]
       return
     end

@@ -103,19 +103,43 @@ do
   end
 
   -- An item says whose it is, in generated fields of its own.
-  local function tell_section(tells, section, branch)
-    for index = 1, #tells do
-      set_generated(add(branch, tells[index], section[index]), true)
+  local function add_section_fields(section_fields, section, branch)
+    for index = 1, #section_fields do
+      set_generated(add(branch, section_fields[index], section[index]), true)
     end
+  end
+
+  -- The form of an item's line, given a function that returns the value of a field.
+  local function summary_form(kind, value_of)
+    for _, form in ipairs(kind.summaries) do
+      if not form.when or value_of(form.when[1]) == form.when[2] then
+        return form
+      end
+    end
+  end
+
+  local function careful_summary(kind, values)
+    local form = summary_form(kind, function(name)
+      return values[name]
+    end)
+    local line = form.texts[1]
+    for index, name in ipairs(form.fields) do
+      local as_text = kind.kinds[name] == "address" and address_text or kind.kinds[name] == "text" and printable or tostring
+      line = line .. (values[name] and as_text(values[name]) or "") .. form.texts[index + 1]
+    end
+    return line
   end
 
   local function careful_reader(kind)
     return function(reader)
       local start, message, values = reader.at, reader.message, {}
       if message.section and message.section.is_told then
-        tell_section(kind.tells, message.section, reader.tree)
+        add_section_fields(kind.section_fields, message.section, reader.tree)
       end
       local repeats = take_fields(reader, kind.fields, values)
+      if message.visible and reader.tree then
+        set_text(reader.tree, careful_summary(kind, values))
+      end
       local section = kind.opens and open_section(message, reader.tree, start, kind.opens)
       if section then
         section[1], section[2], section[3], section[4] = repeats[1], repeats[2], repeats[3], repeats[4]
@@ -150,21 +174,50 @@ do
     return plain
   end
 
-  -- What stands for a field in the label of its item.
-  local function words_of(bytes, leaf)
-    if leaf.kind ~= "text" then
-      return leaf.label .. decimal(bytes, ENDS[leaf.base] + leaf.offset)
+  -- The line of the item that was read last.
+  local function quick_summary(forms, bytes)
+    local ends, index, form = ENDS, 1, forms[1]
+    while form.leaf and byte(bytes, ends[form.leaf.base] + form.leaf.offset + 1) ~= form.equals do
+      index = index + 1
+      form = forms[index]
     end
-    local value = TEXTS[leaf.step]
-    return IS_PLAIN[value] and value or printable(value)
+    local leaves, parts = form.leaves, form.parts
+    for number = 1, #leaves do
+      local leaf = leaves[number]
+      local size, at, value = leaf.size, ends[leaf.base] + leaf.offset, nil
+      if size then
+        value = size == 8 and decimal(bytes, at) or little_endian(bytes, at, size)
+      elseif leaf.kind == "text" then
+        value = TEXTS[leaf.step]
+        value = IS_PLAIN[value] and value or printable(value)
+      else
+        value = address_text(sub(bytes, at + 1, ends[leaf.step]))
+      end
+      parts[2 * number] = value
+    end
+    return concat(parts)
   end
 
-  local function label_of(kind, bytes)
-    local first, second = kind.labelled[1], kind.labelled[2]
-    if second then
-      return kind.label .. words_of(bytes, first) .. ", " .. words_of(bytes, second)
+  -- The forms of an item's line, with the places of their fields; nil if only the careful reader can write them.
+  local function placed_summaries(kind)
+    local forms = {}
+    for index, form in ipairs(kind.summaries) do
+      local placed = { leaves = {}, parts = { form.texts[1] } }
+      if form.when then
+        placed.leaf, placed.equals = kind.leaves[form.when[1]], form.when[2]
+        if not placed.leaf or placed.leaf.size ~= 1 then
+          return nil
+        end
+      end
+      for number, name in ipairs(form.fields) do
+        if not kind.leaves[name] then
+          return nil
+        end
+        placed.leaves[number], placed.parts[2 * number], placed.parts[2 * number + 1] = kind.leaves[name], "", form.texts[number + 1]
+      end
+      forms[index] = placed
     end
-    return first and kind.label .. words_of(bytes, first) or kind.name
+    return forms
   end
 
   -- The leaves of an item that are going to be looked at.
@@ -179,14 +232,14 @@ do
   end
 
   -- Gives what shows an item that was read.
-  local function shower(kind)
-    local field, leaves, tells, opens = kind.field, kind.leaves, kind.tells, kind.opens
+  local function tree_builder(kind, summaries)
+    local field, leaves, section_fields, opens = kind.field, kind.leaves, kind.section_fields, kind.opens
     local picked, picked_at, is_wanted -- as long as nobody looks at other fields
     return function(message, bytes, at, stop, tvb, tree)
       local item, shown
       if message.visible then
         item, shown = add(tree, field, range(tvb, at, stop - at)), leaves
-        set_text(item, label_of(kind, bytes))
+        set_text(item, quick_summary(summaries, bytes))
       else
         if picked_at ~= wanted_changes then
           picked, picked_at, is_wanted = pick(leaves), wanted_changes, WANTED[kind.key]
@@ -196,7 +249,7 @@ do
       local branch, ends = item or tree, ENDS
       local section = message.section
       if section and section.is_told then
-        tell_section(tells, section, branch)
+        add_section_fields(section_fields, section, branch)
       end
       for index = 1, #shown do
         local leaf = shown[index]
@@ -232,14 +285,14 @@ do
   -- careful reader can read.
   local function place(kind, version)
     local steps, known, leaves, offset = {}, {}, {}, 0
-    kind.leaves, kind.labelled, kind.repeated, kind.label = leaves, {}, {}, kind.name .. ": "
+    kind.leaves, kind.repeated = leaves, {}
     for _, field in ipairs(kind.fields) do
       local condition = field.only_if or field.unless
       if not IN_ITEMS[field.kind] or condition and condition[1] ~= "version" then
         return nil
       elseif not condition or is_there(field, {}, version) then
         local leaf = { key = field.key, field = field.shown, field_v6 = field.shown_v6, kind = field.kind }
-        leaf.label, leaf.size, leaf.base, leaf.offset = field.label, field.size, #steps, offset
+        leaf.size, leaf.base, leaf.offset = field.size, #steps, offset
         leaves[#leaves + 1], leaves[field.name] = leaf, leaf
         if field.size then
           offset = offset + field.size
@@ -259,35 +312,27 @@ do
         if field.time then
           leaves[#leaves + 1] = { key = field.time, field = field.shown_time, base = leaf.base, offset = leaf.offset }
         end
-        kind.labelled[#kind.labelled + 1] = field.label and leaf
         kind.repeated[field.repeated or 0] = leaf
       end
     end
     return steps, known, offset
   end
 
-  -- The check of an item as a whole, if there is one; the number of the text that it wants; and the places that it wants. If
-  -- there are four, the first is a text.
-  local function checked_places(kind)
-    local wants = CHECKS[kind.key] or {}
-    local function place_of(index)
-      local leaf = kind.leaves[wants[index]] or {}
-      return leaf.base, leaf.offset, leaf.step
-    end
-    local base1, offset1, text = place_of(2)
-    local base2, offset2 = place_of(3)
-    local base3, offset3 = place_of(4)
-    return wants[1], text, base1, offset1, base2, offset2, base3, offset3, place_of(5)
+  -- The check of an item as a whole, if there is one, and the leaves of the up to four fields that it wants.
+  local function check_of(kind)
+    local wants, leaves = CHECKS[kind.key] or {}, kind.leaves
+    return wants[1], leaves[wants[2]], leaves[wants[3]], leaves[wants[4]], leaves[wants[5]]
   end
 
   -- The quick reader of an item: see the top of runtime.lua.
   local function quick_reader(kind, version)
     local steps, known, rest = place(kind, version)
-    if not steps then
+    local summaries = steps and placed_summaries(kind)
+    if not summaries then
       return nil
     end
-    local step_count, known_count, show = #steps, #known, shower(kind)
-    local check, text, base1, offset1, base2, offset2, base3, offset3, base4, offset4 = checked_places(kind)
+    local step_count, known_count, show = #steps, #known, tree_builder(kind, summaries)
+    local check, first, second, third, fourth = check_of(kind)
     return function(message, stream, bytes, at, stop, tvb, tree)
       local ends, here = ENDS, at
       ends[0] = at
@@ -326,13 +371,11 @@ do
       end
       local item = tree and show(message, bytes, at, here, tvb, tree)
       if check then
-        if base3 then
-          local second, third, fourth = ends[base2] + offset2, ends[base3] + offset3, ends[base4] + offset4
-          check(message, stream, bytes, at, item, TEXTS[text], second, third, fourth)
-        else
-          local first = text and TEXTS[text] or ends[base1] + offset1
-          check(message, stream, bytes, at, item, first, base2 and ends[base2] + offset2)
-        end
+        check(
+          message, stream, bytes, at, item, first.step and TEXTS[first.step] or ends[first.base] + first.offset,
+          second and ends[second.base] + second.offset, third and ends[third.base] + third.offset,
+          fourth and ends[fourth.base] + fourth.offset
+        )
       end
       return here
     end
@@ -360,9 +403,13 @@ do
   -- The readers of an item in messages of a version, and what lists want to know of it.
   local function kind_in(version, layer)
     local kind = { key = layer.key, name = layer.name, field = F[layer.key], fields = layer.fields, opens = layer.opens }
-    kind.shows, kind.items, kind.tells = layer.shows, #layer.shows, {}
-    for index, key in ipairs(layer.tells) do
-      kind.tells[index] = F[key]
+    kind.shows, kind.items, kind.section_fields = layer.shows, #layer.shows, {}
+    kind.summaries, kind.noun, kind.kinds = layer.summaries, layer.noun, {}
+    for _, field in ipairs(layer.fields) do
+      kind.kinds[field.name] = field.kind
+    end
+    for index, key in ipairs(layer.section_fields) do
+      kind.section_fields[index] = F[key]
     end
     kind.careful, kind.quick = careful_reader(kind), quick_reader(kind, version)
     return kind
@@ -374,12 +421,13 @@ do
       if field.kind == "items" or field.kind == "blocks" then
         local list = { name = field.name, field = field.shown, refused_as = field.refused_as, row = field }
         local within = { kinds[field.only] }
-        for tag, name in pairs(field.by_tag or {}) do
+        for tag = 0, field.by_tag and 255 or -1 do
           list.by_tag = list.by_tag or {}
-          list.by_tag[tag], within[#within + 1] = kinds[name], kinds[name]
+          list.by_tag[tag], within[#within + 1] = kinds[field.by_tag[tag]], kinds[field.by_tag[tag]]
         end
-        list.only, list.fields = kinds[field.only], { field.key, "malformed_load" }
+        list.only, list.fields, list.counted = kinds[field.only], { field.key, "malformed_load" }, {}
         for _, kind in ipairs(within) do
+          list.counted[#list.counted + 1] = kind.noun ~= "" and kind or nil
           for _, key in ipairs(kind.shows) do
             list.fields[#list.fields + 1] = key
           end
@@ -418,6 +466,9 @@ do
   function read_layers(reader)
     local values = reader.values
     take_fields(reader, HEADER, values)
+    if F.exchange and reader.message.visible then -- filled in when the message has been read
+      reader.message.exchange = set_generated(add(reader.tree, F.exchange, range(reader.tvb, 0, 0)), true)
+    end
     local body = BODIES[values[SELECTS_BODY]]
     if reader.message.trouble then
       show_rest(reader)

@@ -100,7 +100,8 @@ do
     return before and #found == 1 and found[1] or nil
   end
 
-  local function own_entry(speaker, digest)
+  -- Of a digest that was read in part, only the address counts: the sender's entry may be among the missing.
+  local function own_entry(speaker, digest, is_whole)
     local best
     for index, run in ipairs(digest.runs) do
       if run.address == speaker.address then
@@ -111,7 +112,7 @@ do
         return index
       end
     end
-    return best or #digest.runs == 1 and 1 or only_rising(speaker, digest)
+    return best or is_whole and (#digest.runs == 1 and 1 or only_rising(speaker, digest)) or nil
   end
 
   -- Learns from a digest who sends it. Gives the index of the sender's own entry, or nil. Nodes send the same Syn to several
@@ -120,7 +121,7 @@ do
     local digest = message.notes.digest
     if speaker.heard ~= message.bytes then
       speaker.heard = message.bytes
-      speaker.own = own_entry(speaker, digest)
+      speaker.own = own_entry(speaker, digest, not message.trouble)
       if speaker.own then
         local run = digest.runs[speaker.own]
         tell(speaker, run, message.pinfo.number)

@@ -23,12 +23,13 @@ PROTOCOL.fields = F
 
 -- What there is to say of a message: the same findings, by the same names, as everywhere else.
 local EXPERTS = {}
-local function finding(code, severity, text)
+local function finding(code, level, group, severity, summary, meaning)
   local name = "@FILTER@." .. string.gsub(code, "-", "_")
-  local is_error = severity == "ERROR"
-  local group = is_error and expert.group.MALFORMED or expert.group.PROTOCOL
-  local registered = ProtoExpert.new(name, text, group, expert.severity[severity])
-  EXPERTS[code] = { expert = registered, is_error = is_error, severity = severity, text = text }
+  EXPERTS[code] = {
+    expert = ProtoExpert.new(name, summary, expert.group[group], expert.severity[level]),
+    is_error = level == "ERROR", is_finding = group == "MALFORMED" or group == "PROTOCOL",
+    severity = level, severity_name = severity, summary = summary, text = meaning,
+  }
 end
 @FINDINGS@
 PROTOCOL.experts = (function()

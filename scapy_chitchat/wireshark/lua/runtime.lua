@@ -2,6 +2,16 @@
 --
 -- What every generated dissector stands on: numbers and text out of bytes, findings, and the careful way through a layer.
 --
+-- How the parts skip and cache. Wireshark dissects a frame once when it loads the file, and again for each filter and click.
+--   * With a visible tree (a click, tshark -V), everything is read and shown.
+--   * Otherwise wanted() asks Wireshark which fields a filter, column or tap needs, and only those are added to the tree.
+--   * The first pass reads every list, for findings, node names and pairing (checks.lua, names.lua, conversation.lua).
+--   * For a message without findings, known.lua keeps the Info text and where each list ends. Later passes then skip a list
+--     unless one of its fields is wanted. A message with the same bytes as a recent one is skipped on the first pass, too.
+--   * A skipped list leaves no counts and no notes. So a field that is computed from lists goes into computed.lua, which
+--     turns skipping off whenever that field is wanted.
+--   * stream.lua caches decompressed blocks by their bytes. Texts, addresses and dates have small caches of their own.
+--
 -- A message's bytes are taken into a Lua string once, because reading a number from a string costs a fifth of what it costs
 -- to make a range and ask that. Ranges are made for the tree alone, always after the bounds were checked: an exception of
 -- Wireshark's that passes through Lua leaks call depth, and after a hundred of them Lua refuses to work.
@@ -18,6 +28,7 @@ local concat, min = table.concat, math.min
 local add, add_le, add_packet_field, referenced = TreeItem.add, TreeItem.add_le, TreeItem.add_packet_field, TreeItem.referenced
 local range = Tvb.range -- by its name it costs less than by calling the Tvb, most of all on 4.4
 local set_generated, set_len, set_text = TreeItem.set_generated, TreeItem.set_len, TreeItem.set_text
+local set_hidden = TreeItem.set_hidden
 
 -- Wireshark gives up on a frame with more than 1,000,000 items (its preference gui.max_tree_items), and a hundred thousand can
 -- take half a second (benchmarks/wireshark_mutations.py). A message of real nodes has fewer.
@@ -124,7 +135,39 @@ local function printable(text)
     text = gsub(text, "\226\128[\142\143\168-\174]", escaped) -- U+200E, U+200F, U+2028 to U+202E: marks, separators
     text = gsub(text, "\226\129[\166-\169]", escaped) -- U+2066 to U+2069: isolates
   end
-  return shortened and text .. "…" or text
+  return shortened and text .. "..." or text
+end
+
+-- "1 key", "2 keys"
+local function plural(count, noun)
+  return count .. " " .. noun .. (count == 1 and "" or "s")
+end
+
+local ADDRESS_TEXTS = { count = 0 } -- by the bytes of an address, which are never five
+
+-- An IP address of 4 or 16 bytes as it is written before a port: 10.0.0.1 or [::1].
+local function address_text(raw)
+  local text = ADDRESS_TEXTS[raw]
+  if not text then
+    if #raw == 4 then
+      text = format("%d.%d.%d.%d", byte(raw, 1, 4))
+    else
+      text = ":" .. gsub(raw, "..", function(group)
+        return format("%x:", big_endian(group, 0, 2))
+      end)
+      for zeros = 8, 2, -1 do -- the longest run of zeros is left out
+        local first, last = find(text, string.rep(":0", zeros) .. ":", 1, true)
+        if first then
+          text = sub(text, 1, first) .. sub(text, last)
+          break
+        end
+      end
+      text = "[" .. gsub(gsub(text, "^:(%x)", "%1"), "(%x):$", "%1") .. "]"
+    end
+    ADDRESS_TEXTS = ADDRESS_TEXTS.count < 10000 and ADDRESS_TEXTS or { count = 0 }
+    ADDRESS_TEXTS[raw], ADDRESS_TEXTS.count = text, ADDRESS_TEXTS.count + 1
+  end
+  return text
 end
 
 -- What may not stand in a line as it is: control characters, and bytes that are not ASCII. One range is the quickest to find.
@@ -147,8 +190,13 @@ end
 
 -- Puts a finding on an item of the tree. What is special about this one stands below it: Wireshark groups by text.
 local function report(message, code, item, detail)
-  local on = item or message.root
-  on:add_proto_expert_info(EXPERTS[code].expert)
+  local on, known = item or message.root, EXPERTS[code]
+  on:add_proto_expert_info(known.expert)
+  if known.is_finding then
+    set_hidden(add(on, F.finding, code), true)
+    set_hidden(add(on, F.finding_severity, known.severity_name), true)
+  end
+  set_generated(add(on, F.finding_meaning, known.text), true)
   if detail then
     on:add(F.finding_detail, detail):set_generated(true)
   end
@@ -214,7 +262,7 @@ end
 --
 -- `reader` is a place in bytes: message, bytes, tvb, at, stop, tree (nil: nothing is to be shown), stream (the name of the
 -- list whose decompressed bytes these are), inside (whether this is an item of a list), show (whether the list's fields are
--- looked at, where that is known already).
+-- looked at, where that is known already), branch (of the last item that was read carefully).
 -- Each take_…() reads one field, shows it and moves behind it.
 ---------------------------------------------------------------------------------------------------------------------------
 
@@ -227,11 +275,11 @@ local function take(reader, name, size, code)
   return at
 end
 
--- A number; gives its value where it has at most four bytes.
+-- A number. The value of one with eight bytes may be a text of digits.
 local function take_le(reader, field, name, size, code)
   local at = take(reader, name, size, code or "field-short")
   local item = reader.tree and add_le(reader.tree, field, reader.tvb(at, size))
-  return size <= 4 and little_endian(reader.bytes, at, size), item
+  return size <= 4 and little_endian(reader.bytes, at, size) or decimal(reader.bytes, at), item
 end
 
 -- Bytes that Wireshark itself knows how to show.
@@ -310,7 +358,8 @@ local function take_ip_version(reader, field, name, refused_as)
 end
 
 local function take_address(reader, ipv4, ipv6, name, version)
-  return take_bytes(reader, version == 4 and ipv4 or ipv6, name, ADDRESS_SIZES[version])
+  local at = take_bytes(reader, version == 4 and ipv4 or ipv6, name, ADDRESS_SIZES[version])
+  return sub(reader.bytes, at + 1, reader.at)
 end
 
 ---------------------------------------------------------------------------------------------------------------------------
@@ -393,9 +442,24 @@ local function open_section(message, item, at, fields)
   return section.is_told and section
 end
 
-local function close_section(message, at)
-  if message.section then
-    set_len(message.section.item, at - message.section.at)
+-- "10 nodes, 57 keys": the items of a list by kind. `before`: an earlier tally, to count only the items of one section.
+local function tally_words(list, tally, before)
+  local words = {}
+  for _, kind in ipairs(list.counted) do
+    if not (before and kind.opens) then
+      words[#words + 1] = plural((tally[kind] or 0) - (before and before[kind] or 0), kind.noun)
+    end
+  end
+  return concat(words, ", ")
+end
+
+local function close_section(message, at, list)
+  local section = message.section
+  if section then
+    set_len(section.item, at - section.at)
+    if section.before then
+      section.item:append_text(", " .. tally_words(list, message.tallies[list.name], section.before) .. (section.flag or ""))
+    end
     message.section = nil
   end
 end
@@ -420,7 +484,7 @@ local function read_carefully(reader, kind)
   local branch = tree and open_branch(reader, kind.field)
   reader.tree = branch
   local done, result = pcall(kind.careful, reader)
-  reader.tree = tree
+  reader.tree, reader.branch = tree, branch
   if branch then
     set_len(branch, reader.at - start)
     if reader.at == start then
@@ -462,7 +526,7 @@ local function read_items_within(reader, list, count)
     local kind = only or by_tag[byte(bytes, at + 1)]
     local quick, opens = kind and kind.quick, tree and kind and kind.opens
     if opens then
-      close_section(message, at)
+      close_section(message, at, list)
       tree, reader.tree = branch, branch
     end
     local next_at = quick and quick(message, reader.stream, bytes, at, stop, tvb, tree)
@@ -474,13 +538,20 @@ local function read_items_within(reader, list, count)
     if opens then
       tree = message.section.item
       reader.tree = tree
+      if message.visible and #list.counted > 1 then
+        local before = {}
+        for _, each in ipairs(list.counted) do
+          before[each] = tally[each]
+        end
+        message.section.before = before
+      end
     end
     at = next_at
     read = read + 1
     tally[kind] = (tally[kind] or 0) + 1
     budget = budget - kind.items
     if budget < 0 and tree then
-      close_section(message, at)
+      close_section(message, at, list)
       branch:append_text(" [too many items for a tree, the rest is only checked]")
       tree, reader.tree = nil, nil
     end
@@ -504,17 +575,26 @@ local function read_items(reader, list, count)
   local section = message.section
   reader.tree, reader.inside, message.section = branch, true, nil
   local done, trouble = pcall(read_items_within, reader, list, count)
-  close_section(message, reader.at)
+  close_section(message, reader.at, list)
   reader.tree, reader.inside, message.section = tree, inside, section
   if branch then
     set_len(branch, reader.at - start)
+    if message.visible and #list.counted > 0 then
+      branch:append_text(" (" .. tally_words(list, message.tallies[list.name]) .. ")")
+    end
   end
   if not done then
     error(trouble, 0)
   end
+  message.complete[list.name] = not (reader.stream and message.trouble)
   if not reader.stream and not inside then
     message.ends[list.name] = reader.at
   end
+end
+
+-- Whether all items of a list were read, so that counted() is their number.
+local function is_complete(message, list)
+  return message.tallies[list] and (not message.trouble or message.complete[list])
 end
 
 -- How many items of a list, or of one kind in it, were read; nil when the list was not read at all.
@@ -536,6 +616,9 @@ end
 -- A whole message
 ---------------------------------------------------------------------------------------------------------------------------
 
+-- The fields that are computed from lists: see computed.lua.
+local NEED_LISTS = {}
+
 -- Reads the datagram in `tvb` with the careful reader of its first layer. Gives the message as far as it could be read.
 local function read_message(read, tvb, pinfo, tree)
   local size = tvb:len()
@@ -546,9 +629,11 @@ local function read_message(read, tvb, pinfo, tree)
     -- an ICMP error quotes the start of what it is about; the first fragment is all there is where IP does not reassemble
     cut = captured_short or pinfo.in_error_pkt or pinfo.fragmented,
     root = tree:add(PROTOCOL, tvb:range(0, size)), parent = tree, visible = tree.visible, is_asked = is_asked,
-    values = {}, tallies = {}, notes = {}, ends = {}, remarks = {}, budget = MOST_TREE_ITEMS,
+    values = {}, tallies = {}, notes = {}, ends = {}, complete = {}, remarks = {}, budget = MOST_TREE_ITEMS,
   }
-  recall(message)
+  if not (message.visible or wanted(message, NEED_LISTS)) then
+    recall(message)
+  end
   local reader = {
     message = message, bytes = message.bytes, tvb = tvb, at = 0, stop = size, tree = is_asked and message.root,
     values = message.values,
@@ -559,7 +644,9 @@ local function read_message(read, tvb, pinfo, tree)
     show_rest(reader)
   elseif reader.at < size then
     local rest = add(message.root, F.trailing_data, tvb(reader.at, size - reader.at))
-    remark(message, "trailing-bytes", rest, "bytes: %d", size - reader.at)
+    local is_repeated = reader.at >= 3 and sub(message.bytes, reader.at + 1, reader.at + 2) == sub(message.bytes, 1, 2)
+    local hint = is_repeated and "; they begin like a message, so Linux may have coalesced datagrams (GRO)" or ""
+    remark(message, "trailing-bytes", rest, "bytes: %d%s", size - reader.at, hint)
   end
   if captured_short and message.trouble ~= "cut" then
     report(message, "cut", nil, format("%d bytes were captured", size))

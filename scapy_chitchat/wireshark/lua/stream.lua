@@ -70,13 +70,14 @@ do
   local LEGACY_FRAME = "[\30\34-\39]\181\47\253"
 
   -- What a compressed block holds: a string, and the range of a data source where Wireshark made one; or nil, a reason, and
-  -- what that is called where it is no fault of the block's. `visible`: somebody sees that data source.
-  function decompress(data, span, name, visible)
-    local content = not (native and visible) and kept(data)
+  -- what that is called where it is no fault of the block's. Wireshark's decoder adds a tab named `name` to a visible
+  -- frame, so it is used there only for the sole block of a stream.
+  function decompress(data, span, name, visible, is_sole)
+    local content = not (native and visible and is_sole) and kept(data)
     if content then
       return content
     end
-    local size = native and plain_frame_size(data)
+    local size = native and (is_sole or not visible) and plain_frame_size(data)
     if size then
       local worked, source = pcall(native, span, name)
       if not worked then
@@ -98,7 +99,7 @@ do
 end
 
 -- Adds the bytes that a block holds, as far as they can be decompressed.
-local function hold(held, reader, at, size, is_compressed, block_start)
+local function hold(held, reader, at, size, is_compressed, block_start, is_last)
   if held.stopped then
     return
   end
@@ -106,8 +107,14 @@ local function hold(held, reader, at, size, is_compressed, block_start)
   local message, list = reader.message, held.list
   local content, source, code = sub(reader.bytes, at + 1, at + size), nil, nil
   if is_compressed then
-    local name = format("Decompressed %s, block %d", list.name, held.blocks)
-    content, source, code = decompress(content, reader.tvb(at, size), name, message.visible)
+    local is_sole = is_last and held.blocks == 1
+    content, source, code = decompress(content, reader.tvb(at, size), "Decompressed " .. list.name, message.visible, is_sole)
+    held.is_compressed = true
+    if content and message.visible and reader.branch then
+      reader.branch:append_text(format(", %d decompressed", #content))
+    end
+  elseif held.show and size > 0 then
+    source = reader.tvb(at, size) -- its items are shown in the message itself
   end
   if not content then
     held.stopped = true
@@ -125,12 +132,12 @@ local function hold(held, reader, at, size, is_compressed, block_start)
   held.source = held.blocks == 1 and source or nil
 end
 
--- The data source for what the blocks hold: what Wireshark made of the only block, or the blocks put together.
+-- The data source for what the blocks hold: the only block or what Wireshark made of it, or the blocks put together.
 local function source_of(held, stream)
   if held.source then
     return held.source:tvb()
   end
-  return ByteArray.new(stream, true):tvb("Decompressed " .. held.list.name)
+  return ByteArray.new(stream, true):tvb((held.is_compressed and "Decompressed " or "Reassembled ") .. held.list.name)
 end
 
 -- Reads the items that the blocks hold, in a data source of their own.
@@ -159,7 +166,8 @@ local function read_blocks_within(reader, blocks, held)
     kind = block[row.type]
     if kind ~= row.last and PROTOCOL.prefs.decompress then
       held.block = reader.tree
-      hold(held, reader, block[row.data], block[row.size_from], kind == row.compressed, start)
+      local is_last = byte(reader.bytes, reader.at + 1) == row.last
+      hold(held, reader, block[row.data], block[row.size_from], kind == row.compressed, start, is_last)
     end
   until kind == row.last
 end

@@ -12,6 +12,7 @@ FORMS = {
     "request": "base.NONE, frametype.REQUEST, nil",
 }  # fmt: skip
 """By the type of a field that is no number: the arguments of its function between label and meaning."""
+_BYTES = 'base.DEC + base.UNIT_STRING, { " byte", " bytes" }, nil'
 
 
 def written(tables: Tables) -> dict[str, str]:
@@ -34,7 +35,8 @@ def _proto_field(shown: ShownField) -> str:
     """Return the Lua expression that declares the field ``shown`` in Wireshark."""
     function = "framenum" if shown.form in ("response", "request") else shown.form
     names = f"NAMES.{shown.names}" if shown.names else "nil"
-    between = FORMS.get(shown.form, f"base.{'HEX' if shown.is_hexadecimal else 'DEC'}, {names}, nil")
+    number = f"base.{'HEX' if shown.is_hexadecimal else 'DEC'}, {names}, nil"
+    between = FORMS.get(shown.form, _BYTES if shown.counts_bytes else number)
     arguments = [quoted(shown.name), quoted(shown.label), between, quoted(shown.meaning) if shown.meaning else ""]
     return f"ProtoField.{function}({', '.join(filter(None, arguments))})"
 

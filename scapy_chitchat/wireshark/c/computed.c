@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later
+ *
+ * Fields that are computed from the lists of a message. Each is declared in OWN_FIELDS of dissector.py.
+ */
+
+static void show_count(const message_t *message, int field, unsigned count)
+{
+    show_generated(message->root, proto_tree_add_uint(message->root, field, message->tvb, 0, 0, count));
+}
+
+static void show_node_id_once(const message_t *message, wmem_map_t *seen, const text_t *name)
+{
+    if (!name)
+        return;
+    char *text = wmem_strndup(message->pinfo->pool, (const char *)name->bytes, name->size);
+    if (!wmem_map_insert(seen, text, text))
+        show_hidden(message, message->root, field_node_id, text);
+}
+
+/* `source` and `destination`: the names of the two ends, or NULL. */
+static void show_computed(const message_t *message, const text_t *source, const text_t *destination)
+{
+    if (is_complete(message, LIST_DIGEST))
+        show_count(message, field_digest_entries, counted(message, LIST_DIGEST));
+
+    if (!proto_field_is_referenced(message->parent, field_node_id))
+        return;
+    wmem_map_t *seen = wmem_map_new(message->pinfo->pool, wmem_str_hash, g_str_equal);
+    show_node_id_once(message, seen, source);
+    show_node_id_once(message, seen, destination);
+    wmem_array_t *identities = message->checks ? message->checks->identities : NULL;
+    for (unsigned index = 0; identities && index < wmem_array_get_count(identities); index++)
+        show_node_id_once(message, seen, &((identity_t *)wmem_array_index(identities, index))->node_id);
+    wmem_array_t *sections = message->checks ? message->checks->sections : NULL;
+    for (unsigned index = 0; sections && index < wmem_array_get_count(sections); index++)
+        show_node_id_once(message, seen, &((delta_section_t *)wmem_array_index(sections, index))->identity.node_id);
+}

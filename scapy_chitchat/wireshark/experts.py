@@ -1,0 +1,80 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The expert items of the dissectors: the findings of the decoder, and two that only Wireshark has."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from scapy_chitchat.records.checks import CODES
+from scapy_chitchat.wireshark.names import title
+
+
+class Expert(NamedTuple):
+    """An expert item. ``summary`` is its line in Expert Information, and ``meaning`` is shown below it in the tree."""
+
+    group: str
+    severity: str
+    """As Wireshark names it: Error, Warning or Note."""
+    summary: str
+    meaning: str
+
+    @property
+    def level(self) -> str:
+        """The severity as Wireshark's constants spell it."""
+        return "WARN" if self.severity == "Warning" else self.severity.upper()
+
+
+_SUMMARIES = {
+    "too-short": "Message shorter than header",
+    "bad-magic": "Bad magic number",
+    "bad-version": "Unknown protocol version",
+    "bad-type": "Unknown message type",
+    "string-short": "String exceeds message",
+    "bad-utf8": "Invalid UTF-8",
+    "bad-ip-version": "Unknown IP version",
+    "field-short": "Field exceeds message",
+    "bad-block-type": "Unknown block type",
+    "block-short": "Block exceeds message",
+    "bad-zstd": "Decompression failed",
+    "bad-tag": "Unknown operation",
+    "bad-status": "Unknown key status",
+    "no-node": "Operation outside a section",
+    "duplicate-node": "Duplicate section in delta",
+    "version-order": "Versions out of order",
+    "trailing-bytes": "Trailing bytes",
+    "duplicate-digest": "Duplicate node in digest",
+    "unsorted-digest": "Digest not sorted",
+    "digest-near-limit": "Digest near size limit",
+    "non-ascii-key": "Non-ASCII key (node panics)",
+    "lowered-max-version": "Max version lowered (node panics)",
+    "reset": "Node state reset",
+    "cut": "Message truncated in capture",
+    "stream-limit": "Decompression limit reached",
+    "legacy-zstd": "Legacy zstd block not decoded",
+}
+
+
+def finding_expert(code: str, severity: str, meaning: str) -> Expert:
+    """Return the expert item of a finding. ``severity``: error, warning or note."""
+    summary = _SUMMARIES.get(code, title(code.replace("-", "_")))
+    return Expert("MALFORMED" if severity == "error" else "PROTOCOL", severity.title(), summary, meaning)
+
+
+UNSEEN = {"unusual-blocks"}
+"""Findings that need a compressor, which a dissector does not have."""
+
+FINDINGS = {code: (known.severity, known.text) for code, known in CODES.items() if code not in UNSEEN} | {
+    "legacy-zstd": (
+        "warning",
+        "A block in a format of zstd before 0.8, which a node reads and this dissector does not: no verdict.",
+    )
+}
+"""Severity and text of each finding of the dissectors."""
+
+EXPERTS = {code: finding_expert(code, *known) for code, known in FINDINGS.items()} | {
+    "no-response": Expert("SEQUENCE", "Warning", "Response missing", "The capture has no response to this message."),
+    "bad-cluster": Expert(
+        "RESPONSE_CODE", "Warning", "Cluster ID rejected", "The sender is in another cluster than the Syn named."
+    ),
+}
+"""All expert items, by their codes."""

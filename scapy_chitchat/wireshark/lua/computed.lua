@@ -1,0 +1,46 @@
+-- SPDX-License-Identifier: GPL-2.0-or-later
+--
+-- Fields that are computed from the lists of a message. Each is declared in OWN_FIELDS of dissector.py.
+
+local COMPUTED_FIELDS = {}
+
+-- `compute(message, show)` calls show(value) for each value of the field. Whenever the field is asked for, no list is skipped.
+local function computed(name, compute, is_hidden)
+  NEED_LISTS[#NEED_LISTS + 1] = name
+  COMPUTED_FIELDS[#COMPUTED_FIELDS + 1] = { names = { name }, field = F[name], compute = compute, is_hidden = is_hidden }
+end
+
+computed("digest_entries", function(message, show)
+  show(is_complete(message, "digest") and counted(message, "digest"))
+end)
+
+computed("node_id", function(message, show)
+  local seen = {}
+  local function show_once(name)
+    if name and not seen[name] then
+      seen[name] = true
+      show(name)
+    end
+  end
+  show_once(message.source)
+  show_once(message.destination)
+  for _, run in ipairs(message.notes.digest and message.notes.digest.runs or {}) do
+    show_once(run.name)
+  end
+  for _, section in ipairs(message.notes.delta and message.notes.delta.sections or {}) do
+    show_once(section.name)
+  end
+end, true)
+
+local function show_computed(message)
+  for _, each in ipairs(COMPUTED_FIELDS) do
+    if wanted(message, each.names) then
+      local mark = each.is_hidden and set_hidden or set_generated
+      each.compute(message, function(value)
+        if value then
+          mark(add(message.root, each.field, value), true)
+        end
+      end)
+    end
+  end
+end

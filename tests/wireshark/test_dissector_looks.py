@@ -1,0 +1,137 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""What a user reads: labels, summaries, the Info column, expert items. The dissectors in Lua and in C show the same."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from scapy_chitchat import Chitchat, ChitchatAck, ChitchatBadCluster, ChitchatSyn, ChitchatSynAck, read_messages
+from scapy_chitchat import KeyValueOp as Key
+from scapy_chitchat import NodeDigest as Entry
+from scapy_chitchat import NodeOp as Section
+from scapy_chitchat import SetMaxVersionOp as MaxVersion
+from scapy_chitchat.records.sections import delta_of, digest_of
+from scapy_chitchat.wireshark.experts import EXPERTS
+from tests.support import PCAPS
+from tests.support.tsharks import Tshark, every_compiled, every_dissector, write_capture
+
+ADDRESSES = ["10.0.0.1", "::1", "::", "fd00::", "fd00:0:0:1::2", "1:0:2:3:4:5:6:7"]
+SYN_ACK = Chitchat(version=1) / ChitchatSynAck(
+    digest=[Entry(node_id=f"n{n}", ip=ip, heartbeat=7, max_version=2**64 - 1) for n, ip in enumerate(ADDRESSES)],
+    delta=[
+        Section(node_id="n0", last_gc_version=3),
+        Key(key="leader", value="n1", version=4),
+        Key(key="old", version=5, status="Delete"),
+        Key(key="lease", value="x", version=6, status="DeleteAfterTtl"),
+        Section(node_id="other", from_version_excluded=2),
+        MaxVersion(max_version=9),
+    ],
+)
+STORY = PCAPS / "story.pcap.gz"
+
+
+@every_dissector
+def test_the_tree_and_the_info_column_summarise(tshark: Tshark, tmp_path: Path) -> None:
+    capture = write_capture(tmp_path / "a.pcap", [bytes(SYN_ACK)])
+    shown = tshark.run(capture, "-P", "-O", "chitchat")
+    assert "SynAck V1 [Reset] [Deleted], 6 nodes, 3 keys of 2 nodes (leader, ...), n0 → ?\n" in shown
+    lines = [line.strip() for line in shown.splitlines()]
+    assert lines[lines.index("Type: SynAck (1)") + 1] == "[Exchange: n0 → 10.0.0.2:7280]"
+    assert {
+        "Digest (6 nodes)",
+        "Delta (2 nodes, 3 keys)",
+        "Section: n0, after version 0, 3 keys [Reset]",
+        "Section: other, after version 2, 0 keys",
+        "leader = n1 (version 4)",
+        "old [deleted] (version 5)",
+        "lease = x [TTL] (version 6)",
+        "Set Max Version: 9",
+        "Node ID Length: 2 bytes",
+        "Port: 7280",
+        "Block: end of stream",
+        *(
+            f"n{n} ({f'[{ip}]' if ':' in ip else ip}:7280): heartbeat 7, max version {2**64 - 1}"
+            for n, ip in enumerate(ADDRESSES)
+        ),
+    } <= set(lines)
+    assert re.search(r"Block: zstd, \d+ bytes, 330 decompressed", shown)
+
+
+@every_dissector
+def test_only_decompressed_streams_get_a_tab(tshark: Tshark, tmp_path: Path) -> None:
+    large = [Section(), *(Key(key=f"k{n}", value="v" * 100, version=n + 1) for n in range(500))]
+    tabs = []
+    for delta in ([Section(node_id="n", generation_id=0x1122334455667788)], large):
+        capture = write_capture(tmp_path / f"{len(delta)}.pcap", [bytes(Chitchat() / ChitchatAck(delta=delta))])
+        tabs.append(re.findall(r"^(Decompressed.*) \(\d+ bytes\):$", tshark.run(capture, "-V", "-x"), re.M))
+    assert tabs == [[], ["Decompressed delta"]]
+
+
+@every_dissector
+def test_rejections_and_missing_responses_are_expert_items(tshark: Tshark, tmp_path: Path) -> None:
+    messages = [ChitchatSyn(), ChitchatBadCluster(), ChitchatSyn(cluster_id=b"\xff")]
+    capture = write_capture(tmp_path / "a.pcap", [bytes(Chitchat() / body) for body in messages])
+    fields = ["_ws.expert.message", "chitchat.finding", "chitchat.finding.severity"]
+    shown = tshark.run(capture, "-2", "-Tfields", *(f"-e{name}" for name in fields))
+    assert shown.splitlines() == [
+        "Response missing\t\t",
+        "Cluster ID rejected\t\t",
+        "Invalid UTF-8,Response missing\tbad-utf8\tError",
+    ]
+    assert not tshark.run(capture, "-Y", "chitchat.no_response"), "a single pass cannot know it"
+    assert max(len(expert.summary) for expert in EXPERTS.values()) <= 35
+
+
+@every_dissector
+def test_a_repeated_header_is_a_hint_of_coalesced_datagrams(tshark: Tshark, tmp_path: Path) -> None:
+    syn = bytes(Chitchat() / ChitchatSyn())
+    shown = tshark.run(
+        write_capture(tmp_path / "a.pcap", [syn * 2, syn + b"xy"]), "-Tfields", "-echitchat.finding.detail"
+    )
+    assert ["GRO" in line for line in shown.splitlines()] == [True, False]
+
+
+@pytest.mark.parametrize("passes", [[], ["-2"]])
+@every_dissector
+def test_computed_fields_are_there_when_lists_would_be_skipped(tshark: Tshark, passes: list[str]) -> None:
+    capture = PCAPS / "v1-five-nodes.pcap"
+    messages = list(read_messages(capture))
+
+    def frames(condition: str) -> list[int]:
+        return [int(line.split()[0]) for line in tshark.run(capture, *passes, "-Y", condition).splitlines()]
+
+    assert frames("chitchat.digest_entries == 5") == [m.frame for m in messages if len(digest_of(m.message)) == 5]
+    (address,) = {e.gossip_advertise_addr for m in messages for e in digest_of(m.message) if e.node_id == "node-3"}
+    assert frames('chitchat.node_id == "node-3"') == [
+        m.frame
+        for m in messages
+        if address in (m.source, m.destination)
+        or any(item.node_id == "node-3" for item in (*digest_of(m.message), *delta_of(m.message)))
+    ]
+
+
+@pytest.mark.long
+@every_dissector
+def test_a_snap_length_loses_neither_names_nor_responses(tshark: Tshark, tmp_path: Path) -> None:
+    subprocess.run(["editcap", "-s", "200", STORY, cut := tmp_path / "cut.pcapng"], check=True)
+    unanswered = [
+        tshark.run(capture, "-2", "-Y", 'chitchat.no_response && chitchat.type == "Syn"').count("\n")
+        for capture in (STORY, cut)
+    ]
+    assert unanswered[0] == 74
+    assert 70 <= unanswered[1] <= 74
+    assert tshark.run(cut, "-2", "-Y", "chitchat.cut && chitchat.src_node && chitchat.response_to").count("\n") > 1000
+
+
+@every_compiled
+def test_the_dissector_in_c_shows_the_same_text(tshark: Tshark, tmp_path: Path) -> None:
+    subprocess.run(["editcap", "-s", "200", "-r", STORY, cut := tmp_path / "cut.pcapng", "1-3200"], check=True)
+    subprocess.run(["editcap", "-r", STORY, whole := tmp_path / "whole.pcapng", "1-300", "2900-3100"], check=True)
+    for capture in (cut, whole, PCAPS / "v0-bad-cluster.pcap", PCAPS / "v0-ipv6.pcap"):
+        in_c, in_lua = (each.run(capture, "-2", "-P", "-O", "chitchat") for each in (tshark, Tshark(tshark.folder)))
+        different = [pair for pair in zip(in_c.splitlines(), in_lua.splitlines(), strict=False) if pair[0] != pair[1]]
+        assert not different[:3], capture
