@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from scapy_chitchat import Chitchat, ChitchatSynAck, Cluster, read_messages
+from scapy_chitchat import Chitchat, ChitchatSynAck, Cluster, layers, read_messages
 from scapy_chitchat.records.classes import KeyValueOp, NodeOp
 from scapy_chitchat.words.moments import generation_text
 from tests.support import PCAPS
@@ -21,22 +21,28 @@ from tests.wireshark.test_dissector_names import capture_of, syn
 Row = dict[str, str]
 
 
-def tables(text: str) -> dict[str, list[Row]]:
-    """The rows of the tables in a text, by title. A line of dashes says where the columns are."""
-    found: dict[str, list[Row]] = {}
-    spans: list[tuple[int, int]] = []
-    lines = text.splitlines()
-    for above, line in zip(["", *lines], lines, strict=False):
-        if re.fullmatch(r" +-[- ]+", line):
-            ends = [match.span() for match in re.finditer("-+", line)]
-            spans = [(start, end) for start, end in ends]
-            names = [above[start:end].strip() for start, end in spans]
-        elif not line.startswith(" "):
-            rows = found.setdefault(line, [])
-            spans = []
-        elif spans:
-            rows.append({name: line[start:end].strip() for name, (start, end) in zip(names, spans, strict=True)})
+def tables(text: str) -> list[list[Row]]:
+    """Return the rows of each table in a text. A row has its numbers, and its label at each level of the tree."""
+    found = []
+    for table in text.strip().split("\n\n"):
+        rows: list[Row] = []
+        found.append(rows)
+        if table.endswith(": none"):
+            continue
+        _, heading, _, *lines = re.sub(r"\n {9}", " ", table).splitlines()
+        first, *columns = re.split("  +", heading.strip())
+        levels, path = first.split(" / "), list[str]()
+        for line in lines:
+            path[(len(line) - len(line.lstrip())) // 2 :] = [line.strip()]
+            if len(path) == len(levels):
+                cells = [*path[:-1], *path[-1].rsplit(maxsplit=len(columns))]
+                rows.append(dict(zip(levels + columns, cells, strict=True)))
     return found
+
+
+def as_shown(text: str) -> str:
+    """Return the text in ASCII as a table has it, without spaces: lines are broken at any place."""
+    return re.sub("[^ -~]", lambda other: f"\\u{{{ord(other[0]):x}}}", text).replace(" ", "")
 
 
 def names(capture: Path) -> dict[str, str]:
@@ -50,7 +56,7 @@ def names(capture: Path) -> dict[str, str]:
 
 def statistic(tshark: Tshark, capture: Path, name: str, *options: str) -> list[Row]:
     """The rows of the last table that ``-z chitchat,NAME`` prints."""
-    return list(tables(tshark.run(capture, "-q", "-z", f"chitchat,{name}", *options)).values())[-1]
+    return tables(tshark.run(capture, "-q", "-z", f"chitchat,{name}", *options))[-1]
 
 
 def key_values(capture: Path) -> Iterator[KeyValueOp]:
@@ -62,17 +68,17 @@ def key_values(capture: Path) -> Iterator[KeyValueOp]:
 @every_tshark
 def test_messages_and_bytes_by_type_and_pair(tshark: Tshark) -> None:
     capture = PCAPS / "v0-v1-mixed-fragmented.pcap.gz"
-    by_type, by_pair = tables(tshark.run(capture, "-q", "-z", "chitchat,messages")).values()
-    node_at, sizes = names(capture), defaultdict[tuple[str, str], list[int]](list)
+    by_type, by_pair = tables(tshark.run(capture, "-q", "-z", "chitchat,messages"))
+    node_at, sizes = names(capture), defaultdict[object, list[int]](list)
     for each in read_messages(capture):
         assert each.message
-        sizes[each.message.type, f"V{each.message.version}"].append(len(each.data))
+        sizes[f"{each.message.type} (V{each.message.version})"].append(len(each.data))
         sizes[node_at[each.source], node_at[each.destination]].append(len(each.data))
     counted = {
-        (row.get("type", row.get("from")), row.get("version", row.get("to"))): (
-            int(row["messages"]),
-            int(row["bytes"]),
-            int(row["largest"]),
+        row.get("Type") or (row["Source"], row["Destination"]): (
+            int(row["Count"]),
+            int(row["Bytes"]),
+            int(row["Max"]),
         )
         for row in by_type + by_pair
     }
@@ -82,21 +88,21 @@ def test_messages_and_bytes_by_type_and_pair(tshark: Tshark) -> None:
 @every_tshark
 def test_answers(tshark: Tshark) -> None:
     capture = PCAPS / "v0-bad-cluster.pcap"
-    rows, node_at = statistic(tshark, capture, "answers"), names(capture)
-    sent = Counter[tuple[str, str, str]](
-        (each.message.type, node_at[each.source], node_at[each.destination])
+    (rows, times), node_at = tables(tshark.run(capture, "-q", "-z", "chitchat,answers")), names(capture)
+    sent = Counter[tuple[str, str]](
+        (f"{each.message.type} to {node_at[each.destination]}", node_at[each.source])
         for each in read_messages(capture)
         if each.message
     )
     for row in rows:
-        key = row["type"], row["from"], row["to"]
-        assert int(row["sent"]) == sent[key]
-        assert int(row["answered"]) + int(row["BadCluster"]) + int(row["unanswered"]) == sent[key]
-        assert not row["median ms"] or float(row["median ms"]) <= float(row["90% ms"]) <= float(row["max ms"])
+        key = row["Request"], row["Source"]
+        assert int(row["Sent"]) == sent[key]
+        assert int(row["Answered"]) + int(row["Refused"]) + int(row["Unanswered"]) == sent[key]
+    assert all(float(row["Median"]) <= float(row["90%"]) <= float(row["Max"]) for row in times)
     of_one = statistic(tshark, capture, "answers=node-2")
-    assert of_one == [row for row in rows if "node-2" in (row["from"], row["to"])] != []
-    refused = sum(count for (name, _, _), count in sent.items() if name == "BadCluster")
-    assert sum(int(row["BadCluster"]) for row in rows) == refused > 0
+    assert of_one == [row for row in times if "node-2" in (row["Source"], row["Request"].split()[-1])] != []
+    refused = sum(count for (name, _), count in sent.items() if name.startswith("BadCluster"))
+    assert sum(int(row["Refused"]) for row in rows) == refused > 0
 
 
 @every_tshark
@@ -110,8 +116,7 @@ def test_percentiles_are_response_times_of_the_capture(tshark: Tshark, tmp_path:
         at += [1000 * index, 1000 * index + delay]
     row = statistic(tshark, capture_of(tmp_path / "delays.pcap", sent, at), "answers=a")[0]
     # of 11 sorted times the 6th, the 10th and the last: half, 90 % and 99 % are at most that
-    expected = {"from": "a", "to": "b", "sent": "11", "median ms": "6", "90% ms": "10", "99% ms": "11", "max ms": "11"}
-    assert {name: row[name] for name in expected} == expected
+    assert row == {"Request": "Syn to b", "Source": "a", "Median": "6", "90%": "10", "99%": "11", "Max": "11"}
 
 
 @every_tshark
@@ -123,9 +128,8 @@ def test_members_are_those_of_the_cluster_engine(tshark: Tshark) -> None:
     expected = {
         (
             state.cluster_id,
-            node.node_id,
+            f"{node.node_id} ({node.gossip_advertise_addr})",
             generation_text(node.generation_id),
-            node.gossip_advertise_addr,
             str(node.heartbeat),
             str(node.max_version),
             str(node.last_gc_version),
@@ -133,10 +137,10 @@ def test_members_are_those_of_the_cluster_engine(tshark: Tshark) -> None:
         for state in cluster.at()
         for node in state.nodes
     }
-    columns = ("cluster", "node", "run", "address", "heartbeat", "max_version", "last_gc_version")
+    columns = ("Cluster", "Node", "Generation", "Heartbeat", "Max Version", "GC Version")
     rows = statistic(tshark, capture, "members")
     assert {tuple(row[name] for name in columns) for row in rows} == expected
-    assert len(expected) > len({row["node"] for row in rows}), "no node has a second run"
+    assert len(expected) > len({row["Node"].split()[0] for row in rows}), "no node has a second generation"
 
 
 @every_tshark
@@ -149,11 +153,42 @@ def test_keys_of_a_node(tshark: Tshark) -> None:
             sent[each.key] += 1
             last[each.key] = max(each, last.get(each.key, each), key=lambda one: one.version)
     rows = statistic(tshark, capture, "keys=node-1")
-    assert {(row["key"], row["value"], row["status"], row["version"], row["sent"]) for row in rows} == {
-        (key, each.value, each.status, str(each.version), str(sent[key])) for key, each in last.items()
+    forms = {"Set": "{}={}", "Delete": "{}[deleted]", "DeleteAfterTtl": "{}={}[TTL]"}
+    assert {(row["Key"].replace(" ", ""), row["Version"], row["Sent"]) for row in rows} == {
+        (as_shown(forms[each.status].format(key, each.value)), str(each.version), str(sent[key]))
+        for key, each in last.items()
     }
-    assert {row["node"] for row in rows} == {"node-1"}
-    assert {row["node"] for row in statistic(tshark, capture, "keys")} > {"node-1"}
+    assert {row["Node (Generation)"].split()[0] for row in rows} == {"node-1"}
+    assert {row["Node (Generation)"].split()[0] for row in statistic(tshark, capture, "keys")} > {"node-1"}
+
+
+@every_tshark
+def test_long_names_and_keys_fit_the_window(tshark: Tshark, tmp_path: Path) -> None:
+    one, other = (f"quickwit-control-plane-59b8d7c6f4-k2xp{letter}" for letter in "ab")
+    keys = [f"indexer.shard_positions:app-logs:{'0' * 26}:_ingest-source:{'1' * 25}{end}" for end in "AB"]
+    delta = [
+        layers.NodeOp(node_id=one, last_gc_version=1),
+        layers.KeyValueOp(key=keys[0], value="é日😀" + "v" * 999, version=2),
+        layers.KeyValueOp(key=keys[1], value="", version=3, status=1),
+    ]
+    sent = [
+        ("9.9.9.1", "9.9.9.2", syn(**{one: 1})),
+        (
+            "9.9.9.2",
+            "9.9.9.1",
+            Chitchat() / ChitchatSynAck(digest=syn(**{one: 1, other: 1}).payload.digest, delta=delta),
+        ),
+        ("9.9.9.1", "9.9.9.2", syn(**{one: 2}) / b"trailing"),
+    ]
+    every = ("messages", "answers", "members", "keys", "prefixes", "resets", "findings")
+    text = tshark.run(capture_of(tmp_path / "long.pcap", sent), "-q", *(f"-zchitchat,{name}" for name in every))
+    assert max(map(len, text.splitlines())) < 80
+    assert text.isascii()
+    assert all(tables(text))
+    assert one in text
+    assert other in text
+    shown = [row["Key"].replace(" ", "") for rows in tables(text) for row in rows if "Key" in row]
+    assert shown == [keys[0] + r"=\u{e9}\u{65e5}\u{1f600}" + "v" * 71 + "...", f"{keys[1]}[deleted]"]
 
 
 @every_tshark
@@ -165,8 +200,8 @@ def test_bytes_by_prefix(tshark: Tshark) -> None:
         assert prefix
         sizes[prefix[0]].append(14 + len(each.key.encode()) + len(each.value.encode()))
     rows = statistic(tshark, capture, "prefixes")
-    assert {row["prefix"]: (int(row["sent"]), int(row["bytes"])) for row in rows} == {
-        prefix: (len(each), sum(each)) for prefix, each in sizes.items()
+    assert {row["Prefix"]: (int(row["Sent"]), int(row["Bytes"])) for row in rows} == {
+        as_shown(prefix): (len(each), sum(each)) for prefix, each in sizes.items()
     }
 
 
@@ -183,17 +218,17 @@ def test_resets_and_findings(tshark: Tshark) -> None:
             if isinstance(part, NodeOp) and part.last_gc_version and not part.from_version_excluded
         )
     rows = statistic(tshark, capture, "findings")
-    assert {(row["code"], row["to"]): int(row["messages"]) for row in rows} == by_receiver
+    assert {(re.split("[()]", row["Finding"])[1], row["Destination"]): int(row["Count"]) for row in rows} == by_receiver
     counted = Counter[tuple[str, str]]()
     for row in statistic(tshark, capture, "resets"):
-        counted[row["node"], row["to"]] += int(row["resets"])
+        counted[row["Node"], row["Destination"].removeprefix("to ")] += int(row["Count"])
     assert counted == resets != {}
 
 
 @every_tshark
 def test_a_filter_chooses_the_messages(tshark: Tshark) -> None:
     rows = statistic(tshark, PCAPS / "v1-five-nodes.pcap", "messages,frame.number < 4 && udp")
-    assert sum(int(row["messages"]) for row in rows) == 3
+    assert sum(int(row["Count"]) for row in rows) == 3
 
 
 @every_tshark
