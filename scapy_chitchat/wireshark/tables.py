@@ -155,7 +155,10 @@ class Tables:
                 name = f"{self.prefix}.{self.key(layer)}"
                 yield self.key(layer), ShownField("none", name, self.item_label(layer), first_line)
             yield from self._shown_in(layer)
+        on_wire = {field.name for layer in self.messages for field in self.fields(layer)}
         for name, (form, text, meaning) in extra.items():
+            if name in on_wire:  # a new type of message may have a node_id: the computed values then join it
+                continue
             yield name.replace(".", "_"), ShownField(form, f"{self.prefix}.{name}", text, meaning)
 
     def _shown_in(self, layer: Layer) -> Iterator[tuple[str, ShownField]]:

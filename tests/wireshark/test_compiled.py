@@ -127,4 +127,4 @@ def test_root_is_told_why_it_is_not_loaded(tmp_path: Path, version: str, monkeyp
 
 @every_compiled
 def test_an_ordinary_user_has_it(tshark: Tshark) -> None:
-    assert "Syn V1, cluster prod, digest 1" in tshark.run(PCAP, "-c", "1")
+    assert "Syn V1, cluster prod, 1 node" in tshark.run(PCAP, "-c", "1")

@@ -291,8 +291,6 @@ static void describe(message_t *message)
                         to ? printable(message, *to) : "?");
     if (exchange && message->exchange)
         show_exchange(message, exchange, from, to);
-    else if (message->exchange != message->root)
-        proto_item_set_hidden(message->exchange);
     if (exchange && message->values.type == BAD_CLUSTER) {
         report(message, CODE_BAD_CLUSTER, message->exchange, NULL);
     } else if (exchange && PINFO_FD_VISITED(pinfo) && exchange->expects_response && !exchange->response_in) {

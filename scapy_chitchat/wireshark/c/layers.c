@@ -149,8 +149,10 @@ static bool read_layers(reader_t *reader)
 {
     message_t *message = reader->message;
     TRY(read_fields(reader, FIELDS_OF_CHITCHAT, &message->values));
-    message->exchange = proto_item_add_subtree(show(reader, field_exchange, 0, 0, ENC_NA), branch_exchange);
-    show_generated(message->root, message->exchange);
+    if (message->trouble == NO_TROUBLE && !message->pinfo->flags.in_error_pkt) {
+        message->exchange = proto_item_add_subtree(show(reader, field_exchange, 0, 0, ENC_NA), branch_exchange);
+        show_generated(message->root, message->exchange);
+    }
     if (message->trouble != NO_TROUBLE)
         show_rest(reader);
     else if (message->values.type < array_length(BODIES) && BODIES[message->values.type])

@@ -203,8 +203,6 @@ local function describe(message)
   message.has_header = NAMES.type[values.type or -1] and NAMES.version[values.version or -1] and message.trouble ~= "bad-magic"
   if message.has_header and not message.pinfo.in_error_pkt then
     ends = follow_conversation(message)
-  elseif message.exchange then
-    set_hidden(message.exchange, true)
   end
   if message.is_asked then
     show_computed(message)

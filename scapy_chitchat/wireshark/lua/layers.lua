@@ -466,11 +466,12 @@ do
   function read_layers(reader)
     local values = reader.values
     take_fields(reader, HEADER, values)
-    if F.exchange and reader.message.visible then -- filled in when the message has been read
-      reader.message.exchange = set_generated(add(reader.tree, F.exchange, range(reader.tvb, 0, 0)), true)
+    local message = reader.message
+    if F.exchange and message.visible and not (message.trouble or message.pinfo.in_error_pkt) then -- filled in at the end
+      message.exchange = set_generated(add(reader.tree, F.exchange, range(reader.tvb, 0, 0)), true)
     end
     local body = BODIES[values[SELECTS_BODY]]
-    if reader.message.trouble then
+    if message.trouble then
       show_rest(reader)
     elseif body then
       take_fields(reader, body, values)
