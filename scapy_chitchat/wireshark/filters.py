@@ -12,15 +12,29 @@ class DisplayFilter(NamedTuple):
     """A useful display filter of Wireshark."""
 
     label: str
-    """The text of its button. In ``About//A key``, About is the menu."""
+    """The text of its button. In ``More//Deleted keys``, More is the menu."""
     condition: str
     """The filter, with example names."""
     shows: str
+    like_selected: str = ""
+    """The filter with references to fields of the selected message in place of the example names."""
 
+    @property
+    def button(self) -> str:
+        """Return the filter for a button or a menu, where example names would match nothing."""
+        return self.like_selected or self.condition
+
+
+_REFUSED = 'chitchat.finding.severity == "Error"'
 
 FILTERS = (
     DisplayFilter("Gossip", "chitchat", "all chitchat messages"),
-    DisplayFilter("About//A cluster", 'chitchat.cluster_id == "prod"', "Syn messages of one cluster"),
+    DisplayFilter(
+        "Selected//Its cluster",
+        'chitchat.cluster_id == "prod"',
+        "Syn messages of one cluster",
+        "chitchat.cluster_id == ${chitchat.cluster_id}",
+    ),
     DisplayFilter(
         "BadCluster",
         'chitchat.type == "BadCluster"',
@@ -28,10 +42,10 @@ FILTERS = (
     ),
     DisplayFilter(
         "Refused",
-        "chitchat && _ws.expert.severity == error",
+        _REFUSED,
         "messages that a node refuses; `chitchat.bad_utf8`, `chitchat.version_order` and so on select one reason",
     ),
-    DisplayFilter("Findings", "chitchat && _ws.expert", "messages with findings"),
+    DisplayFilter("Findings", "chitchat.finding", "messages with findings"),
     DisplayFilter("Resets", "chitchat.reset", "the receiver drops its copy of a node and starts again"),
     DisplayFilter(
         "More//Nodes may panic",
@@ -41,31 +55,41 @@ FILTERS = (
     DisplayFilter(
         "More//Digests near the limit", "chitchat.digest_near_limit", "digests that are nearly too large for a datagram"
     ),
-    DisplayFilter("About//A node", 'chitchat.node_digest.node_id == "indexer-0"', "digests that contain this node"),
     DisplayFilter(
-        "About//A key",
+        "Selected//About its sender",
+        'chitchat.node_id == "indexer-0"',
+        "messages that name this node in any position",
+        "chitchat.node_id == ${chitchat.src_node}",
+    ),
+    DisplayFilter(
+        "Selected//Its keys",
         'chitchat.key_value_op.key == "leader"',
         "every change of this key, also in compressed deltas",
+        "chitchat.key_value_op.key == ${chitchat.key_value_op.key}",
     ),
     DisplayFilter(
-        "About//A node's key",
+        "Selected//Its keys of the same nodes",
         'chitchat.key_value_op.node_id == "indexer-0" && chitchat.key_value_op.key == "leader"',
         "changes of this node's key",
+        "chitchat.key_value_op.node_id == ${chitchat.key_value_op.node_id}"
+        " && chitchat.key_value_op.key == ${chitchat.key_value_op.key}",
     ),
-    DisplayFilter("More//Deleted keys", "chitchat.key_value_op.status != 0", "deleted keys"),
+    DisplayFilter("More//Deleted keys", 'chitchat.key_value_op.status == "Delete"', "deleted keys"),
     DisplayFilter("More//Emptied nodes", "chitchat.set_max_version_op", "nodes without any keys left"),
     DisplayFilter(
-        "About//Findings on a node",
+        "Selected//Findings on its sender",
         'chitchat.finding.detail contains "indexer-0"',
         "findings that name this node",
+        "chitchat.finding.detail contains ${chitchat.src_node}",
     ),
     DisplayFilter(
-        "About//From a node to another",
+        "Selected//Its sender and receiver",
         'chitchat.src_node == "indexer-0" && chitchat.dst_node == "searcher-1"',
         "messages from one node to another",
+        "chitchat.src == ${chitchat.src} && chitchat.dst == ${chitchat.dst}",
     ),
     DisplayFilter("Slow answers", "chitchat.response_time > 0.1", "slow answers"),
-    DisplayFilter("Unanswered", "chitchat.type == 0 && !chitchat.response_in", "unanswered Syns (tshark: with `-2`)"),
+    DisplayFilter("Unanswered", "chitchat.no_response", "unanswered Syns and SynAcks (tshark: with `-2`)"),
     DisplayFilter("More//Compressed blocks", "chitchat.block.type == 1", "messages with compressed blocks"),
 )
 """The table in docs/wireshark.md."""
@@ -78,7 +102,7 @@ def filter_lines() -> list[str]:
 
 
 COLOURS = (
-    ("refused by a node", "chitchat && _ws.expert.severity == error", (65535, 40000, 40000)),
+    ("refused by a node", _REFUSED, (65535, 40000, 40000)),
     ("nodes may panic", "chitchat.non_ascii_key || chitchat.lowered_max_version", (65535, 50000, 30000)),
     ("reset", "chitchat.reset", (65535, 60000, 36000)),
     ("BadCluster", f"chitchat.type == {MessageType.BadCluster:d}", (60000, 50000, 65535)),

@@ -8,11 +8,15 @@ from __future__ import annotations
 
 import os
 import shutil
+import struct
 import subprocess
 import sys
 from dataclasses import dataclass
 from pathlib import Path
 
+from scapy.layers.inet import IP, UDP
+
+from scapy_chitchat import Chitchat, ChitchatSyn
 from scapy_chitchat.net.files import write_whole
 from scapy_chitchat.wireshark.dissector import COMMAND
 
@@ -42,11 +46,18 @@ class WiresharkFolders:
     """The user's settings."""
     asked: bool
     """Whether tshark named them; else they are the defaults of the platform."""
+    data: Path | None = None
+    """The files that come with Wireshark, such as its colouring rules; None if they were not found."""
+
+    @property
+    def personal_folders(self) -> list[Path]:
+        """Return ``personal``, and the folder ``plugins`` in the settings, from which Wireshark loads Lua as well."""
+        return list(dict.fromkeys([self.personal, self.configuration / "plugins"]))
 
 
 def folders() -> WiresharkFolders:
     """Return the folders that Wireshark uses for this user: as tshark names them, or else the platform's defaults."""
-    pairs = (line.partition(":") for line in _run_tshark("-G", "folders").splitlines() if ":" in line)
+    pairs = (line.partition(":") for line in (_run_tshark("-G", "folders") or "").splitlines() if ":" in line)
     named = {name.strip(): value.strip() for name, _, value in pairs}
     default = _platform_folders()
     if not named:
@@ -58,32 +69,37 @@ def folders() -> WiresharkFolders:
         Path(everyone) if everyone else None,
         Path(named.get("Personal configuration", default.configuration)),
         True,
+        Path(named["Global configuration"]) if "Global configuration" in named else default.data,
     )
 
 
-def _run_tshark(*arguments: str) -> str:
-    """Return the output of tshark; empty if it is not installed or fails."""
+def _run_tshark(*arguments: str, stdin: bytes = b"") -> str | None:
+    """Return the output of tshark; None if it is not installed or fails."""
     usual = {  # the installers for macOS and Windows do not put it on PATH
         "darwin": "/Applications/Wireshark.app/Contents/MacOS",
         "win32": os.path.join(os.environ.get("ProgramFiles", ""), "Wireshark"),  # noqa: SIM112  (Windows calls it so)
     }
     tshark = shutil.which("tshark") or shutil.which("tshark", path=usual.get(sys.platform, ""))
     if tshark is None:
-        return ""
+        return None
     try:
-        ran = subprocess.run([tshark, *arguments], capture_output=True, timeout=60, check=True)
+        ran = subprocess.run([tshark, *arguments], input=stdin, capture_output=True, timeout=60, check=True)
     except (OSError, subprocess.SubprocessError):
-        return ""
+        return None
     return ran.stdout.decode("utf-8", "replace")
 
 
 def _platform_folders() -> WiresharkFolders:
     if sys.platform == "win32":
         settings = Path(os.environ.get("APPDATA", Path.home())) / "Wireshark"
-        return WiresharkFolders(settings / "plugins", None, settings, False)
-    usual = Path(os.environ.get("XDG_CONFIG_HOME", Path.home() / ".config")) / "wireshark"
-    settings = Path(os.environ.get("WIRESHARK_CONFIG_DIR", usual))
-    return WiresharkFolders(Path.home() / ".local/lib/wireshark/plugins", None, settings, False)
+        program = Path(os.environ.get("PROGRAMFILES", ""), "Wireshark")
+        return WiresharkFolders(settings / "plugins", None, settings, False, program)
+    usual = Path(os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config") / "wireshark"
+    older = Path.home() / ".wireshark"  # Wireshark reads it only as long as the usual folder does not exist
+    settings = Path(os.environ.get("WIRESHARK_CONFIG_DIR", older if older.is_dir() and not usual.is_dir() else usual))
+    prefixes = ("/usr", "/usr/local", "/opt/homebrew", "/Applications/Wireshark.app/Contents/Resources")
+    data = next(filter(Path.is_dir, (Path(prefix, "share/wireshark") for prefix in prefixes)), None)
+    return WiresharkFolders(Path.home() / ".local/lib/wireshark/plugins", None, settings, False, data)
 
 
 def is_ours(path: Path) -> bool:
@@ -129,15 +145,39 @@ def dissectors(folder: Path) -> list[Path]:
 
 def rivals(found: WiresharkFolders, folder: Path) -> list[Path]:
     """Return the paths of chitchat's dissectors in Wireshark's plugin folders ``found``, except in ``folder``."""
-    others = {found.personal, found.everyone} - {folder, None}
-    return [each for other in others if other for each in dissectors(other)]
+    others = [other for other in (*found.personal_folders, found.everyone) if other and other != folder]
+    return [each for other in others for each in dissectors(other)]
 
 
 def is_loaded(plugin: Path | None = None) -> bool | None:
-    """Return whether tshark loads ``plugin``, by default any chitchat dissector. None: tshark is missing or fails."""
-    said = _run_tshark("-G", "plugins" if plugin else "protocols")
-    wanted = str(plugin or "chitchat")
-    return any(line.split("\t")[-1] == wanted for line in said.splitlines()) if said else None
+    """Return whether tshark decodes a message with the file ``plugin``, by default with any chitchat dissector.
+
+    None: tshark is missing or fails.
+    """
+    listed = _run_tshark("-G", "plugins")
+    if listed is None:
+        return None
+    # Name, version, type, path. A Lua file that yields to another copy is listed too, but ends before it has a version.
+    rows = [[column.strip() for column in line.split("\t")] for line in listed.splitlines()]
+    if plugin and not any(Path(row[-1]) == plugin and row[1][:1].isdigit() for row in rows):
+        return False
+    frame = bytes(
+        IP(src="192.0.2.1", dst="192.0.2.2")
+        / UDP(sport=7280, dport=7280)
+        / Chitchat()
+        / ChitchatSyn(cluster_id="probe")
+    )
+    capture = struct.pack("<IHH8I", 0xA1B2C3D4, 2, 4, 0, 0, 65535, 101, 0, 0, len(frame), len(frame)) + frame  # raw IP
+    fields = (
+        "-T",
+        "fields",
+        "-e",
+        "chitchat.cluster_id",
+        "-e",
+        "_ws.expert.message",
+    )  # an error in Lua is an expert item
+    decoded = _run_tshark("-n", "-r", "-", "-o", "chitchat.skip_bytes:0", *fields, stdin=capture)
+    return "probe\t" in (decoded or "").splitlines()
 
 
 def retire(plugin: Path) -> bool:

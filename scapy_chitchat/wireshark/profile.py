@@ -20,23 +20,23 @@ NAME = "chitchat"
 """The name of the profile in Wireshark."""
 
 COLUMNS = (
-    ("No.", "%m", 80),
+    ("No.", "%m", 65),
     ("Time", "%t", 85),
-    ("Source node", "%Cus:chitchat.src_node:0:R", 130),
-    ("Destination node", "%Cus:chitchat.dst_node:0:R", 130),
-    ("Type", "%Cus:chitchat.type:0:R", 80),
+    ("Source", "%s", 105),
+    ("Source node", "%Cus:chitchat.src:0:R", 125),
+    ("Destination", "%d", 105),
+    ("Destination node", "%Cus:chitchat.dst:0:R", 125),
+    ("Protocol", "%p", 75),
+    ("Length", "%L", 60),
+    ("Info", "%i", 560),
+    ("Response time", "%Cus:chitchat.response_time:0:R", 105),
     ("Nodes", "%Cus:chitchat.node_op.node_id:0:R", 150),
     ("Keys", "%Cus:chitchat.key_value_op.key:0:R", 200),
-    ("Response time", "%Cus:chitchat.response_time:0:R", 100),
-    ("Info", "%i", 380),
 )
-"""Title, format and width (in pixels) of each column."""
+"""Title, format and width (in pixels) of each column. The addresses name the ends of fragments and ICMP errors too."""
 
 VXLAN_PORTS = {8472: "(none)", 6784: "BFD"}
 """UDP ports of VXLAN besides its own (Linux and Flannel; Weave), and what Wireshark takes their packets for."""
-
-CHANGED_COLOURS = "coloring_rules.jsonc"
-"""The file in which Wireshark 5 saves colouring rules that the user changes. With it, ``colorfilters`` is not read."""
 
 RECENT = "recent"
 """The file of how the window was last, which Wireshark writes into each profile that was on."""
@@ -44,10 +44,17 @@ RECENT = "recent"
 
 def colour_rules() -> str:
     """Return the colouring rules in the format of Wireshark's file ``colorfilters``."""
-    return "".join(
-        f"@chitchat: {name}@{condition}@[{','.join(map(str, background))}][0,0,0]\n"
+    return "".join(  # an ICMP error quotes a message, but is none
+        f"@chitchat: {name}@({condition}) && !icmp && !icmpv6@[{','.join(map(str, background))}][0,0,0]\n"
         for name, condition, background in COLOURS
     )
+
+
+def _with_standard_colours(data: Path | None) -> str:
+    """Return our colouring rules among those in Wireshark's folder ``data``, which a profile's rules would replace."""
+    standard = _text(data / "colorfilters") if data and (data / "colorfilters").is_file() else ""
+    before, udp, after = standard.rpartition("@UDP@")  # the rules for errors stay ahead of ours
+    return before + colour_rules() + udp + after
 
 
 def marked(text: str) -> str:
@@ -66,17 +73,17 @@ def _text(path: Path) -> str:
     return path.read_text(encoding="utf-8", errors="replace")
 
 
-def files() -> dict[str, str]:
-    """Return the text of each file of the profile, by its name."""
+def files(data: Path | None = None) -> dict[str, str]:
+    """Return the text of each file of the profile, by its name. ``data``: Wireshark's folder with its own colours."""
     columns = ",\n".join(f'\t"{title}", "{format}"' for title, format, _ in COLUMNS)
     buttons = []
     for each in FILTERS:
-        condition = each.condition.replace('"', "\\x22")
+        condition = each.button.replace('"', "\\x22")
         buttons.append(f'"TRUE","{each.label}","{condition}","{each.shows}"\n')
     decodings = [f"decode_as_entry: udp.port,{port},{usual},VXLAN\n" for port, usual in VXLAN_PORTS.items()]
     texts = {
         "preferences": f"gui.column.format:\n{columns}\n",
-        "colorfilters": colour_rules(),
+        "colorfilters": _with_standard_colours(data),
         "dfilter_buttons": "".join(buttons),
         "decode_as_entries": "".join(decodings),
     }
@@ -97,20 +104,25 @@ def changed(configuration: Path) -> list[str]:
     )
 
 
-def install(configuration: Path) -> str:
-    """Write the profile into Wireshark's settings folder ``configuration``, even over changes of the user.
+def install(configuration: Path, data: Path | None = None) -> str:
+    """Write the profile into Wireshark's settings folder ``configuration``, and discard all changes of the user.
 
-    Return "written", "replaced" or "is up to date".
+    ``data``: Wireshark's folder with its own colours. Return "written", "replaced" or "is up to date".
     """
-    target = folder(configuration)
-    before = {name: _text(target / name) for name in files() if (target / name).exists()}
-    if before == files() and not (target / CHANGED_COLOURS).exists():
+    target, texts = folder(configuration), files(data)
+    before = {name: _text(target / name) for name in texts if (target / name).exists()}
+    added = [path for path in target.glob("*") if path.name not in (*texts, RECENT)]
+    if before == texts and not added:
         return "is up to date"
     target.mkdir(parents=True, exist_ok=True)
-    for name, text in files().items():
+    for name, text in texts.items():
         write_whole(target / name, text.encode())
-    (target / CHANGED_COLOURS).unlink(missing_ok=True)
-    if not (target / RECENT).exists():
+    for path in added:
+        if path.is_dir() and not path.is_symlink():
+            shutil.rmtree(path)
+        else:
+            path.unlink()
+    if before.get("preferences") != texts["preferences"] or not (target / RECENT).exists():
         widths = ",\n".join(f'\t"{format.removesuffix(":0:R")}", {width}' for _, format, width in COLUMNS)
         write_whole(target / RECENT, f"column.width:\n{widths}\n".encode())
     return "replaced" if before else "written"

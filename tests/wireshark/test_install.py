@@ -3,9 +3,12 @@
 
 from __future__ import annotations
 
+import atexit
 import os
 import shutil
 import subprocess
+import tempfile
+from collections.abc import Iterator
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -15,10 +18,16 @@ from typer.testing import CliRunner
 from scapy_chitchat.cli.common import CommandFailed
 from scapy_chitchat.cli.framework import application
 from scapy_chitchat.wireshark import install as setup
-from scapy_chitchat.wireshark.filters import COLOURS, FILTERS
 from tests.support import ROOT
-from tests.support.tools import want
-from tests.support.tsharks import DISSECTOR, NOBODY, Tshark, every_dissector, every_tshark_in_a_folder, open_folder
+from tests.support.tsharks import (
+    DISSECTOR,
+    NOBODY,
+    Tshark,
+    every_dissector,
+    every_tshark,
+    every_tshark_in_a_folder,
+    open_folder,
+)
 
 PCAP = ROOT / "pcaps" / "v1-five-nodes.pcap"
 
@@ -156,11 +165,24 @@ def test_tshark_is_found_where_installers_put_it(home: Path, platform: str, monk
     assert (setup.folders().personal == home / "told") == (platform != "linux")
 
 
-@pytest.mark.long
-def test_colouring_rules_and_named_filters_are_valid() -> None:
-    want("tshark")
-    conditions = [each[1] for each in COLOURS] + [each.condition for each in FILTERS]
-    Tshark().run(PCAP, "-c", "3", "-Y", " || ".join(f"({each})" for each in conditions))
+def test_without_tshark_older_settings_are_not_hidden(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PATH", str(home))
+    monkeypatch.delenv("WIRESHARK_CONFIG_DIR", raising=False)
+    (home / ".wireshark").mkdir()
+    run("install", "--profile")
+    assert (home / ".wireshark/profiles/chitchat").is_dir()
+    assert not (home / ".config").exists()
+    (home / ".config/wireshark").mkdir(parents=True)
+    assert setup.folders().configuration == home / ".config/wireshark"
+
+
+@pytest.mark.parametrize("command", ["install", "uninstall"])
+def test_a_copy_in_the_settings_is_found(command: str, home: Path, platform: str) -> None:
+    copy = home / SETTINGS[platform] / "plugins" / "gossip.lua"
+    setup.write(copy, DISSECTOR.read_text())
+    assert run("where").count(f"{copy} (installed)") == 1
+    assert f"{copy} removed" in run(command)
+    assert not copy.exists()
 
 
 # --- real plugin folders, in folders that have a system of their own ---
@@ -209,23 +231,58 @@ def test_it_works_for_everybody_from_every_plugin_folder(tshark: Tshark, user: s
     assert loaded == (not (user == "root" and where == "Personal" and tshark.version() >= (4, 4))), ran.stderr
 
 
-def test_an_ordinary_user_of_this_machine() -> None:
+@pytest.fixture
+def ordinary_home(tshark: Tshark, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
+    """Make this process an ordinary user, who has ``tshark`` on PATH. Return that user's home."""
     if os.geteuid() != 0:
         pytest.skip("needs root")
-    want("tshark", "setpriv")
-    home = open_folder(Path("/")) / "home"
-    setup.write(home / ".local/lib/wireshark/plugins" / setup.FILE_NAME, DISSECTOR.read_text())
-    command = [
-        "setpriv",
-        f"--reuid={NOBODY}",
-        f"--regid={NOBODY}",
-        "--clear-groups",
-        "env",
-        f"HOME={home}",
-        "tshark",
-    ]
-    copy = home / PCAP.name
-    shutil.copy(PCAP, copy)
-    copy.chmod(0o644)
-    shown = subprocess.run([*command, "-r", str(copy), "-c", "1"], capture_output=True, text=True).stdout
-    assert "Syn V1, cluster prod, digest 1" in shown
+    home = Path(tempfile.mkdtemp(dir=open_folder(tshark.root)))
+    shutil.chown(home, NOBODY)
+    inside = Path("/") / home.relative_to(tshark.root)
+    if not inside.parent.exists():  # so that the paths which tshark names are right outside its system too
+        inside.parent.symlink_to(home.parent)
+        atexit.register(inside.parent.unlink)
+    # sh returns to the real user, root, which chroot needs
+    chroot = f"{shutil.which('chroot')} --userspec={NOBODY}:{NOBODY} {tshark.root}"
+    (home / "tshark").write_text(f'#!/bin/sh\nexec {chroot} /usr/bin/tshark "$@"\n')
+    (home / "tshark").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{home}:{os.environ['PATH']}")
+    monkeypatch.setenv("HOME", str(inside))
+    for name in ("XDG_CONFIG_HOME", "WIRESHARK_CONFIG_DIR"):
+        monkeypatch.delenv(name, raising=False)
+    # that user may be unable to read the repository: import and read everything now
+    for command in ("install", "uninstall"):
+        run(command, "--help")
+    text = DISSECTOR.read_text()
+    monkeypatch.setattr("scapy_chitchat.cli.wireshark.install.lua", lambda: text)
+    os.seteuid(NOBODY)
+    try:
+        yield inside
+    finally:
+        os.seteuid(0)
+
+
+@pytest.mark.long
+@every_tshark
+def test_an_ordinary_user_installs_and_uninstalls(ordinary_home: Path) -> None:
+    assert "tshark loads it" in run("install", "--profile")
+    installed = ordinary_home / PERSONAL["linux"] / setup.FILE_NAME
+    assert installed.stat().st_uid == NOBODY
+    assert "@ICMP errors@" in (ordinary_home / SETTINGS["linux"] / "profiles/chitchat/colorfilters").read_text()
+    assert f"{installed} removed" in run("uninstall")
+    assert not list(ordinary_home.rglob("chitchat*"))
+    assert setup.is_loaded() is False
+
+
+@pytest.mark.long
+@every_tshark
+def test_only_the_copy_that_decodes_counts_as_loaded(ordinary_home: Path) -> None:
+    run("install")
+    installed = ordinary_home / PERSONAL["linux"] / setup.FILE_NAME
+    text, other = installed.read_text(), ordinary_home / SETTINGS["linux"] / "plugins" / "gossip.lua"
+    setup.write(other, text)
+    assert [setup.is_loaded(installed), setup.is_loaded(other)].count(True) == 1
+    other.unlink()
+    assert "PROTOCOL.dissector = " in text
+    installed.write_text(text.replace("PROTOCOL.dissector = ", "error('halfway') PROTOCOL.dissector = "))
+    assert setup.is_loaded() is False

@@ -7,16 +7,18 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from scapy.layers.inet import IP, UDP
+from scapy.layers.inet import ICMP, IP, UDP, fragment
 from scapy.layers.l2 import Ether
 from scapy.layers.vxlan import VXLAN
 from scapy.packet import Packet
 from scapy.utils import wrpcap
 
-from scapy_chitchat import Chitchat, ChitchatAck, KeyValueOp, NodeOp
+from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, KeyValueOp, NodeOp
 from scapy_chitchat.cli.common import CommandFailed
 from scapy_chitchat.wireshark import profile
-from tests.support.tsharks import Tshark, every_tshark, open_folder
+from scapy_chitchat.wireshark.c import compiled
+from scapy_chitchat.wireshark.filters import COLOURS, FILTERS
+from tests.support.tsharks import DISSECTOR, Tshark, every_compiled, every_tshark, open_folder
 from tests.wireshark.test_install import run
 
 
@@ -82,14 +84,26 @@ def test_a_file_that_is_not_utf_8_is_replaced_where_that_is_wanted(settings: Pat
     assert buttons.read_text() == profile.files()["dfilter_buttons"]
 
 
-@pytest.mark.long
-def test_colouring_rules_that_wireshark_5_saved_do_not_hide_ours(settings: Path) -> None:
+def test_force_leaves_nothing_that_needs_it_again(settings: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PATH", str(settings))
     run("install", "--profile")
-    saved = settings / "profiles" / "chitchat" / "coloring_rules.jsonc"
-    saved.write_text("[]")
+    before = texts(settings)
+    for name in ("disabled_protos", "coloring_rules.jsonc"):  # the second would hide our colours from Wireshark 5
+        (settings / "profiles" / "chitchat" / name).write_text("[]")
     assert "chitchat replaced" in run("install", "--profile", "--force")
-    assert not saved.exists()
+    assert texts(settings) == before
     assert "chitchat is up to date" in run("install", "--profile")
+
+
+def shown_with_profile(tshark: Tshark, capture: Path, *options: str) -> list[str]:
+    """Return the lines that tshark prints with the profile. Fails on any complaint."""
+    settings = open_folder(tshark.root) / "settings"
+    profile.install(settings, tshark.root / "usr/share/wireshark")
+    variable = f"WIRESHARK_CONFIG_DIR=/{settings.relative_to(tshark.root)}"
+    command = [*tshark.command()[:-1], "env", variable, "tshark", "-C", "chitchat", *tshark.dissector(), *options]
+    shown = subprocess.run([*command, "-r", tshark.path_of(capture)], capture_output=True, text=True)
+    assert not [line for line in shown.stderr.splitlines() if "could be dangerous" not in line]
+    return shown.stdout.splitlines()
 
 
 @every_tshark
@@ -103,13 +117,55 @@ def test_wireshark_reads_it(tshark: Tshark, tmp_path: Path) -> None:
     wrpcap(
         str(capture), [outside / UDP(sport=40000, dport=port) / VXLAN(vni=7) / inside for port in (4789, 8472, 6784)]
     )
-    settings = open_folder(tshark.root) / "settings"
-    profile.install(settings)
-    variable = f"WIRESHARK_CONFIG_DIR=/{settings.relative_to(tshark.root)}"
-    command = [*tshark.command()[:-1], "env", variable, "tshark", "-C", "chitchat", *tshark.dissector()]
-    shown = subprocess.run([*command, "-r", tshark.path_of(capture)], capture_output=True, text=True)
-    lines = shown.stdout.splitlines()
+    lines = shown_with_profile(tshark, capture)
     assert len(lines) == 3
     assert all("Ack" in line and "indexer-0" in line and "a,b" in line for line in lines), lines
-    complaints = [line for line in shown.stderr.splitlines() if "could be dangerous" not in line]
-    assert not complaints
+
+
+@pytest.mark.long
+@every_tshark
+def test_every_row_has_its_ends_and_the_right_colour(tshark: Tshark, tmp_path: Path) -> None:
+    ends: Packet = IP(src="10.0.0.1", dst="10.0.0.2")
+    syn: Packet = ends / UDP(sport=7280, dport=7280) / Chitchat() / ChitchatSyn(cluster_id="prod" * 20)
+    capture = tmp_path / "rows.pcap"
+    wrpcap(str(capture), [syn, fragment(syn, 48)[0], ends / ICMP(type=3, code=3) / syn, ends / UDP(sport=1, dport=2)])
+    rows = shown_with_profile(tshark, capture)
+    assert ["10.0.0.1" in row and "10.0.0.2" in row for row in rows] == [True] * 4
+    colours = shown_with_profile(tshark, capture, "--color", "-T", "fields", "-e", "frame.coloring_rule.name")
+    assert [colours[0], *colours[2:]] == ["chitchat: chitchat", "ICMP errors", "UDP"]
+
+
+@pytest.mark.long
+@every_tshark
+def test_filters_select_what_their_buttons_say(tshark: Tshark, tmp_path: Path) -> None:
+    datagram: Packet = IP(src="10.0.0.1", dst="10.0.0.2") / UDP(sport=7280, dport=7280, chksum=1) / Chitchat()
+    keys = [KeyValueOp(key="a", version=1, status=status) for status in ("Set", "Delete", "DeleteAfterTtl")]
+    deltas = [[NodeOp(node_id="a"), key] for key in keys] + [keys[:1]]  # a node refuses the last: it names no node
+    capture = tmp_path / "filters.pcap"
+    wrpcap(str(capture), [datagram / ChitchatAck(delta=delta) for delta in deltas])
+    buttons = {each.label: each.button for each in FILTERS}
+    for label, frame in (("More//Deleted keys", "2"), ("Findings", "4"), ("Refused", "4")):
+        options = ("-o", "udp.check_checksum:TRUE", "-T", "fields", "-e", "frame.number", "-Y", buttons[label])
+        assert tshark.run(capture, *options).split() == [frame], label
+
+
+def test_no_button_has_an_example_name() -> None:
+    assert not [each.label for each in FILTERS if any(name in each.button for name in ("indexer", "prod", "leader"))]
+
+
+@every_compiled
+def test_every_filter_turns_the_filter_bar_green(tshark: Tshark) -> None:
+    home = open_folder(tshark.root) / "filter-bar"
+    plugins = home / ".local/lib/wireshark/plugins"
+    plugins.mkdir(parents=True, exist_ok=True)
+    (plugins / DISSECTOR.name).write_text(DISSECTOR.read_text())
+    inside = Path("/") / home.relative_to(tshark.root)
+    source = tshark.path_of(Path(__file__).with_name("filter_bar.c"))
+    flags = compiled._run([*tshark.within(), "pkg-config", "--cflags", "--libs", "wireshark", "glib-2.0"]).split()
+    subprocess.run(
+        [*tshark.within(), "cc", "-o", inside / "check", source, *flags, "-lwiretap", "-lwsutil"], check=True
+    )
+    filters = [text for each in FILTERS for text in (each.condition, each.button)] + [each[1] for each in COLOURS]
+    wrong = ["chitchat.no_such_field", *(["_ws.expert.severity == error"] if tshark.version() >= (4, 6) else [])]
+    command = [*tshark.command()[:-1], f"HOME={inside}", str(inside / "check"), *wrong, *filters]
+    assert subprocess.run(command, capture_output=True, text=True, check=True).stdout.splitlines() == wrong

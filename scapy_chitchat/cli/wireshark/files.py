@@ -14,7 +14,7 @@ from scapy_chitchat.cli.common import CommandFailed
 from scapy_chitchat.cli.declaring import Option
 from scapy_chitchat.wireshark import dissector
 from scapy_chitchat.wireshark.c import compiled
-from scapy_chitchat.wireshark.install import PLUGIN_NAME, NotOursError, WiresharkFolders, remove, write
+from scapy_chitchat.wireshark.install import PLUGIN_NAME, NotOursError, WiresharkFolders, dissectors, remove, write
 
 Force = Annotated[bool, Option("--force", "Replace or remove files that scapy-chitchat did not write.")]
 
@@ -37,6 +37,11 @@ class PluginFolder:
                 "tshark, which knows the folder for all users, is not on PATH; name the folder with --folder"
             )
         return found.everyone
+
+    def dissectors(self, found: WiresharkFolders) -> list[Path]:
+        """Return the paths of chitchat's dissectors in the selected folder, or by default in all personal folders."""
+        folders = [self.path(found)] if self.folder or self.everyone else found.personal_folders
+        return [path for folder in folders for path in dissectors(folder)]
 
 
 def built_plugin() -> tuple[str, bytes]:

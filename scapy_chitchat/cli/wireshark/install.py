@@ -49,7 +49,7 @@ def install(
     if compiled:
         version, content = built_plugin()
         files[folder / version / "epan" / setup.PLUGIN_NAME] = content
-    present = setup.dissectors(folder)
+    present = place.dissectors(found)
     foreign = next((path for path in present if not force and not setup.is_ours(path)), None)
     if foreign:
         raise not_ours(foreign)
@@ -70,12 +70,12 @@ def install(
         for path in setup.rivals(found, folder):
             print(f"{path} is loaded as well, but Wireshark uses only one dissector: remove it")
     if profile:
-        _install_profile(found.configuration, force)
+        _install_profile(found, force)
     if colors:
         rules = found.configuration / setup.COLOURS_NAME
         print(f"{rules} {write_ours(rules, profiles.marked(profiles.colour_rules()), force)}")
         print("In Wireshark: View, Coloring Rules, Import, and choose that file.")
-    print("\n".join(_how_to_check([*files][-1] if compiled else None, custom=custom)))
+    print("\n".join(_how_to_check([*files][-1], custom=custom)))
     if filters:
         print("\n".join(filter_lines()))
     if not compiled and sys.platform == "linux":
@@ -85,36 +85,43 @@ def install(
         )
 
 
-def _install_profile(configuration: Path, force: bool) -> None:
-    target, changed = profiles.folder(configuration), profiles.changed(configuration)
+def _install_profile(found: setup.WiresharkFolders, force: bool) -> None:
+    target, changed = profiles.folder(found.configuration), profiles.changed(found.configuration)
     if changed and not force:
         raise CommandFailed(f"{target} stays as it is: {', '.join(changed)} changed since; replace it with --force")
     with one_line_errors(target):
-        print(f"{target} {profiles.install(configuration)}")
+        print(f"{target} {profiles.install(found.configuration, found.data)}")
     print(f"In Wireshark: Edit, Configuration Profiles, {profiles.NAME}; or start it with -C {profiles.NAME}.")
 
 
-def _how_to_check(plugin: Path | None, *, custom: bool) -> list[str]:
-    """Return lines that say whether tshark loads the dissector, and what the user should do next.
+def _how_to_check(installed: Path, *, custom: bool) -> list[str]:
+    """Return lines that say whether tshark loads the dissector ``installed``, and what the user should do next.
 
-    ``plugin``: the dissector in C, if it was installed. ``custom``: the folder was named with ``--folder``.
+    ``custom``: the folder was named with ``--folder``.
     """
-    restart = "Restart Wireshark." if plugin else "In a running Wireshark: Analyze, Reload Lua Plugins."
+    in_c = installed.name == setup.PLUGIN_NAME
+    restart = "Restart Wireshark." if in_c else "In a running Wireshark: Analyze, Reload Lua Plugins."
     if custom:
         return ["Check that your Wireshark reads that folder: tshark -G folders", restart]
-    loaded = setup.is_loaded(plugin)
+    loaded = setup.is_loaded(installed)
     if loaded is None:
         return ["There is no tshark here to check with; in Wireshark see Help, About, Plugins.", restart]
     if loaded:
-        return [f"tshark loads it: tshark -G {'plugins' if plugin else 'protocols'} lists chitchat.", restart]
-    if hasattr(os, "geteuid") and os.geteuid() == 0:
+        return ["tshark loads it, and has decoded a test message with it.", restart]
+    uses_another = setup.is_loaded()
+    if uses_another and not in_c:
+        return ["tshark uses another copy of the dissector instead; `scapy-chitchat wireshark where` lists the copies."]
+    if hasattr(os, "geteuid") and os.geteuid() == 0 and installed.is_relative_to(Path.home()):
         reason = "for root it reads the folder for all users only. Install with --global, or run Wireshark as an"
         lines = [f"tshark does not load it: {reason} ordinary user."]
-    elif plugin:
+    elif in_c:
         lines = ["tshark does not load it: it was built for another version of Wireshark: compare tshark --version."]
     else:
-        lines = ["tshark does not load it. Is Lua enabled? tshark --version says so."]
-    if plugin and setup.is_loaded():
+        lines = [
+            "tshark did not decode a test message with it. Check that `tshark --version` names Lua and prints no "
+            "error, and that Chitchat is on under Analyze, Enabled Protocols."
+        ]
+    if uses_another:
         lines.append("Until then it uses the dissector in Lua.")
     return lines
 

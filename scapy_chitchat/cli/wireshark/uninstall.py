@@ -18,7 +18,7 @@ def uninstall(place: PluginFolder, force: Force = False) -> None:
     removed, kept = _remove_profile(found.configuration, force)
     removed += [
         path
-        for path in (*setup.dissectors(folder), found.configuration / setup.COLOURS_NAME)
+        for path in (*place.dissectors(found), found.configuration / setup.COLOURS_NAME)
         if remove_ours(path, force)
     ]
     lines = [f"{path} removed" for path in removed] + kept

@@ -11,11 +11,14 @@ def where() -> None:
     """Print Wireshark's plugin folders and whether the dissector is installed."""
     found = setup.folders()
     print("folders named by tshark" if found.asked else "no tshark found; default folders of this platform")
-    for title, folder in (("personal", found.personal), ("global", found.everyone)):
-        if folder is not None:
-            for target in setup.dissectors(folder) or [folder / setup.FILE_NAME]:
-                state = "not installed" if not target.exists() else "installed" if setup.is_ours(target) else "not ours"
-                print(f"{title:9} {target} ({state})")
+    for title, folders in (
+        ("personal", found.personal_folders),
+        ("global", [found.everyone] if found.everyone else []),
+    ):
+        present = [path for folder in folders for path in setup.dissectors(folder)]
+        for target in present or [folder / setup.FILE_NAME for folder in folders[:1]]:
+            state = "not installed" if not target.exists() else "installed" if setup.is_ours(target) else "not ours"
+            print(f"{title:9} {target} ({state})")
 
 
 COMMAND = Command(
