@@ -4,9 +4,9 @@
 # Makes a folder with another Debian in it, whose tshark the tests can call through chroot:
 #
 #     tests/wireshark/get_tshark.sh trixie FOLDER     Wireshark 4.4
-#     tests/wireshark/get_tshark.sh sid FOLDER        Wireshark 4.6
+#     tests/wireshark/get_tshark.sh sid FOLDER        Wireshark 4.6, and the interpreter of Lua 5.5
 #
-# What the dissector in C is built with comes along. Does nothing where the folder has a tshark already. Must be root;
+# What the dissector in C is built with comes along. Does nothing where the folder is complete already. Must be root;
 # needs debootstrap. Print the line that it ends with into the environment, and `pytest tests/wireshark` tests that
 # tshark as well.
 
@@ -18,23 +18,43 @@ if [ $# -ne 2 ]; then
 fi
 suite=$1
 folder=$2
-tools=gcc,libc6-dev,pkg-config,libwireshark-dev,libglib2.0-dev,libzstd-dev
+packages="tshark gcc libc6-dev pkg-config libwireshark-dev libglib2.0-dev libzstd-dev"
+[ "$suite" != sid ] || packages="$packages lua5.5"
+log=$folder/debootstrap.out
 
-if [ ! -x "$folder/usr/bin/tshark" ]; then
+is_complete() {
+    chroot "$folder" tshark --version >"$folder/version.out" 2>&1 &&
+        { [ "$suite" != sid ] || chroot "$folder" lua5.5 -v >/dev/null 2>&1; }
+}
+
+# The folder's apt uses the same mirror as this machine's, so it judges the dates of that mirror's lists the same way.
+apt_get() {
+    valid_until=true
+    eval "$(apt-config shell valid_until Acquire::Check-Valid-Until/b 2>/dev/null)"
+    DEBIAN_FRONTEND=noninteractive chroot "$folder" apt-get -y --no-install-recommends \
+        -o Acquire::Retries=3 -o "Acquire::Check-Valid-Until=$valid_until" "$@"
+}
+
+mkdir -p "$folder"
+if ! is_complete; then
     if ! command -v debootstrap >/dev/null; then
         echo "debootstrap is missing: apt-get install debootstrap" >&2
         exit 1
     fi
-    mkdir -p "$folder"
-    # A late error of some unrelated package leaves tshark in place, so what counts is whether it runs.
-    debootstrap --variant=minbase --include="tshark,$tools" "$suite" "$folder" ${DEBIAN_MIRROR:+"$DEBIAN_MIRROR"} >"$folder/debootstrap.out" 2>&1 || true
+    # debootstrap makes only the base, because it does not resolve the virtual packages that Wireshark depends on.
+    # `-f install` completes what an interrupted run left. What counts in the end is whether the programs run.
+    {
+        [ -x "$folder/usr/bin/apt-get" ] ||
+            debootstrap --variant=minbase "$suite" "$folder" ${DEBIAN_MIRROR:+"$DEBIAN_MIRROR"} || true
+        # shellcheck disable=SC2086
+        apt_get update && apt_get -f install && apt_get -o Dpkg::Options::=--force-unsafe-io install $packages || true
+    } >"$log" 2>&1
     rm -rf "$folder"/var/cache/apt/archives/*.deb "$folder"/var/lib/apt/lists/* "$folder"/usr/share/doc
-    # a plugin for system calls, whose libraries are not always there; tshark would complain of it in every run
-    rm -f "$folder"/usr/lib/*/wireshark/plugins/*/epan/falco-events.so
-fi
-if ! chroot "$folder" tshark --version >"$folder/version.out" 2>&1; then
-    echo "no tshark came to be in $folder; see $folder/debootstrap.out" >&2
-    exit 1
+    if ! is_complete; then
+        tail -n 20 "$log" >&2
+        echo "$folder lacks some of: $packages; see $log" >&2
+        exit 1
+    fi
 fi
 grep '^TShark' "$folder/version.out" >&2
 echo "CHITCHAT_TSHARK_FOLDERS=$(cd "$folder" && pwd)"
