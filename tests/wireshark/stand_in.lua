@@ -28,7 +28,7 @@ end
 
 -- Constants and registration
 
-base, frametype, ftypes = having_all(name_itself), having_all(name_itself), having_all(name_itself)
+base, frametype, ftypes = having_all(function() return 0 end), having_all(name_itself), having_all(name_itself)
 expert = { group = having_all(name_itself), severity = having_all(name_itself) }
 ENC_UTF_8, ENC_ASCII, ENC_NA, ENC_BIG_ENDIAN, ENC_LITTLE_ENDIAN, MENU_TOOLS_UNSORTED = 2, 0, 0, 0, 0x80000000, 0
 set_plugin_info, register_menu, register_stat_cmd_arg, gui_enabled = nothing, nothing, nothing, nothing

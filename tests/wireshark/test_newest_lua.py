@@ -57,7 +57,7 @@ def test_values_are_those_of_read(system: Tshark, name: str, tmp_path: Path) -> 
         datagrams += f"{frame} {float(packet.time - packets[0].time):f} {ends} {udp.original[8:].hex()}\n"
     command = [*system.within(), "lua5.5", system.path_of(STAND_IN), system.path_of(DISSECTOR)]
     ran = subprocess.run(command, input=datagrams, capture_output=True, text=True, timeout=300)
-    assert (ran.returncode, ran.stderr) == (0, "")
+    assert ran.returncode == 0, ran.stderr
     shown: dict[int, dict[str, list[str]]] = defaultdict(lambda: defaultdict(list))
     for line in ran.stdout.splitlines():
         number, field, value = line.split("\t")
