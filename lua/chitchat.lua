@@ -3336,11 +3336,12 @@ do
   function read_layers(reader)
     local values = reader.values
     take_fields(reader, HEADER, values)
-    if F.exchange and reader.message.visible then -- filled in when the message has been read
-      reader.message.exchange = set_generated(add(reader.tree, F.exchange, range(reader.tvb, 0, 0)), true)
+    local message = reader.message
+    if F.exchange and message.visible and not (message.trouble or message.pinfo.in_error_pkt) then -- filled in at the end
+      message.exchange = set_generated(add(reader.tree, F.exchange, range(reader.tvb, 0, 0)), true)
     end
     local body = BODIES[values[SELECTS_BODY]]
-    if reader.message.trouble then
+    if message.trouble then
       show_rest(reader)
     elseif body then
       take_fields(reader, body, values)
@@ -3688,8 +3689,6 @@ local function describe(message)
   message.has_header = NAMES.type[values.type or -1] and NAMES.version[values.version or -1] and message.trouble ~= "bad-magic"
   if message.has_header and not message.pinfo.in_error_pkt then
     ends = follow_conversation(message)
-  elseif message.exchange then
-    set_hidden(message.exchange, true)
   end
   if message.is_asked then
     show_computed(message)
@@ -3781,8 +3780,9 @@ local function value(message, name)
   return info and info.value
 end
 
+-- The whole text of a field. `printable` gets single characters, because it shortens, and keys may differ only at their end.
 local function words(message, name)
-  return printable(value(message, name) or "")
+  return (gsub(value(message, name) or "", "[^ -~][\128-\191]?[\128-\191]?[\128-\191]?", printable))
 end
 
 local function key_of(...)
@@ -3793,8 +3793,8 @@ local function socket_address(address, port)
   return format(find(address, ":", 1, true) and "[%s]:%s" or "%s:%s", address, port)
 end
 
--- A run of a node: its generation_id, as a date where it counts seconds since 1970, or thousandths and so on.
-local function run_text(generation_id)
+-- A generation_id, as a date where it counts seconds since 1970, or thousandths and so on.
+local function generation_text(generation_id)
   local digits = tostring(generation_id)
   local seconds = #digits >= 10 and (#digits - 10) % 3 == 0 and tonumber(sub(digits, 1, 10))
   if not seconds or seconds < 1420070400 or seconds >= 4102444800 then -- from 2015 to 2099
@@ -3803,15 +3803,27 @@ local function run_text(generation_id)
   return os.date("!%Y-%m-%d %H:%M:%SZ", seconds)
 end
 
--- Rows with addresses get the names of the nodes there for these columns, as far as they are known by now.
-local function with_names(rows, ...)
+-- Gives the rows `from` and `to`: the name of the node as far as it is known by now, else the address. A name that was at
+-- several addresses gets the address too. With `node`, returns only the rows from or to that node.
+local function with_names(rows, node)
+  local chosen, first_at, has_moved = {}, {}, {}
   for _, row in pairs(rows) do
-    for _, column in ipairs({ ... }) do
-      local speaker = row.speakers[column]
-      row[column] = name_at(speaker, math.huge) or socket_address(string.match(speaker, "(.*)|(.*)"))
+    for _, speaker in pairs(row.speakers) do
+      local name = name_at(speaker, math.huge) or speaker
+      first_at[name] = first_at[name] or speaker
+      has_moved[name] = has_moved[name] or first_at[name] ~= speaker
     end
   end
-  return rows
+  for key, row in pairs(rows) do
+    for column, speaker in pairs(row.speakers) do
+      local name, address = name_at(speaker, math.huge), socket_address(string.match(speaker, "(.*)|(.*)"))
+      row[column] = has_moved[name] and format("%s (%s)", name, address) or name or address
+      if not node or node == (name or address) then
+        chosen[key] = row
+      end
+    end
+  end
+  return chosen
 end
 
 -- The row of this key, made of `new` where there is none.
@@ -3821,13 +3833,87 @@ local function row_of(rows, key, new)
 end
 
 ---------------------------------------------------------------------------------------------------------------------------
+-- The layout: a tree of names with numbers to its right, as in Wireshark's own statistics
+---------------------------------------------------------------------------------------------------------------------------
+
+local WIDTH = 79 -- columns of the window
+local CONTINUED = string.rep(" ", 9) -- before the rest of a label that is too long for one line
+local LONGEST_NAME, LONGEST_VALUE = 200, 80 -- bytes that are shown of a name or key, and of a value
+
+local function shortened(text, longest)
+  longest = longest or LONGEST_NAME
+  if #text <= longest then
+    return text
+  end
+  return gsub(sub(text, 1, longest), "[\192-\255][\128-\191]*$", "") .. "..."
+end
+
+-- Writes other characters as \u{e9}: their width depends on the font, and would shift the columns.
+local function ascii(text)
+  return (gsub(text, "[\192-\255][\128-\191]*", function(character)
+    local code = byte(character) % 2 ^ (7 - #character)
+    for index = 2, #character do
+      code = code * 64 + byte(character, index) % 64
+    end
+    return format("\\u{%x}", code)
+  end))
+end
+
+-- Adds a label to the lines. One that is too long is broken behind a space or punctuation, if there is any.
+local function add_wrapped(lines, line, room)
+  while #line > room do
+    local head = sub(line, 1, room)
+    head = string.match(head, "^(" .. string.rep(".", 20) .. ".*[ :,/])") or head
+    lines[#lines + 1] = gsub(head, " +$", "")
+    line = CONTINUED .. sub(line, #head + 1)
+  end
+  lines[#lines + 1] = line
+end
+
+-- Returns sorted rows as a tree below a title. `path` gives the labels of a row, one for each level; `heading` names the levels.
+-- The numbers of `columns` are beside the last label, or below it if there is no room.
+local function tree_text(title, heading, columns, rows, path)
+  if #rows == 0 then
+    return title .. ": none\n\n"
+  end
+  local numbers = {} -- the heading, the rule, and a line for each row
+  for line in string.gmatch(tables.text("", columns, rows), "\n([^\n]+)") do
+    numbers[#numbers + 1] = line
+  end
+  local room, lines, above = WIDTH - #numbers[2] - 1, { title }, {}
+  local function add_row(label, cells)
+    add_wrapped(lines, label, room >= 50 and room or WIDTH) -- a narrower column would break the names of nodes
+    if #lines[#lines] > room then
+      lines[#lines + 1] = ""
+    end
+    lines[#lines] = lines[#lines] .. string.rep(" ", room + 1 - #lines[#lines]) .. cells
+  end
+  add_row(" " .. heading, numbers[1])
+  add_row(" " .. string.rep("-", room - 1), numbers[2])
+  for index, row in ipairs(rows) do
+    local labels, differs = { path(row) }, false
+    for level, label in ipairs(labels) do
+      local indented = string.rep(" ", 2 * level - 1) .. (label == "" and '""' or ascii(label))
+      differs = differs or label ~= above[level]
+      if level == #labels then
+        add_row(indented, numbers[index + 2])
+      elseif differs then
+        add_wrapped(lines, indented, WIDTH)
+      end
+    end
+    above = labels
+  end
+  return concat(lines, "\n") .. "\n\n"
+end
+
+---------------------------------------------------------------------------------------------------------------------------
 
 local messages = statistic("messages", "Messages and bytes", { "type", "version" })
 
 local function count_message(row, size)
-  row.messages, row.bytes = (row.messages or 0) + 1, (row.bytes or 0) + size
-  row.largest = math.max(row.largest or 0, size)
-  row.mean = math.floor(row.bytes / row.messages + 0.5)
+  row.Count, row.Bytes = (row.Count or 0) + 1, (row.Bytes or 0) + size
+  row.Max = math.max(row.Max or 0, size)
+  row.Average = math.floor(row.Bytes / row.Count + 0.5)
 end
 
 function messages.start()
@@ -3840,10 +3926,14 @@ function messages.start()
       count_message(row_of(by_pair, message.pair, { speakers = message.speakers }), message.size)
     end,
     text = function()
-      local types = tables.sorted(by_type, "-messages", "type")
-      local pairs = tables.sorted(with_names(by_pair, "from", "to"), "-messages", "from", "to")
-      return tables.text("By type", { "type", "version", "messages", "bytes", "mean", "largest" }, types)
-        .. tables.text("By pair", { "from", "to", "messages", "bytes", "mean", "largest" }, pairs)
+      local columns = { "Count", "Bytes", "Average", "Max" }
+      local types = tables.sorted(by_type, "-Count", "type", "version")
+      local pairs = tables.sorted(with_names(by_pair), "from", "-Count", "to")
+      return tree_text("Messages by type", "Type", columns, types, function(row)
+        return format("%s (%s)", row.type, row.version)
+      end) .. tree_text("Messages by node", "Source / Destination", columns, pairs, function(row)
+        return row.from, row.to
+      end)
     end,
   }
 end
@@ -3853,15 +3943,15 @@ end
 local answers = statistic("answers", "Answers and response times", { "type", "response_to", "response_time" })
 answers.by_node, answers.show = true, "Unanswered"
 
-local IS_QUESTION = {}
+local IS_REQUEST = {}
 for _, pair in ipairs(ANSWERS) do
-  IS_QUESTION[pair[1]] = true
+  IS_REQUEST[pair[1]] = true
 end
 
 -- The times that half, 90 % and 99 % of the answers took at most, and the longest, in milliseconds.
 local function add_times(row)
   table.sort(row.times)
-  for name, share in pairs({ ["median ms"] = 0.5, ["90% ms"] = 0.9, ["99% ms"] = 0.99, ["max ms"] = 1 }) do
+  for name, share in pairs({ Median = 0.5, ["90%"] = 0.9, ["99%"] = 0.99, Max = 1 }) do
     row[name] = row.times[math.ceil(#row.times * share)]
   end
 end
@@ -3870,37 +3960,40 @@ function answers.start(node)
   local rows, waiting = {}, {} -- waiting: the rows of messages that have no answer yet, by frame
   return {
     finish = function(message)
-      local kind, question = value(message, "type"), value(message, "response_to")
-      local asked = waiting[question or 0]
+      local kind, request = value(message, "type"), value(message, "response_to")
+      local asked = waiting[request or 0]
       if asked then
-        waiting[question] = nil
-        local how = NAMES.type[kind] == "BadCluster" and "BadCluster" or "answered"
-        asked.unanswered, asked[how] = asked.unanswered - 1, asked[how] + 1
+        waiting[request] = nil
+        local how = NAMES.type[kind] == "BadCluster" and "Refused" or "Answered"
+        asked.Unanswered, asked[how] = asked.Unanswered - 1, asked[how] + 1
         asked.times[#asked.times + 1] = value(message, "response_time"):tonumber() * 1000
       end
-      if IS_QUESTION[kind] then
+      if IS_REQUEST[kind] then
         local row = row_of(rows, kind .. message.pair, {
-          type = NAMES.type[kind], speakers = message.speakers, times = {}, sent = 0, answered = 0, BadCluster = 0,
-          unanswered = 0,
+          type = NAMES.type[kind], speakers = message.speakers, times = {}, Sent = 0, Answered = 0, Refused = 0, Unanswered = 0,
         })
-        row.sent, row.unanswered = row.sent + 1, row.unanswered + 1
+        row.Sent, row.Unanswered = row.Sent + 1, row.Unanswered + 1
         waiting[message.frame] = row
       end
     end,
     text = function()
-      for _, row in pairs(rows) do
+      local chosen, timed, missed = with_names(rows, node), {}, {} -- missed: unanswered requests by destination
+      for _, row in pairs(chosen) do
+        missed[row.to] = (missed[row.to] or 0) + row.Unanswered
+      end
+      for key, row in pairs(chosen) do
         add_times(row)
+        row.missed, timed[key] = missed[row.to], row.Max and row
       end
-      local columns = { "type", "from", "to", "sent", "answered", "BadCluster", "unanswered" }
-      for _, name in ipairs({ "median ms", "90% ms", "99% ms", "max ms" }) do
-        columns[#columns + 1] = name
+      local function text(title, columns, sorted)
+        return tree_text(title, "Request / Source", columns, sorted, function(row)
+          return format("%s to %s", row.type, row.to), row.from
+        end)
       end
-      local chosen = {}
-      for key, row in pairs(with_names(rows, "from", "to")) do
-        chosen[key] = (not node or row.from == node or row.to == node) and row or nil
-      end
-      local sorted = tables.sorted(chosen, "type", "-unanswered", "from", "to")
-      return tables.text("Messages that expect an answer", columns, sorted)
+      return text(
+        "Requests (Refused: answered with BadCluster)", { "Sent", "Answered", "Refused", "Unanswered" },
+        tables.sorted(chosen, "-missed", "to", "type", "-Unanswered", "from")
+      ) .. text("Response times (ms)", { "Median", "90%", "99%", "Max" }, tables.sorted(timed, "to", "type", "from"))
     end,
   }
 end
@@ -3923,16 +4016,18 @@ local function take_entry(runs, message)
   end
   local address = socket_address(tostring(told(told("ip_version") == 4 and "ip" or "ipv6")), told("port"))
   local row = row_of(runs, key_of(node, tostring(run), address), {
-    cluster = "", node = node, run = run_text(run), address = address, heartbeat = heartbeat, ["rose at"] = message.time,
-    max_version = told("max_version"), last_gc_version = told("last_gc_version"),
+    node = node, run = run, address = address, cluster = "", Heartbeat = heartbeat,
+    ["Last Beat"] = message.time,
   })
   message.entries = message.entries or {}
   table.insert(message.entries, row)
-  if row.heartbeat < heartbeat then
-    row.heartbeat, row["rose at"] = heartbeat, message.time
+  if row.Heartbeat < heartbeat then
+    row.Heartbeat, row["Last Beat"] = heartbeat, message.time
   end
-  for _, name in ipairs({ "max_version", "last_gc_version" }) do
-    row[name] = row[name] < told(name) and told(name) or row[name]
+  for column, name in pairs({ ["Max Version"] = "max_version", ["GC Version"] = "last_gc_version" }) do
+    if not row[column] or row[column] < told(name) then
+      row[column] = told(name)
+    end
   end
 end
 
@@ -3950,8 +4045,13 @@ function members.start()
       end,
     },
     text = function()
-      local columns = { "cluster", "node", "run", "address", "heartbeat", "rose at", "max_version", "last_gc_version" }
-      return tables.text("Runs of nodes, from digests", columns, tables.sorted(runs, "cluster", "node", "run"))
+      local title = "Nodes in digests (Last Beat: when the heartbeat last rose, in seconds)"
+      local columns = { "Heartbeat", "Last Beat", "Max Version", "GC Version" }
+      local sorted = tables.sorted(runs, "cluster", "node", "run", "address")
+      return tree_text(title, "Cluster / Node / Generation", columns, sorted, function(row)
+        local cluster = row.cluster == "" and "(cluster unknown)" or shortened(row.cluster)
+        return cluster, format("%s (%s)", shortened(row.node), row.address), generation_text(row.run)
+      end)
     end,
   }
 end
@@ -3977,14 +4077,22 @@ local function on_key_value(take)
   }
 end
 
+local function key_text(row)
+  if row.status == "Delete" then
+    return shortened(row.key) .. " [deleted]"
+  end
+  local mark = row.status == "DeleteAfterTtl" and " [TTL]" or ""
+  return format("%s = %s%s", shortened(row.key), shortened(row.value, LONGEST_VALUE), mark)
+end
+
 function keys.start()
   local rows = {}
   local function take(message, node, run)
     local key, version = words(message, "key_value_op.key"), value(message, "key_value_op.version")
-    local row = row_of(rows, key_of(node, tostring(run), key), { node = node, run = run_text(run), key = key, changes = 0, sent = 0 })
-    row.sent = row.sent + 1
-    if not row.version or row.version < version then
-      row.version, row.changes = version, row.changes + 1
+    local row = row_of(rows, key_of(node, tostring(run), key), { node = node, run = run, key = key, Changes = 0, Sent = 0 })
+    row.Sent = row.Sent + 1
+    if not row.Version or row.Version < version then
+      row.Version, row.Changes = version, row.Changes + 1
       row.value = words(message, "key_value_op.value")
       row.status = NAMES.key_value_op_status[value(message, "key_value_op.status")]
     end
@@ -3992,8 +4100,10 @@ function keys.start()
   return {
     on = on_key_value(take),
     text = function()
-      local columns = { "node", "run", "key", "value", "status", "version", "changes", "sent" }
-      return tables.text("The last value of each key", columns, tables.sorted(rows, "node", "run", "key"))
+      local columns, sorted = { "Version", "Changes", "Sent" }, tables.sorted(rows, "node", "run", "key")
+      return tree_text("Last value of each key", "Node (Generation) / Key", columns, sorted, function(row)
+        return format("%s (%s)", shortened(row.node), generation_text(row.run)), key_text(row)
+      end)
     end,
   }
 end
@@ -4008,18 +4118,20 @@ function prefixes.start()
   local function take(message, node)
     local key = words(message, "key_value_op.key")
     local prefix = string.match(key, "^[^:/]*[:/]") or key
-    local row = row_of(rows, prefix, { prefix = prefix, keys = 0, sent = 0, bytes = 0, known = {} })
-    row.sent, row.bytes = row.sent + 1, row.bytes + message.last.key_value_op.len
+    local row = row_of(rows, prefix, { prefix = prefix, Keys = 0, Sent = 0, Bytes = 0, known = {} })
+    row.Sent, row.Bytes = row.Sent + 1, row.Bytes + message.last.key_value_op.len
     if not row.known[key_of(node, key)] then
       row.known[key_of(node, key)] = true
-      row.keys = row.keys + 1
+      row.Keys = row.Keys + 1
     end
   end
   return {
     on = on_key_value(take),
     text = function()
-      local title = "Key-values by prefix of the key, up to the first : or /; bytes before compression"
-      return tables.text(title, { "prefix", "keys", "sent", "bytes" }, tables.sorted(rows, "-bytes", "prefix"))
+      local title = "Key-values by prefix (up to the first : or /), in bytes before compression"
+      return tree_text(title, "Prefix", { "Keys", "Sent", "Bytes" }, tables.sorted(rows, "-Bytes", "prefix"), function(row)
+        return shortened(row.prefix)
+      end)
     end,
   }
 end
@@ -4040,16 +4152,18 @@ function resets.start()
         local from, collected = value(message, "node_op.from_version_excluded"), value(message, "node_op.last_gc_version")
         local is_reset = from == UInt64(0) and collected > from -- as checks.lua has it
         if is_reset and (not message.node or node == message.node) then
-          local new = { node = node, speakers = message.speakers, resets = 0, ["first at"] = message.time }
+          local new = { node = node, speakers = message.speakers, Count = 0, ["First (s)"] = message.time }
           local row = row_of(rows, key_of(node, message.pair), new)
-          row.resets, row["last at"] = row.resets + 1, message.time
+          row.Count, row["Last (s)"] = row.Count + 1, message.time
         end
       end,
     },
     text = function()
-      local title = "Sections that make `to` reset its copy of the node"
-      local sorted = tables.sorted(with_names(rows, "from", "to"), "node", "to", "from")
-      return tables.text(title, { "node", "from", "to", "resets", "first at", "last at" }, sorted)
+      local title = "Resets (the destination discards its copy of the node)"
+      local columns, sorted = { "Count", "First (s)", "Last (s)" }, tables.sorted(with_names(rows), "node", "to", "from")
+      return tree_text(title, "Node / Destination / Source", columns, sorted, function(row)
+        return shortened(row.node), "to " .. row.to, "from " .. row.from
+      end)
     end,
   }
 end
@@ -4058,26 +4172,35 @@ end
 
 local findings = statistic("findings", "Findings by receiver", {})
 findings.show = "Findings"
-for code in pairs(EXPERTS) do
+local FINDINGS = {} -- without the expert items about exchanges, which `answers` counts
+for code, known in pairs(EXPERTS) do
+  FINDINGS[code] = known.is_finding and known or nil
+end
+for code in pairs(FINDINGS) do
   findings.fields[#findings.fields + 1] = (gsub(code, "-", "_"))
 end
+
+local SEVERITIES = { ERROR = { 1, "Error" }, WARN = { 2, "Warning" }, NOTE = { 3, "Note" }, CHAT = { 4, "Chat" } }
 
 function findings.start()
   local rows = {}
   return {
     finish = function(message)
-      for code, known in pairs(EXPERTS) do
+      for code, known in pairs(FINDINGS) do
         if message.last[gsub(code, "-", "_")] then
           local row = row_of(rows, key_of(code, message.speakers.to), {
-            code = code, severity = known.severity, speakers = message.speakers, messages = 0, meaning = known.text,
+            code = code, rank = SEVERITIES[known.severity][1], speakers = { to = message.speakers.to }, Count = 0,
           })
-          row.messages = row.messages + 1
+          row.Count = row.Count + 1
         end
       end
     end,
     text = function()
-      local columns = { "severity", "code", "to", "messages", "meaning" }
-      return tables.text("Messages with findings", columns, tables.sorted(with_names(rows, "to"), "code", "-messages", "to"))
+      local sorted = tables.sorted(with_names(rows), "rank", "code", "-Count", "to")
+      return tree_text("Messages with findings", "Finding / Destination", { "Count" }, sorted, function(row)
+        local known = EXPERTS[row.code]
+        return format("%s (%s): %s", SEVERITIES[known.severity][2], row.code, known.text), row.to
+      end)
     end,
   }
 end
@@ -4162,7 +4285,7 @@ local function gather_for_tshark(statistic, argument)
   end
 end
 
-local FILTERS = { { "Gossip", "chitchat" }, { "About/A cluster", "chitchat.cluster_id == \"prod\"" }, { "BadCluster", "chitchat.type == \"BadCluster\"" }, { "Refused", "chitchat && _ws.expert.severity == error" }, { "Findings", "chitchat && _ws.expert" }, { "Resets", "chitchat.reset" }, { "More/Nodes may panic", "chitchat.non_ascii_key || chitchat.lowered_max_version" }, { "More/Digests near the limit", "chitchat.digest_near_limit" }, { "About/A node", "chitchat.node_digest.node_id == \"indexer-0\"" }, { "About/A key", "chitchat.key_value_op.key == \"leader\"" }, { "About/A node's key", "chitchat.key_value_op.node_id == \"indexer-0\" && chitchat.key_value_op.key == \"leader\"" }, { "More/Deleted keys", "chitchat.key_value_op.status != 0" }, { "More/Emptied nodes", "chitchat.set_max_version_op" }, { "About/Findings on a node", "chitchat.finding.detail contains \"indexer-0\"" }, { "About/From a node to another", "chitchat.src_node == \"indexer-0\" && chitchat.dst_node == \"searcher-1\"" }, { "Slow answers", "chitchat.response_time > 0.1" }, { "Unanswered", "chitchat.type == 0 && !chitchat.response_in" }, { "More/Compressed blocks", "chitchat.block.type == 1" } }
+local FILTERS = { { "Gossip", "chitchat" }, { "Selected/Its cluster", "chitchat.cluster_id == ${chitchat.cluster_id}" }, { "BadCluster", "chitchat.type == \"BadCluster\"" }, { "Refused", "chitchat.finding.severity == \"Error\"" }, { "Findings", "chitchat.finding" }, { "Resets", "chitchat.reset" }, { "More/Nodes may panic", "chitchat.non_ascii_key || chitchat.lowered_max_version" }, { "More/Digests near the limit", "chitchat.digest_near_limit" }, { "Selected/About its sender", "chitchat.node_id == ${chitchat.src_node}" }, { "Selected/Its keys", "chitchat.key_value_op.key == ${chitchat.key_value_op.key}" }, { "Selected/Its keys of the same nodes", "chitchat.key_value_op.node_id == ${chitchat.key_value_op.node_id} && chitchat.key_value_op.key == ${chitchat.key_value_op.key}" }, { "More/Deleted keys", "chitchat.key_value_op.status == \"Delete\"" }, { "More/Emptied nodes", "chitchat.set_max_version_op" }, { "Selected/Findings on its sender", "chitchat.finding.detail contains ${chitchat.src_node}" }, { "Selected/Its sender and receiver", "chitchat.src == ${chitchat.src} && chitchat.dst == ${chitchat.dst}" }, { "Slow answers", "chitchat.response_time > 0.1" }, { "Unanswered", "chitchat.no_response" }, { "More/Compressed blocks", "chitchat.block.type == 1" } }
 local show_only = {} -- by name of a filter: what applies it
 for _, each in ipairs(FILTERS) do
   show_only[each[1]] = function()

@@ -101,11 +101,11 @@ def test_the_pages_name_every_finding() -> None:
 
 
 def test_every_filter_that_is_recommended_is_one_of_the_dissector() -> None:
-    from scapy_chitchat.records.checks import CODES
+    from scapy_chitchat.wireshark.experts import EXPERTS
     from scapy_chitchat.wireshark.filters import FILTERS
 
     names = set(re.findall(r'"(chitchat\.[a-z0-9_.]+)"', (ROOT / "lua" / "chitchat.lua").read_text()))
-    names |= {f"chitchat.{code.replace('-', '_')}" for code in CODES}
+    names |= {f"chitchat.{code.replace('-', '_')}" for code in EXPERTS}
     section = (ROOT / "docs" / "wireshark.md").read_text().partition("\n## Filters\n")[2].partition("\n## ")[0]
     rows = [line for line in section.split("\n") if line.startswith("| `chitchat")]
     assert rows == [f"| `{each.condition.replace('|', chr(92) + '|')}` | {each.shows} |" for each in FILTERS]

@@ -129,7 +129,7 @@ def lua(protocol: DissectedProtocol = CHITCHAT) -> str:
             f"finding({', '.join(map(quoted, (code, expert.level, *expert)))})"
             for code, expert in {**own, **EXPERTS}.items()
         ),
-        "FILTERS": literal([[each.label.replace("//", "/"), each.condition] for each in FILTERS]),
+        "FILTERS": literal([[each.label.replace("//", "/"), each.button] for each in FILTERS]),
         "ANSWERS": literal(ANSWERS),
     }
     without = () if any(field.blocks_from for field in tables.lists) else ("zstd", "stream")

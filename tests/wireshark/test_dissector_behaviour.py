@@ -124,7 +124,7 @@ def test_a_first_fragment_alone_is_cut_and_not_malformed(tshark: Tshark, tmp_pat
     first, _, last = column(tshark, capture, *fields, options=("-o", "ip.defragment:FALSE"))
     assert first[0]
     assert first[1] == "6291456"  # a warning
-    assert first[2].startswith("Syn V0, digest ")
+    assert first[2].startswith("Syn V0 [cut], at least ")
     assert last[0] == ""
     assert column(tshark, capture, *fields)[-1][:2] == ("", "")
 
@@ -143,19 +143,19 @@ def test_info_says_what_is_in_a_message(tshark: Tshark, tmp_path: Path) -> None:
     more = [NodeOp(node_id="d"), KeyValueOp(key="x"), NodeOp(node_id="e"), NodeOp(node_id="f")]
     own = NodeDigest(node_id="a", ip="10.0.0.1")
     messages = {
-        bytes(Chitchat() / ChitchatSyn(cluster_id="日本")): "Syn V0, cluster 日本, digest 0",
-        bytes(Chitchat() / ChitchatSyn(cluster_id="prod", digest=[own])): "a → ? Syn V0, cluster prod, digest 1",
+        bytes(Chitchat() / ChitchatSyn(cluster_id="日本")): "Syn V0, cluster 日本, 0 nodes",
+        bytes(Chitchat() / ChitchatSyn(cluster_id="prod", digest=[own])): "Syn V0, cluster prod, 1 node, a → ?",
         bytes(Chitchat(version=1) / ChitchatSynAck(digest=[own] * 5, delta=delta)):
-            "a → ? SynAck V1, digest 5, delta a: 2 keys (k1, …), b: 0 keys",
-        bytes(Chitchat(version=1) / ChitchatAck(delta=more)): "a → ? Ack V1, delta d: 1 key (x), e: 0 keys, 1 more",
-        bytes(Chitchat(version=1) / ChitchatAck()): "a → ? Ack V1, delta empty",
-        bytes(Chitchat() / ChitchatBadCluster()): "a → ? BadCluster V0",
-        SYN[:-1]: "Syn V0, digest 1 [Malformed: string-short]",
+            "SynAck V1, 5 nodes, 2 keys of 2 nodes (k1, ...), a → ?",
+        bytes(Chitchat(version=1) / ChitchatAck(delta=more)): "Ack V1, 1 key of 3 nodes (x), a → ?",
+        bytes(Chitchat(version=1) / ChitchatAck()): "Ack V1, no changes, a → ?",
+        bytes(Chitchat() / ChitchatBadCluster()): "BadCluster V0, a → ?",
+        SYN[:-1]: "Syn V0 [Malformed: string-short], 1 node, a → ?",
         b"nonsense": "Chitchat [Malformed: bad-magic]",
         b"\x53": "Chitchat [Malformed: too-short]",
         bytes(Chitchat() / ChitchatSyn(cluster_id="a\x1b[2J\n\u202eb\\")):
-            r"a → ? Syn V0, cluster a\x1b[2J\x0a\xe2\x80\xaeb\, digest 0",
-        bytes(Chitchat() / ChitchatSyn(cluster_id="x" * 79 + "日本")): f"a → ? Syn V0, cluster {'x' * 79}…, digest 0",
+            r"Syn V0, cluster a\x1b[2J\x0a\xe2\x80\xaeb\, 0 nodes, a → ?",
+        bytes(Chitchat() / ChitchatSyn(cluster_id="x" * 79 + "日本")): f"Syn V0, cluster {'x' * 79}..., 0 nodes, a → ?",
     }  # fmt: skip
     capture = write_capture(tmp_path / "info.pcap", messages)
     infos = [info for (info,) in column(tshark, capture, info_of(tshark), options=EVERY_DATAGRAM)]

@@ -3,13 +3,13 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from pathlib import Path
 
 from scapy_chitchat import Chitchat, ChitchatSyn, NodeDigest
 from scapy_chitchat.wire.layers import KeyValueOp
 from scapy_chitchat.wire.protocol import BlockType, DeletionStatus, DeltaOpTag, MessageType, ProtocolVersion
-from scapy_chitchat.wireshark.dissector import FINDINGS
+from scapy_chitchat.wireshark.experts import EXPERTS
 from tests.support.tsharks import Tshark, every_dissector, write_capture
 
 VALUES = {
@@ -19,13 +19,14 @@ VALUES = {
 
 
 @every_dissector
-def test_every_field_has_a_label_of_its_own_and_a_meaning(tshark: Tshark) -> None:
-    findings = {f"chitchat.{code.replace('-', '_')}" for code in FINDINGS}
+def test_every_field_has_a_short_label_and_a_meaning(tshark: Tshark) -> None:
+    findings = {f"chitchat.{code.replace('-', '_')}" for code in EXPERTS}
     fields = {name: (label, meaning) for _, label, name, _, _, _, _, meaning in tshark.glossary("fields")}
     own = {name: said for name, said in fields.items() if name not in findings}
     assert len(own) > 40
     assert [name for name, (_, meaning) in own.items() if not meaning.endswith(".")] == []
-    assert [label for label, count in Counter(label for label, _ in own.values()).items() if count > 1] == []
+    assert [label for label, _ in own.values() if not label.istitle() and "I" not in label and "GC" not in label] == []
+    assert fields["chitchat.node_digest.node_id_len"][0] == "Node ID Length"
     assert fields["chitchat.key_value_op.status"][1] == KeyValueOp.field_docs["status"]
 
 

@@ -24,7 +24,7 @@ from scapy_chitchat import (
     findings,
 )
 from scapy_chitchat.records.checks import CODES
-from scapy_chitchat.wireshark.dissector import UNSEEN
+from scapy_chitchat.wireshark.experts import UNSEEN
 from tests.mutations import Mutator
 from tests.support.legacy import legacy_frame
 from tests.support.tsharks import EVERY_DATAGRAM, Tshark, both_dissectors, every_dissector, write_capture

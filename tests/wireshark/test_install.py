@@ -66,7 +66,7 @@ def test_a_second_copy_is_silent(tshark: Tshark, tmp_path: Path) -> None:
     copy = tmp_path / "copy.lua"
     copy.write_text(DISSECTOR.read_text())
     shown = tshark.run(PCAP, "-X", f"lua_script:{tshark.path_of(copy)}", "-c", "1")  # fails on any complaint
-    assert "Syn V1, cluster prod, digest 1" in shown
+    assert "Syn V1, cluster prod, 1 node" in shown
 
 
 @pytest.mark.long
@@ -226,7 +226,7 @@ def test_it_works_for_everybody_from_every_plugin_folder(tshark: Tshark, user: s
     ran = subprocess.run(
         [*mounted, *command, "-r", tshark.path_of(PCAP), "-c", "1"], capture_output=True, text=True, check=True
     )
-    loaded = "Syn V1, cluster prod, digest 1" in ran.stdout
+    loaded = "Syn V1, cluster prod, 1 node" in ran.stdout
     # from 4.4 on Wireshark loads no personal plugins for root; install says so and names --global
     assert loaded == (not (user == "root" and where == "Personal" and tshark.version() >= (4, 4))), ran.stderr
 

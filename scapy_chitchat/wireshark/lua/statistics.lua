@@ -421,7 +421,11 @@ end
 
 local findings = statistic("findings", "Findings by receiver", {})
 findings.show = "Findings"
-for code in pairs(EXPERTS) do
+local FINDINGS = {} -- without the expert items about exchanges, which `answers` counts
+for code, known in pairs(EXPERTS) do
+  FINDINGS[code] = known.is_finding and known or nil
+end
+for code in pairs(FINDINGS) do
   findings.fields[#findings.fields + 1] = (gsub(code, "-", "_"))
 end
 
@@ -431,7 +435,7 @@ function findings.start()
   local rows = {}
   return {
     finish = function(message)
-      for code, known in pairs(EXPERTS) do
+      for code, known in pairs(FINDINGS) do
         if message.last[gsub(code, "-", "_")] then
           local row = row_of(rows, key_of(code, message.speakers.to), {
             code = code, rank = SEVERITIES[known.severity][1], speakers = { to = message.speakers.to }, Count = 0,
