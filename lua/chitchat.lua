@@ -1582,7 +1582,7 @@ PROTOCOL.init = forget_messages
 --     unless one of its fields is wanted. A message with the same bytes as a recent one is skipped on the first pass, too.
 --   * A skipped list leaves no counts and no notes. So a field that is computed from lists goes into computed.lua, which
 --     turns skipping off whenever that field is wanted.
---   * stream.lua caches decompressed blocks by their bytes. Texts, addresses and dates have small caches of their own.
+--   * stream.lua caches decompressed blocks by their bytes. Texts, addresses, dates and the lines of items have small caches of their own.
 --
 -- A message's bytes are taken into a Lua string once, because reading a number from a string costs a fifth of what it costs
 -- to make a range and ask that. Ranges are made for the tree alone, always after the bounds were checked: an exception of
@@ -2203,7 +2203,8 @@ local function read_message(read, tvb, pinfo, tree)
     root = tree:add(PROTOCOL, tvb:range(0, size)), parent = tree, visible = tree.visible, is_asked = is_asked,
     values = {}, tallies = {}, notes = {}, ends = {}, complete = {}, remarks = {}, budget = MOST_TREE_ITEMS,
   }
-  if not (message.visible or wanted(message, NEED_LISTS)) then
+  message.needs_lists = wanted(message, NEED_LISTS)
+  if not message.needs_lists then
     recall(message)
   end
   local reader = {
@@ -3105,11 +3106,21 @@ do
   local function tree_builder(kind, summaries)
     local field, leaves, section_fields, opens = kind.field, kind.leaves, kind.section_fields, kind.opens
     local picked, picked_at, is_wanted -- as long as nobody looks at other fields
+    local lines, room = {}, 0 -- the lines of recent items by their bytes, which come again and again
     return function(message, bytes, at, stop, tvb, tree)
       local item, shown
       if message.visible then
         item, shown = add(tree, field, range(tvb, at, stop - at)), leaves
-        set_text(item, quick_summary(summaries, bytes))
+        local raw = sub(bytes, at + 1, stop)
+        local line = lines[raw]
+        if not line then
+          line = quick_summary(summaries, bytes)
+          if room < #raw then
+            lines, room = {}, 100000
+          end
+          lines[raw], room = line, room - #raw
+        end
+        set_text(item, line)
       else
         if picked_at ~= wanted_changes then
           picked, picked_at, is_wanted = pick(leaves), wanted_changes, WANTED[kind.key]
@@ -3690,7 +3701,7 @@ local function describe(message)
   if message.has_header and not message.pinfo.in_error_pkt then
     ends = follow_conversation(message)
   end
-  if message.is_asked then
+  if message.needs_lists then
     show_computed(message)
   end
   columns.protocol = PROTOCOL.name
@@ -3757,7 +3768,7 @@ end
 -- A tap sees the fields that its filter names, because the dissector then shows these. An extractor (Field.new) would have
 -- to be there before the first packet, and be looked for in each, whether or not anybody wants statistics.
 
-do
+local function register_statistics() -- a function, because Lua allows only 200 local names in one
 
 -- Of each statistic: name, title, fields (all that it reads, by filter names without "chitchat."), start. Some have `show`,
 -- the name of a filter for the messages concerned, or `by_node`: they can be had of one node.
@@ -4345,6 +4356,7 @@ for name, apply in pairs(show_only) do
 end
 
 end
+register_statistics()
 
 ------------------------------------------------------------------------------------------------------------------------
 -- dissector.lua

@@ -204,7 +204,7 @@ local function describe(message)
   if message.has_header and not message.pinfo.in_error_pkt then
     ends = follow_conversation(message)
   end
-  if message.is_asked then
+  if message.needs_lists then
     show_computed(message)
   end
   columns.protocol = PROTOCOL.name

@@ -235,11 +235,21 @@ do
   local function tree_builder(kind, summaries)
     local field, leaves, section_fields, opens = kind.field, kind.leaves, kind.section_fields, kind.opens
     local picked, picked_at, is_wanted -- as long as nobody looks at other fields
+    local lines, room = {}, 0 -- the lines of recent items by their bytes, which come again and again
     return function(message, bytes, at, stop, tvb, tree)
       local item, shown
       if message.visible then
         item, shown = add(tree, field, range(tvb, at, stop - at)), leaves
-        set_text(item, quick_summary(summaries, bytes))
+        local raw = sub(bytes, at + 1, stop)
+        local line = lines[raw]
+        if not line then
+          line = quick_summary(summaries, bytes)
+          if room < #raw then
+            lines, room = {}, 100000
+          end
+          lines[raw], room = line, room - #raw
+        end
+        set_text(item, line)
       else
         if picked_at ~= wanted_changes then
           picked, picked_at, is_wanted = pick(leaves), wanted_changes, WANTED[kind.key]

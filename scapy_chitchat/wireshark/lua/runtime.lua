@@ -10,7 +10,7 @@
 --     unless one of its fields is wanted. A message with the same bytes as a recent one is skipped on the first pass, too.
 --   * A skipped list leaves no counts and no notes. So a field that is computed from lists goes into computed.lua, which
 --     turns skipping off whenever that field is wanted.
---   * stream.lua caches decompressed blocks by their bytes. Texts, addresses and dates have small caches of their own.
+--   * stream.lua caches decompressed blocks by their bytes. Texts, addresses, dates and the lines of items have small caches of their own.
 --
 -- A message's bytes are taken into a Lua string once, because reading a number from a string costs a fifth of what it costs
 -- to make a range and ask that. Ranges are made for the tree alone, always after the bounds were checked: an exception of
@@ -631,7 +631,8 @@ local function read_message(read, tvb, pinfo, tree)
     root = tree:add(PROTOCOL, tvb:range(0, size)), parent = tree, visible = tree.visible, is_asked = is_asked,
     values = {}, tallies = {}, notes = {}, ends = {}, complete = {}, remarks = {}, budget = MOST_TREE_ITEMS,
   }
-  if not (message.visible or wanted(message, NEED_LISTS)) then
+  message.needs_lists = wanted(message, NEED_LISTS)
+  if not message.needs_lists then
     recall(message)
   end
   local reader = {

@@ -6,7 +6,7 @@
 -- A tap sees the fields that its filter names, because the dissector then shows these. An extractor (Field.new) would have
 -- to be there before the first packet, and be looked for in each, whether or not anybody wants statistics.
 
-do
+local function register_statistics() -- a function, because Lua allows only 200 local names in one
 
 -- Of each statistic: name, title, fields (all that it reads, by filter names without "chitchat."), start. Some have `show`,
 -- the name of a filter for the messages concerned, or `by_node`: they can be had of one node.
@@ -594,3 +594,4 @@ for name, apply in pairs(show_only) do
 end
 
 end
+register_statistics()
