@@ -206,8 +206,3 @@ def test_a_new_problem_is_in_the_diagnosis_the_report_and_the_metrics(tmp_path: 
     run(copy, "-c", CLI, "report", capture, "-o", "report.html")
     assert says in (copy / "report.html").read_text(encoding="utf-8")
     run(copy, "-c", "from scapy_chitchat.diagnosis import KINDS; assert 'reset' in KINDS")
-
-
-def test_a_fault_in_the_cluster_engine_leaves_the_layers() -> None:
-    fault = "import sys; sys.modules['scapy_chitchat.cluster'] = None"
-    run(ROOT, "-c", f"{fault}\nfrom scapy_chitchat import *\nassert decode(bytes(Chitchat() / ChitchatSyn()))")

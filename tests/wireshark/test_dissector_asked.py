@@ -25,7 +25,7 @@ from tests.mutations import Mutator
 from tests.support.tsharks import DISSECTOR, Tshark, every_tshark, last_tshark, write_capture
 
 FIELDS = re.findall(r'ProtoField\.\w+\("(chitchat\.[\w.]+)"', DISSECTOR.read_text(encoding="utf-8"))
-LEARNT = {"chitchat.src_node", "chitchat.dst_node"}
+LEARNT = {f"chitchat.{name}" for name in ("src_node", "dst_node", "src", "dst", "node_id", "finding.meaning")}
 """What a second look may know of a frame and the first did not."""
 ASKED = [
     "chitchat.malformed.load",

@@ -54,5 +54,6 @@ def test_a_generation_id_is_a_date_where_it_counts_seconds_or_nanoseconds(tshark
 def test_values_have_the_names_of_the_protocol(tshark: Tshark) -> None:
     found: dict[str, dict[int, str]] = defaultdict(dict)
     for _, name, value, called in tshark.glossary("values"):
-        found[name.removeprefix("chitchat.")][int(value)] = called
+        if value.isdecimal():  # the others are units
+            found[name.removeprefix("chitchat.")][int(value)] = called
     assert found == {name: {int(each): each.name for each in values} for name, values in VALUES.items()}

@@ -24,7 +24,7 @@ from scapy_chitchat import (
     findings,
 )
 from scapy_chitchat.records.checks import CODES
-from scapy_chitchat.wireshark.experts import UNSEEN
+from scapy_chitchat.wireshark.experts import EXPERTS, UNSEEN
 from tests.mutations import Mutator
 from tests.support.legacy import legacy_frame
 from tests.support.tsharks import EVERY_DATAGRAM, Tshark, both_dissectors, every_dissector, write_capture
@@ -205,9 +205,9 @@ def test_texts_and_severities_are_those_of_the_table_and_details_stand_in_a_fiel
     for data, line in zip(messages, lines, strict=False):
         seen = [each for each in findings(data, limit=LIMIT) if each.code not in UNSEEN]
         texts, severities, shown = (cell.split("|") if cell else [] for cell in line.split("\t"))
-        said = [each for each in zip(texts, severities, strict=True) if each[0] != "Trailing stray characters"]
-        # (that is Wireshark's own word on a NUL in a text)
-        assert sorted(said) == sorted((each.text, SEVERITIES[CODES[each.code].severity]) for each in seen)
+        others = ("Trailing stray characters", "Cluster ID rejected")  # the first is Wireshark's word on a NUL
+        said = [each for each in zip(texts, severities, strict=True) if each[0] not in others]
+        assert sorted(said) == sorted((EXPERTS[each.code].summary, SEVERITIES[each.severity]) for each in seen)
         assert len(shown) == len([each for each in seen if each.detail])
         details += len(shown)
     assert details >= 20

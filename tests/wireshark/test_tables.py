@@ -76,14 +76,14 @@ def test_what_is_added_to_the_layers_is_in_wireshark(tshark: Tshark, tmp_path: P
     ]
     script = tmp_path / "changed.lua"
     script.write_text(dissector.lua())
-    names = ["node_digest.zone", "term", "node_id", "forget_op.key", "forget_op.node_id", "type"]
+    names = ["node_digest.zone", "term", "node_id_len", "forget_op.key", "forget_op.node_id", "type"]
     columns = [word for name in names for word in ("-e", f"chitchat.{name}")]
     capture = write_capture(tmp_path / "changed.pcap", sent)
     shown = tshark.run(capture, "-T", "fields", *columns, "-e", "_ws.expert.message", script=script)
     assert [line.split("\t") for line in shown.splitlines()] == [
         ["", "", "", "", "", "0", ""],
         ["8,9", "5", "", "", "", "0", ""],
-        ["", "", "a", "", "", "4", ""],
+        ["", "", "1", "", "", "4", ""],
         ["", "", "", "old", "a", "2", ""],
     ]
     found = tshark.run(
