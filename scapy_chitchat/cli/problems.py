@@ -100,7 +100,7 @@ def count_by_severity(problems: Sequence[Problem]) -> str:
 
 def _lines_of(problem: Problem, clock: Clock, width: int, *, name_cluster: bool) -> list[StyledLine]:
     cluster = f"{printable(problem.cluster_id)}: " if name_cluster else ""
-    text = f"{cluster}{problem.text} ({when(problem, clock)})"
+    text = f"{cluster}{problem.text} ({when(problem, clock)}) {problem.check}"
     first, *others = wrap(text, max(width, 60) - _INDENT, break_on_hyphens=False)
     return [
         StyledLine(f"{problem.severity:<{_INDENT}}{first}", PROBLEM_STYLES[problem.severity], _INDENT),

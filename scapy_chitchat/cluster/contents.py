@@ -13,6 +13,7 @@ from itertools import count
 from typing import TYPE_CHECKING, NamedTuple
 
 from scapy_chitchat.cluster.replicas import Digest, Places
+from scapy_chitchat.records.checks import FATAL, delta_remarks
 from scapy_chitchat.records.classes import KeyValueOp, Syn, SynAck
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.columns import STRIDE
@@ -36,6 +37,8 @@ class ReadSection(NamedTuple):
     key_values: Sequence[KeyValueOp]
     max_version: int
     """The max_version of a replica that has taken the section; 0 for a section without an operation."""
+    fatal: str = ""
+    """The code of a finding for which nodes panic when they take the section."""
 
 
 class MessageContents(NamedTuple):
@@ -158,10 +161,12 @@ class Sections(dict[bytes, tuple[int, ReadSection]]):
         self._bytes = 0
 
     def __missing__(self, data: bytes) -> tuple[int, ReadSection]:
-        (section,) = sections(operations(data))
+        (section,) = sections(items := operations(data))
         node = section.node
         key_values = [change for change in section.changes if isinstance(change, KeyValueOp)]
-        read = ReadSection(id_of(node), node.last_gc_version, node.from_version_excluded, key_values, section.reached)
+        fatal = next((each.code for each in delta_remarks(items) if each.code in FATAL), "")
+        numbers = node.last_gc_version, node.from_version_excluded
+        read = ReadSection(id_of(node), *numbers, key_values, section.reached, fatal)
         if len(self) >= _MOST_SECTIONS or self._bytes >= _MOST_BYTES:
             self.clear()
             self._bytes = 0

@@ -122,7 +122,7 @@ class History:
 
         Return the new versions, and the known versions for which the section has another content.
         """
-        _, gc_version, start, key_values, reached = section
+        _, gc_version, start, key_values, reached, _ = section
         new: list[Version] = []
         contested: list[Version] = []
         versions = self.versions
@@ -226,6 +226,13 @@ class History:
         """Return the newest version of a key; None if there is none."""
         numbers = self.keys.get(key)
         return self.versions[numbers[-1]] if numbers else None
+
+    def is_current(self, version: Version, max_version: int) -> bool:
+        """Return whether no message that the capture lacks can have replaced a version, up to ``max_version``."""
+        unknown = add_range((), version.alive_at, max_version)
+        for after, up_to, _ in self.covered:
+            unknown = subtract_range(unknown, after, up_to)
+        return not unknown
 
     def before(self, version: Version) -> Version | None:
         """Return the previous version of the same key; None if ``version`` is the first."""

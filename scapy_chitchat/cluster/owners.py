@@ -56,8 +56,14 @@ class Absence(NamedTuple):
     """Whether the capture would have shown the messages of the node."""
     lived: bool = True
     """Whether the node gave a sign of life in the capture before."""
-    farewell: str | None = None
-    """The key by which the node announced its end; empty if it announced nothing; None if that is unknown."""
+    address: str = ""
+    started: int = 0
+    """When the node had started; 0 if that is unknown."""
+    was_told_to_end: bool = False
+    """Whether the node announced its end. An indexer of Quickwit does so after SIGTERM; other nodes never do."""
+    is_metastore: bool = False
+    fatal: str = ""
+    """The finding and the frame of a message that makes nodes panic, if the node got one as it fell silent."""
 
 
 @dataclass(slots=True, eq=False)

@@ -7,7 +7,7 @@ show single links (pairs.py): each Syn and SynAck wants an answer, and it was an
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -15,7 +15,7 @@ from scapy_chitchat.cluster.coverage import PairCoverage, RunPair, pair_coverage
 from scapy_chitchat.cluster.figures import node_figures, runs_named_by, speaking_observers
 from scapy_chitchat.cluster.liveness import SECOND
 from scapy_chitchat.cluster.outages import Split
-from scapy_chitchat.cluster.owners import Absence, longest_silence
+from scapy_chitchat.cluster.owners import Absence, longest_pause, longest_silence
 from scapy_chitchat.cluster.pairs import Loss, Outcomes, Pair
 
 if TYPE_CHECKING:
@@ -23,9 +23,9 @@ if TYPE_CHECKING:
     from scapy_chitchat.cluster.observer import Observer
 
 _LEAVING = frozenset(("retiring", "decommissioning", "decommissioned"))
-"""The values of Quickwit's key ``ingester.status`` for a node that is about to be removed."""
-_NOT_READY = "NOT_READY"
-"""The value of Quickwit's key ``readiness`` while a node starts, and after it was told to end."""
+"""The values of Quickwit's key ``ingester.status`` after SIGTERM."""
+_CRASH_LOOP = 5
+"""The number of generations of one node in the digests that may be a crash loop."""
 LEAST_ANSWERS = 3
 """The smallest number of answers from which a response time is known."""
 
@@ -58,12 +58,13 @@ class Link(NamedTuple):
 
 
 class Loner(NamedTuple):
-    """A living node that knows no other node."""
+    """A live node that knows no other node, or only a few, while its other seeds never answer."""
 
     node_id: str
     since: int
     seeds: dict[str, int]
     """The number of messages to each address that never answered; empty if the node only reaches itself."""
+    knows_others: bool = False
 
 
 class Stray(NamedTuple):
@@ -109,6 +110,10 @@ class Reach(NamedTuple):
     """The node_id of each living run. It is there twice if two nodes have it."""
     response_times: Sequence[PairCoverage] = ()
     """The pairs of nodes with enough answers to know their response time."""
+    not_ready: dict[str, int] = {}
+    """The live nodes whose key ``readiness`` is NOT_READY, and when the capture first showed that."""
+    generations: dict[str, list[int]] = {}
+    """The nodes with many generations in the digests, and when each started; 0 if that is unknown."""
     stuck: dict[str, int] = {}
     """The nodes with a key-value that fits no datagram, and the versions that other nodes lack."""
     is_near_limit: bool = False
@@ -141,12 +146,7 @@ def reach(community: Community, pairs: list[RunPair]) -> Reach:
         missing=[*_absences(community, current, observers, latest)] if community.interval else (),
         speaking=[name for name, _ in speaking],
         links=links,
-        loners=[
-            Loner(name, lives[observer.run].first_seen, seeds)
-            for name, observer in speaking
-            if len(observer.last_digest) == 1 and not observer.inbox.read_uncaptured
-            if (seeds := _seeds(pairs, observer.run)) is not None
-        ],
+        loners=list(_loners(community, pairs, speaking, living)),
         strays=[
             Stray(name, lives[observer.run].first_seen, address, advertised)
             for name, observer in speaking
@@ -163,6 +163,8 @@ def reach(community: Community, pairs: list[RunPair]) -> Reach:
             for source, destination, pair in living_pairs
             if len(pair.response_times) >= LEAST_ANSWERS
         ],
+        not_ready={ids[run].node_id: since for run in living if (since := _not_ready_since(community, run))},
+        generations=_generations(community),
         stuck={
             ids[run].node_id: node_figures(community, run, observers, community.time).behind
             for run in community.troubles.stuck()
@@ -200,46 +202,74 @@ def _absences(community: Community, current: set[int], observers: list[Observer]
     for run in runs_named_by(observers) & current:
         life = lives[run]
         last_sign = max(life.last_rise, life.last_spoke or 0)
-        if latest - max(last_sign, owners.resumed) >= longest_silence(community.interval):
+        # A starting node of Quickwit fetches the states of long gone nodes, and gossips them with heartbeat 0.
+        if life.heartbeat and latest - max(last_sign, owners.resumed) >= longest_silence(community.interval):
+            node_id, _, address = ids[run]
+            got_at, fatal = community.troubles.fatal.get(address, (0, ""))
             yield Absence(
-                ids[run].node_id,
+                node_id,
                 last_sign,
                 None,
                 is_captured=community.has_traffic_of(run),
                 lived=life.lives_since > 0,
-                farewell=_farewell(community, run),
+                address=address,
+                started=_start(community, run),
+                was_told_to_end=_value(community, run, "ingester.status").lower() in _LEAVING,
+                is_metastore="metastore" in (_value(community, run, "enabled_services") or node_id),
+                fatal=fatal if abs(last_sign - got_at) <= longest_pause(community.interval) else "",
             )
 
 
-def _farewell(community: Community, run: int) -> str | None:
-    """Return the key by which a node of Quickwit announced its end; empty if it did not; None if that is unknown."""
-    history, observer = community.histories.get(run), community.observers.get(run)
-    if history is None:
-        return None
-    status, readiness = history.newest("ingester.status"), history.newest("readiness")
-    if status and status.value.lower() in _LEAVING:
-        return "ingester.status"
-    if readiness is None or observer is None or not observer.earlier_digests:
-        return None
-    has_changed = observer.earlier_digests[0].own_version < readiness.version
-    return "readiness" if readiness.value == _NOT_READY and has_changed else ""
+def _value(community: Community, run: int, key: str) -> str:
+    """Return the newest value of a run's key that the capture has; empty if it has none."""
+    version = community.histories[run].newest(key) if run in community.histories else None
+    return version.value if version else ""
 
 
-def _seeds(pairs: list[RunPair], run: int) -> dict[str, int] | None:
-    """Return the seeds of a run that no other node has answered: how many messages it has sent to each address.
+def _not_ready_since(community: Community, run: int) -> int:
+    """Return since when a run is known to be NOT_READY; 0 if it is not, or if the capture may lack a later value."""
+    if _value(community, run, "readiness") != "NOT_READY":
+        return 0
+    history, life = community.histories[run], community.lives[run]
+    is_on_its_way = community.time - life.claimed_at < longest_pause(community.interval)
+    version, highest = history.newest("readiness"), history.order[-1] if is_on_its_way else life.claimed_version
+    return version.since if version and history.is_current(version, highest) else 0
 
-    The result is empty if the run has only reached itself, and None if another node answered or nothing was sent.
-    """
-    asked: defaultdict[str, int] = defaultdict(int)
-    reaches_itself = False
+
+def _generations(community: Community) -> dict[str, list[int]]:
+    runs_of: defaultdict[str, list[int]] = defaultdict(list)
+    for run, life in community.lives.items():
+        if life.heartbeat:
+            runs_of[community.ids[run].node_id].append(run)
+    many = {name: runs for name, runs in runs_of.items() if len(runs) >= _CRASH_LOOP}
+    return {name: sorted(_start(community, run) for run in runs)[-_CRASH_LOOP:] for name, runs in many.items()}
+
+
+def _loners(
+    community: Community, pairs: list[RunPair], speaking: list[tuple[str, Observer]], living: set[int]
+) -> Iterator[Loner]:
+    """Yield the nodes that know no other node, or else all live nodes if they are few and many seeds never answer."""
+    ids, lives = community.ids, community.lives
+    members = {ids[run].gossip_advertise_addr for run in lives}
+    silent: defaultdict[int | None, Counter[str]] = defaultdict(Counter)
+    answered, reaches_itself = set(), set()
     for source, destination, pair in pairs:
-        if source == run == destination:
-            reaches_itself = True
-        elif source == run and pair.back.messages:
-            return None
-        elif source == run:
-            asked[pair.destination.address] += pair.messages
-    return dict(asked) if asked or reaches_itself else None
+        if source == destination:
+            reaches_itself.add(source)
+        elif pair.back.messages:
+            answered.add(source)
+        else:
+            silent[source][pair.destination.address] += pair.messages
+    seeds: Counter[str] = Counter()
+    for name, observer in speaking:
+        run = observer.run
+        if run in answered and len(observer.last_digest) > 1:
+            seeds.update({address: count for address, count in silent[run].items() if address not in members})
+        is_alone = len(observer.last_digest) == 1 and run not in answered and not observer.inbox.read_uncaptured
+        if is_alone and (silent[run] or run in reaches_itself):
+            yield Loner(name, lives[run].first_seen, dict(silent[run]))
+    if seeds.total() >= 10 and 2 * len(seeds) >= len(living):  # one stale seed does a larger cluster no harm
+        yield from (Loner(ids[run].node_id, lives[run].first_seen, dict(seeds), knows_others=True) for run in living)
 
 
 def _is_unreached(pairs: list[RunPair], run: int) -> bool:

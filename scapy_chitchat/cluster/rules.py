@@ -65,7 +65,7 @@ def shown(possible: set[RulesName]) -> RulesName | None:
 def outcome(rules: Rules, numbers: Numbers, section: ReadSection) -> tuple[Kind, Numbers]:
     """Return what a node with these rules does with a section, and the numbers of its replica afterwards."""
     heartbeat, collected, version = numbers
-    _, gc_version, start, _, reached = section
+    _, gc_version, start, _, reached, _ = section
     if start > version:
         return "gap", numbers
     if gc_version > collected and (gc_version > version or (rules.equal_resets and gc_version == version)):

@@ -34,6 +34,8 @@ class Troubles:
         """By subject: the number of successive sections without an operation, and the highest version that was sent."""
         self.near_limit: set[int] = set()
         """The runs whose last digest nearly fills a datagram."""
+        self.fatal: dict[str, tuple[int, str]] = {}
+        """By address: when it last got a section that makes nodes panic, and the finding and frame of that."""
         self._from_elsewhere: dict[int, int] = {}
         """How many successive digests a run has sent from another address than the one that it advertises."""
 
@@ -65,6 +67,7 @@ class Troubles:
         for run in runs:
             self._empty_sections.pop(run, None)
             self._from_elsewhere.pop(run, None)
+            self.fatal.pop(self._ids[run].gossip_advertise_addr, None)
         self.near_limit -= runs
 
     def check_digest(self, run: int, digest: Digest, size: int) -> None:

@@ -16,7 +16,7 @@ from scapy_chitchat.cluster.reach import Reach
 from scapy_chitchat.deprecated import ProblemsInFigures
 from scapy_chitchat.diagnosis.facts import ClusterFacts, KeptEvents
 from scapy_chitchat.diagnosis.kinds import problems
-from scapy_chitchat.diagnosis.problem import KINDS, SEVERITIES, Problem, ProblemKind, Severity, order
+from scapy_chitchat.diagnosis.problem import CHECKS, KINDS, SEVERITIES, Problem, ProblemKind, Severity, order
 
 __all__ = ["KINDS", "SEVERITIES", "Diagnosis", "Problem", "ProblemKind", "Severity"]
 
@@ -72,8 +72,9 @@ class Diagnosis(ProblemsInFigures):
             for problem in problems(ClusterFacts(now, events, cluster_reach, moved)):
                 if problem.until is None or problem.until >= self._forgotten_before:
                     command = f"scapy-chitchat {problem.next} {self._capture}"
+                    check = "" if problem.severity == "note" else f"Check {CHECKS.get(problem.kind, 'the logs')}."
                     added = {"cluster_id": cluster_id, "next": command, "decimals": events.decimals}
-                    yield msgspec.structs.replace(problem, **added)
+                    yield msgspec.structs.replace(problem, check=problem.check or check, **added)
 
 
 def _moved(cluster_id: str, reach: dict[str, Reach]) -> dict[str, set[str]]:

@@ -59,6 +59,8 @@ class KeptEvents:
         self.decimals = event.decimals
         if event.node_id is None or event.generation_id is None or event.event not in self.by_kind:
             return
+        if event.event == "bad-cluster" and event.why:
+            return  # no seed is wrong: nodes try the addresses of former members, which other pods may have now
         if event.event == "restarted" and event.earlier_generation_id != event.generation_id:
             self.replaced[event.node_id, int(event.earlier_generation_id or 0)] = None
             _limit(self.replaced)

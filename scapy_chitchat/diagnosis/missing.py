@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Find the nodes that others do not hear: dead, cut off, paused, on another side of a split, or alone.
 
-All of this follows from heartbeats that do not rise (cluster/outages.py). If a node was replaced or removed, it is only
-a note.
+All of this follows from heartbeats that do not rise (cluster/outages.py). A node that is gone is a warning or a
+problem, unless the capture shows its successor or its own announcement: a scale-down looks exactly like a crash.
 """
 
 from __future__ import annotations
@@ -10,7 +10,10 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import count, takewhile
 from typing import TypeVar
+
+from msgspec import structs
 
 from scapy_chitchat.cluster.liveness import SECOND
 from scapy_chitchat.cluster.outages import Split
@@ -21,6 +24,7 @@ from scapy_chitchat.diagnosis.problem import (
     OFTEN,
     Problem,
     ProblemKind,
+    Severity,
     duration,
     goes_on,
     listed,
@@ -35,7 +39,8 @@ Key = TypeVar("Key")
 
 _TOGETHER_ROUNDS = 3
 """The number of rounds within which nodes stop together, and have one problem."""
-_POD = re.compile(r"(?P<deployment>.+)-(?P<replica_set>[0-9a-f]{6,10}|[0-9a-z]{6,10})-[0-9a-z]{5}")
+_RANDOM = "[bcdfghjklmnpqrstvwxz2456789]"
+_POD = re.compile(rf"(?P<deployment>.+)-(?P<replica_set>{_RANDOM}{{6,10}})-{_RANDOM}{{5}}")
 """The name of a pod of a Deployment: the name of the Deployment, the hash of the ReplicaSet, and five characters."""
 _MEMBER = re.compile(r"(?P<set>.+)-(?P<number>\d+)")
 """The name of a pod of a StatefulSet. The pods with the highest numbers are removed first."""
@@ -43,6 +48,10 @@ _STARTS_BEFORE = 45 * SECOND
 """The longest time by which a successor starts before a pod ends: Kubernetes gives the pod 30 s to end."""
 _UPDATE_BEFORE = 600 * SECOND
 """The same during an update of the Deployment, when the successor has to be ready first."""
+_SIBLINGS = 10 * SECOND
+"""The time within which the pods of one ReplicaSet start together. None of them is the successor of another."""
+_SLOW_START, _NOT_READY = 20 * SECOND, 60 * SECOND
+"""The times of NOT_READY that are worth a note, and that are a problem. Quickwit is ready after 2 to 5 s."""
 _STARTS_AFTER = 600 * SECOND
 """The longest time from the end of a pod to its successor's start. Kubernetes waits five minutes for a lost machine."""
 
@@ -58,9 +67,9 @@ def _split(split: Split) -> Problem:
     between = f"between {listed(map(side, split.sides[::-1]))}"
     if split.lost_from is not None:
         between = f"from {side(split.sides[split.lost_from])} to {side(split.sides[1 - split.lost_from])}"
-    text = f"The cluster is split: messages {between} are lost."
+    text = f"The cluster is partitioned: messages {between} are lost."
     if split.until is not None:
-        text = f"The cluster was split for {duration(split.until - split.since)}: messages {between} were lost."
+        text = f"The cluster was partitioned for {duration(split.until - split.since)}: messages {between} were lost."
     return Problem(
         kind="split",
         severity="problem",
@@ -79,7 +88,7 @@ def _strangers(split: Split, facts: ClusterFacts) -> Problem:
     """Return the problem of groups with the same cluster_id that do not know each other, or did not until they met."""
     groups = listed(map(side, split.sides))
     cluster_id = short(facts.reach.cluster_id)
-    text = f"{groups} do not know each other, although all have the cluster_id {cluster_id}: check their seeds."
+    text = f"{groups} do not know each other, although all have the cluster_id {cluster_id}."
     if split.until is not None:
         why = f" when {names(split.joined_by)} joined" if split.joined_by else ""
         text = f"Clusters became one{why}: {groups} did not know each other before."
@@ -106,15 +115,46 @@ def missing(facts: ClusterFacts) -> Iterator[Problem]:
     absences = [absence for absence in absences if absence.until is None or absence.node_id not in often]
     lasting = [absence for absence in absences if absence.until is None]
     explained = set()
-    for reason in (_replaced, _removed, _moved, _scaled_down):
+    for reason in (_replaced, _told_to_end, _moved):
         for problem in reason([absence for absence in lasting if absence.node_id not in explained], facts):
             explained.update(problem.nodes)
             yield problem
     left = [absence for absence in absences if absence.until or absence.node_id not in explained]
-    for (kind, _, _), group in _together(
-        left, facts, lambda absence: (_kind(absence), absence.until is None, absence.lived)
+    not_ready = dict(facts.reach.not_ready)
+    for (kind, *_), group in _together(
+        left, facts, lambda absence: (_kind(absence), absence.until is None, absence.lived, bool(absence.fatal))
     ):
-        yield _missing(kind, group, facts)
+        problem = _missing(kind, group, facts)
+        if any(absence.is_metastore for absence in group):
+            outage = sorted(name for name, since in not_ready.items() if since >= problem.since)
+            not_ready = {name: since for name, since in not_ready.items() if name not in outage}
+            if outage:
+                text = f"{problem.text} Without it, {counted(len(outage), 'node')} turned NOT_READY."
+                evidence = [*problem.evidence, f"the key readiness of {names(outage)} is NOT_READY"]
+                problem = structs.replace(problem, severity="problem", text=text, evidence=evidence)
+        yield problem
+    yield from _not_ready(not_ready, facts)
+
+
+def _not_ready(since_by_node: dict[str, int], facts: ClusterFacts) -> Iterator[Problem]:
+    """Yield a problem for the live nodes that stay NOT_READY; before a minute, a note, or a warning if all do."""
+    nodes = sorted(name for name, since in since_by_node.items() if facts.now - since >= _NOT_READY)
+    severity: Severity = "problem"
+    if not nodes:
+        nodes = sorted(name for name, since in since_by_node.items() if facts.now - since >= _SLOW_START)
+        severity = "warning" if len(nodes) == len(facts.reach.started) else "note"
+    if nodes:
+        since = max(since_by_node[name] for name in nodes)
+        gossips = "gossips, but has" if len(nodes) == 1 else "gossip, but have"
+        yield Problem(
+            kind="not-ready",
+            severity=severity,
+            nodes=nodes,
+            since=since,
+            text=f"{names(nodes)} {gossips} been NOT_READY for {duration(facts.now - since)}.",
+            evidence=["the newest version of the key readiness is NOT_READY"],
+            next=f"timeline --key readiness{only(nodes)}",
+        )
 
 
 def _often(absences: Iterable[Absence], gap: int) -> dict[str, list[Absence]]:
@@ -138,7 +178,7 @@ def _often(absences: Iterable[Absence], gap: int) -> dict[str, list[Absence]]:
 def _missing_often(node_id: str, absences: Sequence[Absence], now: int) -> Problem:
     """Return the problem of a node that was missing several times."""
     stood_still = all(absence.stood_still for absence in absences)
-    did = "stood still" if stood_still else "was not heard by the others"
+    did = "stalled" if stood_still else "was not heard by the others"
     longest = max((absence.until or 0) - absence.since for absence in absences)
     since, last = absences[0].since, absences[-1].until or 0
     return Problem(
@@ -159,11 +199,10 @@ def _missing_often(node_id: str, absences: Sequence[Absence], now: int) -> Probl
 # --- nodes that are missing for a known reason ---
 
 
-def _removed(absences: Iterable[Absence], _: ClusterFacts) -> Iterator[Problem]:
-    """Yield a note about the missing nodes that announced their end."""
-    for key, did in (("ingester.status", "removed on purpose"), ("readiness", "probably told to end")):
-        if leaving := sorted(absence for absence in absences if absence.farewell == key):
-            yield _note(leaving, f"{_was(leaving)} {did}", f"their key {key} announced that before")
+def _told_to_end(absences: Iterable[Absence], _: ClusterFacts) -> Iterator[Problem]:
+    """Yield a note about the missing nodes that announced their end. That proves SIGTERM, and not why it was sent."""
+    if leaving := sorted(absence for absence in absences if absence.was_told_to_end):
+        yield _note(leaving, f"{_was(leaving)} told to end", "the key ingester.status announced it")
 
 
 def _replaced(absences: Iterable[Absence], facts: ClusterFacts) -> Iterator[Problem]:
@@ -194,9 +233,10 @@ def _succeeds(pod: tuple[int, str], gone: Absence) -> bool:
     new, old = _POD.fullmatch(name), _POD.fullmatch(gone.node_id)
     if new is None or old is None or new["deployment"] != old["deployment"]:
         return False
+    earliest = gone.started
     if new["replica_set"] == old["replica_set"]:
-        before = _STARTS_BEFORE
-    return not gone.lived or gone.since - before <= started <= gone.since + _STARTS_AFTER
+        before, earliest = _STARTS_BEFORE, gone.started + _SIBLINGS
+    return started > earliest and (not gone.lived or gone.since - before <= started <= gone.since + _STARTS_AFTER)
 
 
 def _moved(absences: Iterable[Absence], facts: ClusterFacts) -> Iterator[Problem]:
@@ -216,31 +256,6 @@ def _moved(absences: Iterable[Absence], facts: ClusterFacts) -> Iterator[Problem
                 evidence=[f"the heartbeats of {counted(len(who), 'node')} rise in cluster {new}"],
                 next=f"timeline --kind joined,bad-cluster{only(who)}",
             )
-
-
-def _scaled_down(absences: Iterable[Absence], facts: ClusterFacts) -> Iterator[Problem]:
-    """Yield a note about missing pods that had the highest numbers of their StatefulSets: probably scaled down.
-
-    Pods that ended together with other nodes are left out. So is a single pod that ended before the capture, and one
-    that certainly did not announce its end: it has probably crashed.
-    """
-    left: defaultdict[str, int] = defaultdict(int)
-    for node_id in facts.reach.started:
-        if member := _MEMBER.fullmatch(node_id):
-            left[member["set"]] = max(left[member["set"]], int(member["number"]) + 1)
-    found: list[Absence] = []
-    for lived, group in _together(absences, facts, lambda absence: absence.lived):
-        last = [
-            absence
-            for absence in group
-            if (member := _MEMBER.fullmatch(absence.node_id)) and 0 < left[member["set"]] <= int(member["number"])
-        ]
-        if len(last) == len(group) or not lived:
-            found += last
-    if len(found) > 1 or any(absence.lived and absence.farewell is None for absence in found):
-        has, it_starts = ("has", "it starts") if len(found) == 1 else ("have", "they start")
-        did = f"{has} ended: probably scaled down, unless {it_starts} again within 5 minutes"
-        yield _note(sorted(found), did, "of their StatefulSets only the last pods are gone")
 
 
 def _was(nodes: Sequence[object]) -> str:
@@ -300,47 +315,56 @@ def _missing(kind: ProblemKind, group: Sequence[Absence], facts: ClusterFacts) -
         f"the heartbeat of {names(nodes)} did not rise in any digest, but that of "
         f"{counted(len(facts.reach.started), 'node')} did"
     ]
-    text = _sentence(kind, nodes, duration((until or facts.now) - since), facts, lasts=until is None, lived=lived)
+    fatal = sorted({absence.fatal for absence in group} - {""})
+    is_urgent = until is None and lived and (fatal or not _may_be_scaled_down(nodes, facts))
     about = nodes
-    if kind == "unreachable" and len(facts.reach.speaking) == 1:  # it may as well be the observer that is cut off
-        (observer,) = facts.reach.speaking
-        if len(nodes) >= len(facts.reach.started.keys() - {observer, *nodes}):
-            about = [observer]
+    if kind == "unreachable" and not fatal and _may_be_cut_off_itself(nodes, facts):
+        about = list(facts.reach.speaking)
     return Problem(
         kind=kind,
-        severity="problem" if until is None and lived else "warning",
+        severity="problem" if is_urgent else "warning",
         nodes=about,
         since=since,
         until=until,
         from_start=not lived,
-        text=text,
-        evidence=evidence,
+        text=_describe_missing(kind, group, duration((until or facts.now) - since), facts),
+        evidence=[*evidence, *fatal],
+        check="Check the log for a panic: the process may still run, and needs a restart." if fatal else "",
         next=f"timeline --kind dead,alive,silent{only(nodes)}" if lived else f"state --wide{only(nodes)}",
     )
 
 
-def _sentence(
-    kind: ProblemKind, nodes: Sequence[str], length: str, facts: ClusterFacts, *, lasts: bool, lived: bool
-) -> str:
-    """Return the sentence about nodes that others do not hear, or did not for the time ``length``.
+def _may_be_scaled_down(nodes: Sequence[str], facts: ClusterFacts) -> bool:
+    """Return whether these nodes have the highest numbers of one StatefulSet whose other pods all live."""
+    member = _MEMBER.fullmatch(nodes[0])
+    pods = (f"{member['set']}-{number}" for number in count()) if member else ()
+    live = list(takewhile(facts.reach.started.__contains__, pods))
+    return bool(member and live) and set(nodes) == {f"{live[0][:-2]}-{len(live) + n}" for n in range(len(nodes))}
 
-    ``lasts``: the nodes are still missing. ``lived``: the capture shows that they were alive at first.
-    """
-    who, one, speaking = names(nodes), len(nodes) == 1, facts.reach.speaking
-    if kind == "dead":
-        return f"{who} {'is' if one else 'are'} dead: {'it' if one else 'they'} sent nothing for {length}."
+
+def _may_be_cut_off_itself(nodes: Sequence[str], facts: ClusterFacts) -> bool:
+    """Return whether the capture has the digests of only one node, which misses at least half of the others."""
+    speaking = facts.reach.speaking
+    return len(speaking) == 1 and len(nodes) >= len(facts.reach.started.keys() - {*speaking, *nodes})
+
+
+def _describe_missing(kind: ProblemKind, group: Sequence[Absence], length: str, facts: ClusterFacts) -> str:
+    """Return the sentence about nodes that others do not hear, or did not for the time ``length``."""
+    who = names(sorted({f"{each.node_id} ({each.address})" if each.address else each.node_id for each in group}))
+    nodes, first = sorted({absence.node_id for absence in group}), group[0]
+    has, lasts = "has" if len(nodes) == 1 else "have", first.until is None
+    if first.fatal:
+        return f"{who} {has} been silent for {length}, since a message that makes nodes panic ({first.fatal})."
     if kind == "paused":
-        return f"{who} stood still for {length}, and went on without a restart."
-    if len(speaking) == 1:
+        return f"{who} stalled for {length}, and went on without a restart."
+    if kind == "unreachable" and _may_be_cut_off_itself(nodes, facts):
         heard = "has not heard" if lasts else "did not hear"
-        return f"{short(speaking[0])} {heard} {who} for {length}: one side stopped, or was cut off."
-    if lasts and not lived:
-        has, was = ("has", "it is dead, cut off, or was") if one else ("have", "they are dead, cut off, or were")
-        return f"{who} {has} not been heard during the capture, for {length}: {was} removed."
-    by = names(speaking) if len(speaking) < len(nodes) else "the others"
+        return f"{short(facts.reach.speaking[0])} {heard} {who} for {length}: one side stopped, or was cut off."
     if lasts:
-        return f"{who} {'has' if one else 'have'} not been heard by {by} for {length}: dead, or cut off."
-    return f"{who} {_was(nodes)} not heard by {by} for {length}: paused, or cut off."
+        return (
+            f"{who} {has} been gone for {'' if first.lived else 'at least '}{length}: crashed, cut off or scaled down."
+        )
+    return f"{who} {_was(nodes)} not heard for {length}: stalled, or cut off."
 
 
 def loners(facts: ClusterFacts) -> Iterator[Problem]:
@@ -350,9 +374,11 @@ def loners(facts: ClusterFacts) -> Iterator[Problem]:
         if facts.reach.ended - loner.since >= facts.reach.silence:
             by_seeds[tuple(sorted(loner.seeds))].append(loner)
     for seeds, found in by_seeds.items():
-        nodes, asked = [loner.node_id for loner in found], sum(sum(loner.seeds.values()) for loner in found)
+        nodes = [loner.node_id for loner in found]
+        asked = sum(sum(loner.seeds.values()) for loner in found[: 1 if found[0].knows_others else None])
         who, one = names(sorted(nodes)), len(nodes) == 1
-        text = f"{who} {'is' if one else 'are'} alone: {names(seeds)} never answer{'s' if len(seeds) == 1 else ''}."
+        alone = "know only each other" if found[0].knows_others else "is alone" if one else "are alone"
+        text = f"{who} {alone}: {names(seeds)} never answer{'s' if len(seeds) == 1 else ''}."
         if not seeds:
             seed = "its seed leads" if one else "their seeds lead"
             text = f"{who} talk{'s' if one else ''} only to {'itself' if one else 'themselves'}: {seed} back."

@@ -88,6 +88,9 @@ CODES: dict[str, Code] = {
 }
 """The severity and the text of each finding, by its code."""
 
+FATAL = ("non-ascii-key", "lowered-max-version")
+"""The findings of sections that make nodes panic."""
+
 
 class Finding(NamedTuple):
     """An error in a message, or something unusual about it."""

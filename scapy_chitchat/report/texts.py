@@ -114,7 +114,7 @@ def problem_items(problems: Sequence[Problem], clock: Clock) -> Iterator[Item]:
         nodes = " | ".join(name_list(side, _MOST_NAMES) for side in sides)
         yield Item(
             problem.severity,
-            f"{problem.text} ({when(problem, clock)})",
+            f"{problem.text} ({when(problem, clock)}) {problem.check}".rstrip(),
             SECTIONS.get(problem.kind, "members"),
             "; ".join([f"{problem.kind}: {nodes}", *problem.evidence]),
             problem.next,
