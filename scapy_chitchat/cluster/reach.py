@@ -110,14 +110,14 @@ class Reach(NamedTuple):
     """The node_id of each living run. It is there twice if two nodes have it."""
     response_times: Sequence[PairCoverage] = ()
     """The pairs of nodes with enough answers to know their response time."""
-    not_ready: dict[str, int] = {}
-    """The live nodes whose key ``readiness`` is NOT_READY, and when the capture first showed that."""
-    generations: dict[str, list[int]] = {}
-    """The nodes with many generations in the digests, and when each started; 0 if that is unknown."""
     stuck: dict[str, int] = {}
     """The nodes with a key-value that fits no datagram, and the versions that other nodes lack."""
     is_near_limit: bool = False
     """Whether the digest of a living node nearly fills a datagram."""
+    not_ready: dict[str, int] = {}
+    """The live nodes whose key ``readiness`` is NOT_READY, and when the capture first showed that."""
+    generations: dict[str, list[int]] = {}
+    """The nodes with many generations in the digests, and when each started; 0 if that is unknown."""
 
 
 def reach(community: Community, pairs: list[RunPair]) -> Reach:

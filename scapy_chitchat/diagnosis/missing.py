@@ -10,7 +10,6 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import count, takewhile
 from typing import TypeVar
 
 from msgspec import structs
@@ -335,11 +334,10 @@ def _missing(kind: ProblemKind, group: Sequence[Absence], facts: ClusterFacts) -
 
 
 def _may_be_scaled_down(nodes: Sequence[str], facts: ClusterFacts) -> bool:
-    """Return whether these nodes have the highest numbers of one StatefulSet whose other pods all live."""
-    member = _MEMBER.fullmatch(nodes[0])
-    pods = (f"{member['set']}-{number}" for number in count()) if member else ()
-    live = list(takewhile(facts.reach.started.__contains__, pods))
-    return bool(member and live) and set(nodes) == {f"{live[0][:-2]}-{len(live) + n}" for n in range(len(nodes))}
+    """Return whether these nodes are pods of one StatefulSet whose live pods are numbered from 0, without a gap."""
+    name, *others = {member["set"] if (member := _MEMBER.fullmatch(node)) else "" for node in nodes}
+    live = {pod for pod in facts.reach.started if pod.rpartition("-")[0] == name}
+    return bool(name and live) and not others and live == {f"{name}-{number}" for number in range(len(live))}
 
 
 def _may_be_cut_off_itself(nodes: Sequence[str], facts: ClusterFacts) -> bool:

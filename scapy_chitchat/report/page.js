@@ -13,7 +13,7 @@
     split: "line-ns-open", dead: "x", unreachable: "x-open", paused: "circle-open", restarted: "star", stuck: "square",
     "same-name": "diamond", "bad-address": "triangle-up", "address-taken": "triangle-down", "digest-limit": "hexagon",
     "other-cluster": "diamond-open", slow: "hourglass", lossy: "cross", alone: "circle", apart: "bowtie",
-    behind: "triangle-left", ignored: "cross-open", removed: "square-open",
+    behind: "triangle-left", ignored: "cross-open", removed: "square-open", "not-ready": "pentagon",
   };
   const rowHeight = (rows) => rows > 40 ? 14 : 20;
 
@@ -77,7 +77,7 @@
         traces.push({
           type: "scatter", mode: "lines+markers", name: safe(kind), line: { color: style("--ink"), width: 2 },
           x: shown.flatMap(([, from, to]) => [from, to, null]), y: shown.flatMap(([row]) => [row, row, null]),
-          marker: { symbol: MARKS[kind] ?? "pentagon", size: 11, color: style("--ink"), line: { color: style("--paper"), width: 1.5 } },
+          marker: { symbol: MARKS[kind], size: 11, color: style("--ink"), line: { color: style("--paper"), width: 1.5 } },
           hoverinfo: "text", hovertext: shown.flatMap((mark) => [text(mark), text(mark), null]),
         });
       }

@@ -57,11 +57,11 @@ def test_each_problem_has_a_command_that_shows_more() -> None:
 
 
 def test_json_has_the_names_that_others_rely_on() -> None:
-    dead, split = map(json.loads, run("diagnose", "--json", SPLIT).stdout.splitlines())
+    split, dead = map(json.loads, run("diagnose", "--json", SPLIT).stdout.splitlines())
     names = {"kind", "severity", "cluster_id", "nodes", "since", "until", "text", "evidence", "next", "from_start"}
-    assert dead.keys() == names
-    assert split.keys() == names | {"sides"}
-    assert (dead["severity"], dead["until"]) == ("problem", None)
+    assert dead.keys() == names | {"check"}
+    assert split.keys() == names | {"check", "sides"}
+    assert (dead["severity"], dead["until"]) == ("warning", None)
     assert split["since"] < split["until"]
 
 
@@ -104,7 +104,7 @@ def test_the_command_reads_as_this_one_did() -> None:
 
 def test_state_begins_with_the_worst_problem_that_lasts() -> None:
     first, second, *_ = run("state", SPLIT).stdout.splitlines()
-    assert first.startswith("problem: quickwit-searcher-1 is dead")
+    assert first.startswith("warning: quickwit-searcher-1 (10.244.1.13:7280) has been gone")
     assert second.startswith("Cluster quickwit-prod")
     during, *_ = run("state", "--at", "+50", SPLIT).stdout.splitlines()
     assert "(1 more: scapy-chitchat diagnose" in during
@@ -134,7 +134,7 @@ def test_a_capture_that_is_cut_off_is_judged_as_far_as_it_goes(tmp_path: Path) -
     cut = tmp_path / "cut.pcap"
     cut.write_bytes(whole[:900_000])
     done = run("diagnose", cut)
-    assert (done.returncode, "searcher-0 stood still" in done.stdout) == (3, True)
+    assert (done.returncode, "searcher-0 stalled" in done.stdout) == (3, True)
     assert "cut off" in done.stderr
     cut.write_bytes(whole[:5_000])
     done = run("diagnose", cut)

@@ -59,12 +59,12 @@ def test_the_story_has_its_six_faults_and_no_other() -> None:
 
 
 def test_a_split_is_no_death_and_a_death_no_split() -> None:
-    first, (dead, split) = diagnosed(CAPTURES / "one-dead-and-a-split.pcap.xz")
+    first, (split, dead) = diagnosed(CAPTURES / "one-dead-and-a-split.pcap.xz")
     assert (dead.kind, dead.nodes, dead.until) == ("dead", ["quickwit-searcher-1"], None)
     assert (dead.since - first) / SECOND == pytest.approx(10, abs=1)
-    assert dead.text.startswith("quickwit-searcher-1 is dead: it sent nothing for 69")
+    assert dead.text.startswith("quickwit-searcher-1 (10.244.1.13:7280) has been gone for 69")
     assert (split.kind, sorted(map(len, split.sides))) == ("split", [2, 3])
-    assert "was split for 30.5 s" in split.text
+    assert "was partitioned for 30.5 s" in split.text
 
 
 def test_two_living_nodes_with_one_name_are_one_problem() -> None:
@@ -75,9 +75,9 @@ def test_two_living_nodes_with_one_name_are_one_problem() -> None:
 
 def test_whether_an_unseen_node_is_dead_or_cut_off_is_left_open() -> None:
     """tcpdump on one host: what the lost node sends to others is not in the capture."""
-    assert kinds(CAPTURES / "one-hosts-view.pcapng.xz") == [("problem", "unreachable")]
+    assert kinds(CAPTURES / "one-hosts-view.pcapng.xz") == [("warning", "unreachable")]
     _, (problem,) = diagnosed(CAPTURES / "one-hosts-view.pcapng.xz")
-    assert problem.text.endswith("dead, or cut off.")
+    assert problem.text.endswith("crashed, cut off or scaled down.")
 
 
 def found_in(messages: Iterable[CapturedMessage]) -> list[Problem]:
@@ -99,7 +99,7 @@ def after_the_death(seconds: float) -> Iterator[CapturedMessage]:
 def test_a_node_that_was_gone_before_the_capture_began_is_named() -> None:
     (problem,) = found_in(after_the_death(10.3))
     assert (problem.severity, problem.kind, problem.nodes) == ("warning", "unreachable", ["searcher-0"])
-    assert "has not been heard during the capture, for 10." in problem.text
+    assert "has been gone for at least 10." in problem.text
     assert problem.evidence == ["the heartbeat of searcher-0 did not rise in any digest, but that of 3 nodes did"]
 
 

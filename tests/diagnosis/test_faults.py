@@ -19,12 +19,12 @@ SAID = {
     # healthy
     "after-a-rollout": {},
     "probed": {},
-    "decommissioned": {"note removed": "indexer-2 was removed on purpose"},
+    "decommissioned": {"note removed": "indexer-2 was told to end"},
     "rollout-of-a-deployment": {"note removed": "q9tzl were replaced by searcher-7c6b4d9f8-4kvhs, "},
     # a node that others do not hear, or that hears none
-    "gone-before-the-capture": {"warning unreachable": "searcher-1 has not been heard during the capture"},
-    "three-end-one-starts": {"problem unreachable": "q9tzl, searcher-5d8f9c7b6-w7ndk and searcher-5d8f9c7b6-x2mfp"},
-    "rounds-of-five-seconds": {"warning paused": "indexer-0 stood still for 74.7 s"},
+    "gone-before-the-capture": {"warning unreachable": "searcher-1 (10.77.0.15:7280) has been gone for at least"},
+    "three-end-one-starts": {"problem unreachable": "w7ndk (10.77.0.14:7280) and searcher-5d8f9c7b6-x2mfp"},
+    "rounds-of-five-seconds": {"warning paused": "indexer-0 stalled for 74.7 s"},
     "alone": {"warning alone": "searcher-9 is alone: [fd00:77::99]:7280 never answers"},
     "seed-leads-back": {"warning alone": "searcher-1 talks only to itself"},
     "two-clusters-of-one-name": {"warning apart": "do not know each other, although all have the cluster_id prod"},
@@ -38,7 +38,7 @@ SAID = {
     "large-messages-of-one-lost": {"warning lossy": "Large messages from indexer-2 to control-plane-0"},
     "stands-still-again": {"warning slow": "searcher-1 stands still again and again: 12%"},
     "one-way-and-a-death": {
-        "problem unreachable": "janitor-0 has not been heard by the others for 55.8 s",
+        "problem unreachable": "janitor-0 (10.77.0.11:7280) has been gone for 55.8 s",
         "warning lossy": "All messages from indexer-2 to searcher-1 are lost",
     },
 }

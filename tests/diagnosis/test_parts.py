@@ -74,7 +74,7 @@ def test_what_happened_three_times_in_half_an_hour_goes_on() -> None:
 
 # --- who is gone for a good reason ---
 
-OLD, OTHER, NEW = "web-5d8f9c7b6-aaaaa", "web-5d8f9c7b6-bbbbb", "web-5d8f9c7b6-ccccc"
+OLD, OTHER, NEW = "web-5d8f9c7b6-bbbbb", "web-5d8f9c7b6-ccccc", "web-5d8f9c7b6-ddddd"
 
 
 @pytest.mark.parametrize(
@@ -82,7 +82,9 @@ OLD, OTHER, NEW = "web-5d8f9c7b6-aaaaa", "web-5d8f9c7b6-bbbbb", "web-5d8f9c7b6-c
 )
 def test_a_pod_has_a_successor_only_around_the_time_of_its_end(started: int, kind: str) -> None:
     """Kubernetes starts the next pod while the old one ends, or five minutes after its machine was lost."""
-    assert [each for _, each, _ in found(away(OLD, 50), started={NEW: started * SECOND})] == [kind]
+    assert [each for _, each, _ in found(away(OLD, 50, started=-60 * SECOND), started={NEW: started * SECOND})] == [
+        kind
+    ]
 
 
 def test_one_successor_replaces_one_pod() -> None:
@@ -92,49 +94,21 @@ def test_one_successor_replaces_one_pod() -> None:
     assert found(*together, started={NEW: 52 * SECOND}) == [("problem", "unreachable", f"{OLD},{OTHER}")]
 
 
-def test_the_last_pods_of_a_statefulset_were_scaled_down() -> None:
-    gone = [away("db-2", 50), away("db-3", 40)]
-    assert found(*gone, started={"db-0": 0, "db-1": 0}) == [("note", "removed", "db-2,db-3")]
-    assert found(*gone, started={"db-0": 0, "db-4": 0})[0][0] == "problem"
-    assert found(gone[1], started={"db-0": 0, "db-2": 0}) == [("note", "removed", "db-3")]
-    crashed = gone[1]._replace(farewell="")
-    assert found(crashed, started={"db-0": 0, "db-2": 0}) == [("problem", "unreachable", "db-3")]
-    assert found(gone[0], started={"db-0": 0, "db-3": 0})[0][0] == "problem", "it is not the last one"
-    assert found(gone[0], started={"web-0": 0})[0][0] == "problem", "no pod of its set is left"
+def test_a_pod_that_started_together_with_another_is_not_its_successor() -> None:
+    assert found(away(OLD, 50, started=20 * SECOND), started={NEW: 21 * SECOND}) == [("problem", "unreachable", OLD)]
 
 
-def test_the_last_pod_that_ends_together_with_others_was_not_scaled_down() -> None:
-    zone = [away("db-1", 50), away("db-3", 50)]
-    assert found(*zone, started={"db-0": 0, "db-2": 0}) == [("problem", "unreachable", "db-1,db-3")]
+def test_names_choose_between_warning_and_problem_and_never_give_the_all_clear() -> None:
+    last = [away("db-2", 50), away("db-3", 50)]
+    assert found(*last, started={"db-0": 0, "db-1": 0}) == [("warning", "unreachable", "db-2,db-3")]
+    assert found(last[0], started={"db-0": 0, "db-3": 0})[0][0] == "problem", "it is not the last one"
+    assert found(last[0], started={"web-0": 0})[0][0] == "problem", "no pod of its set is left"
+    host = [away("db-1", 50), away("web-1", 50)]
+    assert found(*host, started={"db-0": 0, "web-0": 0}) == [("problem", "unreachable", "db-1,web-1")]
 
 
-def test_of_a_single_last_pod_that_ended_before_the_capture_the_reason_is_unknown() -> None:
-    before = [away("db-2", 0, lived=False), away("db-3", 0, lived=False)]
-    assert found(before[1], started={"db-0": 0, "db-2": 0}) == [("warning", "unreachable", "db-3")]
-    assert found(*before, started={"db-0": 0}) == [("note", "removed", "db-2,db-3")]
-
-
-@pytest.mark.parametrize("key", ["ingester.status", "readiness"])
-def test_who_said_goodbye_is_a_note(key: str) -> None:
-    assert found(away("a", 50, farewell=key)) == [("note", "removed", "a")]
-
-
-@pytest.mark.parametrize(
-    ("readiness", "farewell"),
-    [({1: "READY", 20: "NOT_READY"}, "readiness"), ({1: "READY"}, ""), ({1: "NOT_READY"}, ""), ({}, None)],
-)
-def test_a_node_that_is_told_to_end_stops_being_ready_first(readiness: dict[int, str], farewell: str | None) -> None:
-    told, version = Telling(Settings(interval=1.0)), 0
-    for second in range(1, 50):
-        told.wait(1000)
-        told.syn(B, C, {B: (2 * second, 0, 0), A: (2 * min(second, 21), 0, version), C: (2 * second, 0, 0)})
-        if second <= 21:
-            told.syn(A, C, {A: (2 * second, 0, version), B: (2 * second, 0, 0), C: (2 * second, 0, 0)})
-        if value := readiness.get(second):
-            told.ack(A, C, (A, 0, version, [("readiness", value, version + 1, "Set")]))
-            version += 1
-    (gone,) = told.cluster.reach()["c"].missing
-    assert (gone.node_id, gone.farewell) == ("n1", farewell)
+def test_a_node_that_announced_its_end_is_a_note() -> None:
+    assert found(away("a", 50, was_told_to_end=True)) == [("note", "removed", "a")]
 
 
 @pytest.mark.parametrize(("seconds", "changes"), [(20, 150), (9, 0)])

@@ -100,7 +100,7 @@ def test_the_problems_that_last_stand_first_and_their_nodes_too() -> None:
     async def script(pilot: Pilot[None]) -> None:
         await stand_at(pilot, 50)
         lines = screen_text(pilot).split("\n")
-        beginnings = ["The cluster is split: ", "searcher-0 is dead: ", "janitor-0 has a key-value "]
+        beginnings = ["The cluster is partitioned: ", "searcher-0 (", "janitor-0 has a key-value "]
         assert [any(f"problem  {beginning}" in line for line in lines) for beginning in beginnings] == [True] * 3
         assert column(pilot, "members", 0)[:4] == ["indexer-0", "searcher-0", "janitor-0", "control-plane-0"]
         assert column(pilot, "members", COLUMNS["members"].index("state"))[:4] == ["split", "dead", "stuck", ""]

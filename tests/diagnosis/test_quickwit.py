@@ -1,0 +1,158 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""What diagnose says about nodes that behave as Quickwit does, and what it must not say."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+import pytest
+
+from scapy_chitchat.cluster import Settings
+from scapy_chitchat.cluster.liveness import SECOND
+from scapy_chitchat.diagnosis import Diagnosis, Problem
+from tests.cluster.telling import START, A, B, C, Telling, Who, kv
+
+METASTORE = Who(4, name="metastore-0")
+
+
+class Gossip(Telling):
+    """Nodes that send each other a Syn and get a SynAck once a second."""
+
+    def __init__(self, *nodes: Who, others: dict[Who, int] | None = None) -> None:
+        super().__init__(Settings(interval=1.0))
+        self.live = list(nodes)
+        self.heartbeats = {**dict.fromkeys(nodes, 1), **(others or {})}
+        self.versions = dict.fromkeys(self.heartbeats, 0)
+
+    def digest(self):
+        return {who: (heartbeat, 0, self.versions[who]) for who, heartbeat in self.heartbeats.items()}
+
+    def run(self, seconds: int, each_round: Callable[[], None] = lambda: None) -> None:
+        for _ in range(seconds):
+            self.wait(1000)
+            for who, peer in zip(self.live, self.live[1:] + self.live[:1], strict=True):
+                self.heartbeats[who] += 1
+                self.syn(who, peer, self.digest())
+                self.heartbeats[peer] += 1
+                self.syn_ack(peer, who, self.digest())
+                self.ack(who, peer)
+            each_round()
+
+    def set(self, who: Who, key: str, value: str) -> None:
+        self.versions[who] += 1
+        version = self.versions[who]
+        peer = next(each for each in self.live if each != who)
+        self.ack(who, peer, (who, 0, version - 1, [kv(key, version, value)]))
+
+    def problems(self) -> list[Problem]:
+        diagnosis = Diagnosis(self.cluster)
+        for event in self.events:
+            diagnosis.see(event)
+        return diagnosis.problems()
+
+    def found(self) -> list[tuple[str, str, Sequence[str]]]:
+        return [(each.severity, each.kind, each.nodes) for each in self.problems()]
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "severity"),
+    [("ingester.status", "decommissioning", "note"), ("readiness", "NOT_READY", "problem")],
+)
+def test_only_the_status_of_an_ingester_announces_an_end(key: str, value: str, severity: str) -> None:
+    gossip = Gossip(A, B, C)
+    gossip.run(10)
+    gossip.set(C, key, value)
+    gossip.run(2)
+    gossip.live.remove(C)
+    gossip.run(20)
+    assert [(each.severity, each.nodes) for each in gossip.problems()] == [(severity, ["n3"])]
+
+
+def test_a_missing_node_has_its_address_and_something_to_check() -> None:
+    gossip = Gossip(A, B, C)
+    gossip.run(10)
+    gossip.live.remove(C)
+    gossip.run(20)
+    (problem,) = gossip.problems()
+    assert problem.text.startswith(f"n3 ({C.address}) has been gone for 20.")
+    assert problem.check.startswith("Check the process")
+
+
+@pytest.mark.parametrize(("seconds", "severities"), [(15, []), (30, ["note"]), (61, ["problem"])])
+def test_a_node_that_stays_not_ready_for_a_minute_is_a_problem(seconds: int, severities: list[str]) -> None:
+    gossip = Gossip(A, B, C)
+    gossip.run(3)
+    gossip.set(C, "readiness", "NOT_READY")
+    gossip.run(seconds)
+    assert gossip.found() == [(severity, "not-ready", ["n3"]) for severity in severities]
+
+
+def test_a_later_version_that_the_capture_lacks_may_be_ready() -> None:
+    gossip = Gossip(A, B, C)
+    gossip.run(3)
+    gossip.set(C, "readiness", "NOT_READY")
+    gossip.versions[C] += 1
+    gossip.run(70)
+    assert gossip.found() == []
+
+
+def test_nodes_that_turn_not_ready_without_the_metastore_belong_to_its_problem() -> None:
+    gossip = Gossip(A, B, C, METASTORE)
+    gossip.run(10)
+    gossip.live.remove(METASTORE)
+    gossip.run(10)
+    for who in (A, B):
+        gossip.set(who, "readiness", "NOT_READY")
+    gossip.run(65)
+    (problem,) = gossip.problems()
+    assert (problem.severity, problem.nodes) == ("problem", ["metastore-0"])
+    assert problem.text.endswith("Without it, 2 nodes turned NOT_READY.")
+
+
+@pytest.mark.parametrize(
+    ("ago", "loops"),
+    [((90_000, 80, 60, 30, 5), True), ((80, 60, 30, 5), False), ((90_000, 70_000, 50_000, 30_000, 5), False)],
+)
+def test_four_recent_restarts_in_the_digests_are_a_crash_loop(ago: tuple[int, ...], loops: bool) -> None:
+    *earlier, current = (Who(3, START - seconds * SECOND) for seconds in ago)
+    gossip = Gossip(A, B, current, others=dict.fromkeys(earlier, 40))
+    gossip.run(15)
+    assert ["crash loop" in each.text for each in gossip.problems() if each.severity != "note"] == [True] * loops
+
+
+@pytest.mark.parametrize(("heartbeat", "found"), [(0, []), (7, [("warning", "unreachable", ["n4"])])])
+def test_a_generation_with_heartbeat_0_is_not_missing(heartbeat: int, found: list) -> None:
+    gossip = Gossip(A, B, C, others={Who(4): heartbeat})
+    gossip.run(20)
+    assert gossip.found() == found
+
+
+@pytest.mark.parametrize(("refuses", "is_wrong"), [(Who(4), False), (Who(9), True)])
+def test_bad_cluster_from_the_address_of_a_former_member_is_no_wrong_seed(refuses: Who, is_wrong: bool) -> None:
+    gossip = Gossip(A, B, C, others={Who(4): 7})
+
+    def ask() -> None:
+        gossip.syn(A, refuses, gossip.digest())
+        gossip.bad_cluster(refuses, A)
+
+    gossip.run(20, ask)
+    assert any(each.kind == "other-cluster" for each in gossip.problems()) == is_wrong
+
+
+@pytest.mark.parametrize(("nodes", "found"), [((A, B), ["alone"]), ((A, B, C, Who(4), Who(5)), [])])
+def test_a_few_nodes_whose_other_seeds_never_answer_are_alone(nodes: tuple[Who, ...], found: list[str]) -> None:
+    gossip = Gossip(*nodes)
+    gossip.run(20, lambda: gossip.syn(A, Who(9), gossip.digest()))
+    assert [each.kind for each in gossip.problems()] == found
+
+
+@pytest.mark.parametrize(("lives_on", "is_named"), [(0, True), (15, False)])
+def test_a_fatal_message_is_named_if_the_node_falls_silent_with_it(lives_on: int, is_named: bool) -> None:
+    gossip = Gossip(A, B, C)
+    gossip.run(10)
+    gossip.ack(A, C, (B, 0, 0, [kv("", 1), kv("é", 2)]))
+    gossip.run(lives_on)
+    gossip.live.remove(C)
+    gossip.run(20)
+    (problem,) = gossip.problems()
+    assert (problem.nodes, "makes nodes panic" in problem.text) == (["n3"], is_named)
