@@ -62,14 +62,15 @@ def quickwit(node_id: str) -> Iterator[Change]:
             pipeline = f"pipeline_metrics:{_index(choice)}:_ingest-source"
             yield Change("set", pipeline, f"{choice.randrange(4000)}m,{choice.randrange(64)}MiB/s")
         elif kind == "positions":
-            shard = json.dumps({_ulid(choice): f"{choice.randrange(1 << 24):020}"})
-            yield Change("set_with_ttl", f"indexer.shard_positions:{_index(choice)}:_ingest-source", shard)
+            shard = f"indexer.shard_positions:{_index(choice)}:_ingest-source:{_ulid(choice)}"
+            yield Change("set_with_ttl", shard, f"{choice.randrange(1 << 24):020}")
         else:
-            yield Change("set", f"ingester.capacity_score:{_index(choice)}:_ingest-source", str(choice.randrange(10)))
+            score = json.dumps({"capacity_score": choice.randrange(10), "open_shard_count": 1}, separators=(",", ":"))
+            yield Change("set", f"ingester.capacity_score:{_index(choice)}:_ingest-source", score)
 
 
 def ready(node_id: str) -> Iterator[Change]:
-    """Return the changes of a Quickwit node whose readiness stays as it is."""
+    """Return the changes of a Quickwit indexer, whose readiness stays as it is."""
     return (change for change in quickwit(node_id) if change.key != "readiness")
 
 
@@ -77,17 +78,16 @@ WORDS = {"plain": plain, "quickwit": quickwit, "ready": ready}
 """What a scenario can have as its ``words``."""
 
 
-def quickwit_start(address: str, services: str, zone: str) -> dict[str, str]:
-    """The keys that a Quickwit node has when it starts."""
+def quickwit_start(address: str, services: str) -> dict[str, str]:
+    """Return the keys with which Quickwit 0.9.0 starts. ``address``: where it gossips."""
     host = address.rpartition(":")[0]
-    return {
-        "availability_zone": zone,
+    keys = {
         "enabled_services": services,
         "grpc_advertise_addr": f"{host}:7281",
-        "indexing_cpu_capacity": "4000m",
-        "ingester.status": "ready",
         "readiness": "NOT_READY",
+        "standalone_compactors": "false",
     }
+    return {**keys, "indexing_cpu_capacity": "4000m", "ingester.status": "ready"} if "indexer" in services else keys
 
 
 def _index(choice: random.Random) -> str:

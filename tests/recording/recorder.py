@@ -37,6 +37,8 @@ from tests.support.peers import RunningNodes
 
 INTERVAL = 500
 """Milliseconds between a node's rounds, where the scenario says nothing."""
+READY_AFTER = 3
+"""Seconds from a node's start until it is READY. Quickwit takes 2 to 5."""
 
 
 class Recorder:
@@ -72,7 +74,9 @@ class Recorder:
             self._plan(fault.since, self._noting(fault))
         self._plan(self._scenario.looks, lambda: self._sample(self._scenario.looks))
         for name, node in self._nodes.items():
-            if self._scenario.changes and "workload" not in node:
+            services = node.get("keys", {}).get("enabled_services", "indexer")
+            is_idle = self._scenario.words == "ready" and "indexer" not in services
+            if self._scenario.changes and "workload" not in node and not is_idle:
                 words = WORDS[self._scenario.words](name)
                 self._plan(1 / self._scenario.changes, self._changing(name, words, 1 / self._scenario.changes))
         while self._due and self._due[0][0] < seconds:
@@ -143,6 +147,7 @@ class Recorder:
         generation = time.time_ns() - round(clock_behind * 10**9)
         node = {"interval": INTERVAL, "generation": generation, **self._nodes[name]}
         node.pop("name", None)
+        ready_after = node.pop("ready_after", READY_AFTER)
         again = any(row["ev"] == "start" and row["node"] == self._place[name] for row in self.truth)
         self._at_work[name] = RunningNodes([node], self._inside[name])
         address = self._at_work[name].address[self._node_id(name)]
@@ -155,6 +160,13 @@ class Recorder:
             addr=node.get("advertise", address),
             **settings,
         )
+        if self._scenario.words == "ready" and ready_after is not None:
+            run = self._at_work[name]
+            self._plan(self._elapsed() + ready_after, lambda: self._become_ready(name, run))
+
+    def _become_ready(self, name: str, run: RunningNodes) -> None:
+        if self._at_work.get(name) is run and name not in self._paused:
+            self._change(name, Change("set", "readiness", "READY"))
 
     def _kill(self, name: str) -> None:
         nodes = self._at_work.pop(name)

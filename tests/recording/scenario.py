@@ -11,7 +11,8 @@ from typing import Any, Literal
 import msgspec
 
 Node = dict[str, Any]
-"""A node as tests/peer/README.md describes it. ``name``: what steps call it, if another node has its node_id."""
+"""A node as tests/peer/README.md describes it. ``name``: what steps call it, if another node has its node_id.
+``ready_after``: with the words ``ready``, the seconds from each start until it is READY; 3 if absent, None for never."""
 
 
 def name_of(node: Node) -> str:
@@ -91,7 +92,8 @@ class Scenario(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     changes: float = 2
     """Changes a second that each node makes to its keys, unless it says itself what it changes (``workload``)."""
     words: Literal["plain", "quickwit", "ready"] = "plain"
-    """Which keys and values: random ones, those of a Quickwit cluster, or of one whose nodes are ready all the time."""
+    """Which keys and values. ``plain``: random ones. ``quickwit``: all nodes change all of Quickwit's keys, also
+    ``readiness``. ``ready``: as in Quickwit, nodes become READY after their start, and only indexers change keys."""
     tunnel: Literal["", "vxlan", "geneve"] = ""
     """Of two ends: what their gossip travels in, over the veth pair. Captured is the veth, beside it the inside."""
     looks: float = 1

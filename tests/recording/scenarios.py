@@ -186,12 +186,9 @@ JUDGED = {
 }
 """Two of each kind, of 0.9 to 0.13, V0 and V1: by these and the stories the cluster engine is judged."""
 
-NAMES = ("indexer", "searcher", "control-plane", "metastore", "janitor")
-SERVICES = {name: name.replace("-", "_") for name in NAMES}
-
 
 def quickwit_nodes(count: int, versions: tuple[str, ...], **more: Any) -> list[Node]:
-    """Nodes as of a Quickwit cluster: more indexers and searchers than others, in three zones."""
+    """Nodes as of a Quickwit cluster: more indexers and searchers than others."""
     kinds = ["control-plane", "metastore", "janitor"]
     kinds += ["indexer" if number % 3 else "searcher" for number in range(count - len(kinds))]
     nodes = []
@@ -206,7 +203,7 @@ def quickwit_nodes(count: int, versions: tuple[str, ...], **more: Any) -> list[N
                 "listen": address,
                 "cluster_id": "prod",
                 "seeds": ["127.0.0.1:7280", "127.0.0.2:7280"],
-                "keys": quickwit_start(address, SERVICES[kind], "abc"[number % 3]),
+                "keys": quickwit_start(address, kind),
                 **more,
             }
         )

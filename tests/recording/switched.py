@@ -22,14 +22,14 @@ SIX = ("metastore-0", "indexer-0", "indexer-1", "indexer-2", "searcher-0", "sear
 def host(name: str, number: int, /, **more: Any) -> list[Node]:
     """Return a host at 10.77.0.number with one node, whose seeds are the hosts 10 and 11."""
     address = f"10.77.0.{number}:7280"
-    service = name.rsplit("-", 1 if name[-1].isdigit() else 2)[0].replace("-", "_")
+    service = name.partition("-")[0]
     node = {
         "version": "0.13",
         "node_id": name,
         "listen": address,
         "cluster_id": "prod",
         "seeds": ["10.77.0.10:7280", "10.77.0.11:7280"],
-        "keys": {**quickwit_start(address, service, "abc"[number % 3]), "readiness": "READY"},
+        "keys": quickwit_start(address, service),
         "interval": 1000,
     }
     return [{**node, **more}]
@@ -71,8 +71,22 @@ def offline(name: str, since: float, until: float | None = None) -> list[Step]:
 
 
 def leave(name: str, at: float) -> list[Step]:
-    """Shut a node down as Quickwit does: it sets readiness to NOT_READY, and ends two rounds later."""
-    return [Step(at, "set", name, key="readiness", value="NOT_READY"), Step(at + 2.5, "kill", name)]
+    """End a node as SIGTERM ends Quickwit: it stays READY, and only an indexer announces its end, 17 s before."""
+    if "indexer" not in name:
+        return [Step(at, "kill", name)]
+    return [
+        Step(at, "set", name, key="ingester.status", value="retiring"),
+        Step(at + 10, "set", name, key="ingester.status", value="decommissioning"),
+        Step(at + 17, "kill", name),
+    ]
+
+
+def without_metastore(names: Iterable[str], since: float) -> list[Step]:
+    """Let nodes do what Quickwit does if its metastore is gone since then: turn NOT_READY 32 to 36 s later."""
+    return [
+        Step(since + 32 + place % 5, "set", name, key="readiness", value="NOT_READY")
+        for place, name in enumerate(names)
+    ]
 
 
 def start(*names: str, at: float, every: float = 0) -> list[Step]:
@@ -208,15 +222,8 @@ SWITCHED: dict[str, Scenario] = {
         *(next_run(name, 26 + 5 * place) for place, name in enumerate(SIX[3:])),
     ),
     "never-met": scenario([*hosts(*SIX[:3]), *hosts(*_SMALL_GROUP, first=20, seeds=["10.77.0.20:7280"])], 86),
-    "decommissioned": scenario(
-        hosts(*SIX),
-        86,
-        [
-            Step(26, "set", "indexer-2", key="ingester.status", value="decommissioning"),
-            Step(34, "set", "indexer-2", key="ingester.status", value="decommissioned"),
-        ],
-        leave("indexer-2", 36),
-    ),
+    "decommissioned": scenario(hosts(*SIX), 86, leave("indexer-2", 26)),
+    "metastore-dies": scenario(hosts(*SIX), 96, [Step(26, "kill", SIX[0])], without_metastore(SIX[1:], 26)),
     "fast-keys": scenario([*hosts(*SIX[:5]), host("searcher-1", 15, workload=800)], 76),
     "restarted": scenario(hosts(*SIX), 86, again("searcher-1", 46, 48)),
     "statefulset": scenario(

@@ -51,7 +51,7 @@ def steps_of(fault):
 def cluster(nodes, seconds, *faults, steps=(), changes=0.5):
     """A scenario in which these faults happen."""
     deeds = [*chain.from_iterable(map(steps_of, faults)), *steps]
-    return Scenario([nodes], seconds, deeds, list(faults), changes, "quickwit")
+    return Scenario([nodes], seconds, deeds, list(faults), changes, "ready")
 
 
 def split(nodes, first, since, until):
