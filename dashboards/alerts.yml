@@ -11,13 +11,14 @@ groups:
         annotations:
           summary: "The network splits {{ $labels.cluster }} into groups of nodes that do not hear each other. Do not restart nodes: look for the firewall, route or link between the groups. scapy-chitchat diagnose names the nodes of each group."
       - alert: ChitchatMembersLost
+        # Only a warning: a large scale-down looks the same.
         expr: >-
           max by (cluster) (chitchat_members{state="alive"})
           < 0.7 * max by (cluster) (max_over_time(chitchat_members{state="alive"}[1h]))
           unless on (cluster) max by (cluster) (chitchat_problems{kind="split"}) > 0
         for: 2m
         labels:
-          severity: critical
+          severity: warning
         annotations:
           summary: "Only {{ $value }} nodes of {{ $labels.cluster }} are alive, less than 70 % of those within the last hour. If you did not remove them, look for what they have in common: a host, a zone, an update."
       - alert: ChitchatMemberDead
@@ -28,7 +29,26 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "At least one node of {{ $labels.cluster }} is dead, or the others do not hear it. scapy-chitchat diagnose names it: restart it if it has stopped, and check its network if it runs. If you removed it, silence this alert until the others forget the node."
+          summary: "At least one node of {{ $labels.cluster }} is gone: crashed, cut off or scaled down. scapy-chitchat diagnose names it: restart it if it has stopped, and check its network if it runs. If you removed it, silence this alert until the others forget the node."
+      - alert: ChitchatMemberStaysDead
+        # What may be the scale-down of a StatefulSet has the severity "warning". A restarted pod is back within 5 minutes.
+        expr: >-
+          max by (cluster) (chitchat_problems{kind=~"dead|unreachable",severity="problem"}) > 0
+          unless on (cluster) max by (cluster) (chitchat_problems{kind="split"}) > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "At least one node of {{ $labels.cluster }} has been gone for 5 minutes, and it does not look like a scale-down. Without a metastore, no node is ready. scapy-chitchat diagnose names the node: check its process, its host and its network."
+      - alert: ChitchatNotReady
+        expr: >-
+          max by (cluster) (chitchat_problems{kind="not-ready"}) > 0
+          unless on (cluster) max by (cluster) (chitchat_problems{kind="split"}) > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Nodes of {{ $labels.cluster }} gossip, but stay NOT_READY, so they get no requests. scapy-chitchat diagnose names them: check the metastore and its database, then their logs."
       - alert: ChitchatFlapping
         expr: max by (cluster) (chitchat_problems{kind="paused"}) > 0
         labels:
@@ -36,7 +56,7 @@ groups:
         annotations:
           summary: "A node of {{ $labels.cluster }} stops and goes on again and again, so the others consider it dead each time. scapy-chitchat diagnose names it: check its CPU limits and its memory."
       - alert: ChitchatRestarting
-        expr: max by (cluster) (chitchat_problems{kind="restarted",severity="warning"}) > 0
+        expr: max by (cluster) (chitchat_problems{kind="restarted"}) > 0
         labels:
           severity: warning
         annotations:

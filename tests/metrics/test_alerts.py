@@ -19,6 +19,9 @@ from tests.trust.judge import kept, write
 from tests.trust.ways import WAYS, losing
 
 HERE = Path(__file__).parent
+DEAD = {"ChitchatMemberDead", "ChitchatMemberStaysDead"}
+"""The warning and the page about a node that no scale-down removes."""
+
 FAULTS = {
     CAPTURES / "unsteady.pcap.xz": {"ChitchatFlapping", "ChitchatRestarting"},
     CAPTURES / "one-name-two-living.pcap.gz": {"ChitchatSameName"},
@@ -30,10 +33,10 @@ FAULTS = {
     CAPTURES / "faults" / "two-clusters-of-one-name.pcap.xz": {"ChitchatApart"},
     CAPTURES / "faults" / "cut-off-from-two.pcap.xz": {"ChitchatNotRead"},
     CAPTURES / "faults" / "large-answers-lost.pcap.xz": {"ChitchatNotRead"},
-    CAPTURES / "faults" / "one-way-and-a-death.pcap.xz": {"ChitchatNotRead", "ChitchatMemberDead"},
+    CAPTURES / "faults" / "one-way-and-a-death.pcap.xz": {"ChitchatNotRead", *DEAD},
     CAPTURES / "faults" / "gone-before-the-capture.pcap.xz": {"ChitchatMemberDead"},
     CAPTURES / "faults" / "stands-still-again.pcap.xz": {"ChitchatSlow"},
-    HERE / "two-of-four-killed.pcap.xz": {"ChitchatMembersLost", "ChitchatMemberDead"},
+    HERE / "two-of-four-killed.pcap.xz": {"ChitchatMembersLost", *DEAD},
 }
 """Captures of real nodes with faults that last, and the alerts that these deserve."""
 
@@ -85,10 +88,10 @@ def test_no_alert_fires_during_a_rollout_or_after_it(fired, name):
         pytest.param("split", "whole", {"ChitchatSplit"}, marks=needs_time),
         ("split", "another host", {"ChitchatSplit"}),
         pytest.param("split", "the faulty host", {"ChitchatSplit"}, marks=needs_time),
-        pytest.param("killed", "whole", {"ChitchatMemberDead"}, marks=needs_time),
-        ("killed", "another host", {"ChitchatMemberDead"}),
+        pytest.param("killed", "whole", DEAD, marks=needs_time),
+        ("killed", "another host", DEAD),
         # this host has no other node, so no message passes
-        pytest.param("killed", "the faulty host", {"ChitchatMemberDead", "ChitchatSilent"}, marks=needs_time),
+        pytest.param("killed", "the faulty host", {*DEAD, "ChitchatSilent"}, marks=needs_time),
     ],
 )
 def test_a_fault_has_one_alert_wherever_it_is_seen(fired, name, way, alerts):
@@ -143,6 +146,71 @@ class Sent(Telling):
 
     def take(self, message):
         self.messages.append(message)
+
+
+def quickwit(ends, not_ready=()):
+    """Return 75 s of a Quickwit cluster with five searchers. ``ends``: the second at which a node falls silent."""
+    names = ["indexer-0", "metastore-5d8f7c9b6-x2k4p", *(f"searcher-{number}" for number in range(5))]
+    first, *others = nodes = [Who(number, name=name) for number, name in enumerate(names, 1)]
+    told = Sent()
+    for second in range(75):
+        said = {node: (20 * min(second, ends.get(node.name, second)) + 20, 0, 1) for node in nodes}
+        for other in others:
+            if second == 0:
+                readiness = "NOT_READY" if other.name in not_ready else "READY"
+                told.syn(first, other, {**said, other: (20, 0, 0)})
+                told.syn_ack(other, first, said, (other, 0, 0, [("readiness", readiness, 1, "Set")]))
+                told.ack(first, other)
+                continue
+            told.syn(first, other, said)
+            if second <= ends.get(other.name, second):
+                told.syn_ack(other, first, said)
+                told.ack(first, other)
+        told.wait(1000)
+    return told.messages
+
+
+def pages(alerts):
+    """Return those of the alerts that wake somebody up."""
+    return alerts & {rule["alert"] for rule in rules() if rule["labels"]["severity"] == "critical"}
+
+
+@needs_promtool
+@pytest.mark.parametrize(
+    ("capture", "alerts"),
+    [
+        pytest.param(PCAPS / "quickwit-healthy.pcap.gz", set(), marks=needs_time),
+        # several pods are replaced at once, and these seconds are minutes for Prometheus
+        pytest.param(PCAPS / "quickwit-rolling-restart.pcap.gz", {"ChitchatMembersLost"}, marks=needs_time),
+        (HERE / "quickwit-scaled-down.pcap.xz", {"ChitchatMemberDead"}),
+        (PCAPS / "quickwit-metastore-killed.pcap.gz", DEAD),
+    ],
+    ids=["healthy", "rolling restart", "scale-down", "metastore killed"],
+)
+def test_of_real_quickwit_only_the_dead_metastore_pages(fired, capture, alerts):
+    assert fired(capture) == alerts
+    assert bool(pages(alerts)) == ("metastore" in capture.name)
+
+
+@needs_promtool
+@needs_time
+@pytest.mark.parametrize("apart", [0, 10])
+def test_a_large_scale_down_warns_and_pages_nobody(fired, apart):
+    alerts = fired(quickwit({f"searcher-{4 - place}": 15 + apart * place for place in range(3)}))
+    assert {"ChitchatMemberDead", "ChitchatMembersLost"} <= alerts
+    assert not pages(alerts)
+
+
+@needs_promtool
+@needs_time
+def test_a_pod_that_no_scale_down_removes_pages(fired):
+    assert pages(fired(quickwit({"searcher-1": 15}))) == {"ChitchatMemberStaysDead"}
+
+
+@needs_promtool
+@needs_time
+def test_a_node_that_stays_not_ready_pages(fired):
+    assert pages(fired(quickwit({}, not_ready={"searcher-1"}))) == {"ChitchatNotReady"}
 
 
 @needs_promtool

@@ -12,7 +12,7 @@ import msgspec
 
 Node = dict[str, Any]
 """A node as tests/peer/README.md describes it. ``name``: what steps call it, if another node has its node_id.
-``ready_after``: with the words ``ready``, the seconds from each start until it is READY; 3 if absent, None for never."""
+``ready_after``: with the words ``ready``, the seconds from a start until READY; 3 if absent, None for never."""
 
 
 def name_of(node: Node) -> str:
