@@ -75,7 +75,7 @@ def test_two_living_nodes_with_one_name_are_one_problem() -> None:
 
 def test_whether_an_unseen_node_is_dead_or_cut_off_is_left_open() -> None:
     """tcpdump on one host: what the lost node sends to others is not in the capture."""
-    assert kinds(CAPTURES / "one-hosts-view.pcapng.xz") == [("warning", "unreachable")]
+    assert kinds(CAPTURES / "one-hosts-view.pcapng.xz") == [("problem", "unreachable")]
     _, (problem,) = diagnosed(CAPTURES / "one-hosts-view.pcapng.xz")
     assert problem.text.endswith("crashed, cut off or scaled down.")
 

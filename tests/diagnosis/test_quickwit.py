@@ -10,7 +10,9 @@ import pytest
 from scapy_chitchat.cluster import Settings
 from scapy_chitchat.cluster.liveness import SECOND
 from scapy_chitchat.diagnosis import Diagnosis, Problem
+from tests.cli.test_cli import run
 from tests.cluster.telling import START, A, B, C, Telling, Who, kv
+from tests.support import PCAPS
 
 METASTORE = Who(4, name="metastore-0")
 
@@ -156,3 +158,11 @@ def test_a_fatal_message_is_named_if_the_node_falls_silent_with_it(lives_on: int
     gossip.run(20)
     (problem,) = gossip.problems()
     assert (problem.nodes, "makes nodes panic" in problem.text) == (["n3"], is_named)
+
+
+@pytest.mark.parametrize(("name", "code"), [("healthy", 0), ("rolling-restart", 0), ("metastore-killed", 3)])
+def test_real_quickwit_gets_a_short_answer(name: str, code: int) -> None:
+    done = run("diagnose", PCAPS / f"quickwit-{name}.pcap.gz")
+    assert done.returncode == code
+    assert len((done.stdout + done.stderr).splitlines()) <= 20
+    assert ("turned NOT_READY" in " ".join(done.stdout.split())) == (name == "metastore-killed")
