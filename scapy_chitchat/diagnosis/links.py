@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Find messages between living nodes that are lost or late.
+"""Find messages between live nodes that are lost or late.
 
-Losses with a larger reason are left out first: a split, a node that was missing, an address that no node has. The
+Losses with a larger reason are left out first: a partition, a node that was missing, an address that no node has. The
 others are explained by what the lost messages have in common (their version or size), and by the nodes that the links
 have in common.
 """
@@ -15,8 +15,8 @@ from statistics import median_low
 from typing import NamedTuple
 
 from scapy_chitchat.cluster import PairCoverage
-from scapy_chitchat.cluster.liveness import SECOND
-from scapy_chitchat.cluster.pairs import MOST_LOSSES, Loss
+from scapy_chitchat.cluster.liveness import MILLISECOND, SECOND
+from scapy_chitchat.cluster.pairs import MOST_LOSSES, STALL, Loss
 from scapy_chitchat.cluster.reach import LEAST_ANSWERS, Link
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.problem import Problem, names, only, short, side
@@ -34,10 +34,15 @@ _SLACK = 5 * SECOND
 """The time before and after an absence in which the absence explains losses."""
 _OVER_AFTER = 10 * SECOND
 """The time without a loss after which losses are over."""
+_STALLS_OVER_AFTER = 60 * SECOND
+"""The time without a late answer after which stalls are over. They come in bursts."""
 _NEARLY_ALL = 0.9
 """The share of losses with a common property that the property explains. A few may have another reason."""
 _ALL = 0.95
 """The share of losses that counts as all messages. The first or the last one may have arrived."""
+_LEAST_LARGE = 4
+"""The number of lost or late large requests in a row that is a problem, if all small ones are answered promptly."""
+_MTU = ": IP fragments may be dropped, or the MTU is too small."
 _SLOW_RATIO = 10
 """How many times the median of all links the response time of a slow link is."""
 _SLOW_SECONDS = 0.05
@@ -66,7 +71,7 @@ def lost(facts: ClusterFacts) -> Iterator[Problem]:
 
 
 def _outages(link: Link, facts: ClusterFacts) -> list[tuple[int, int | None]]:
-    """Return the (start, end) of each split or absence that explains losses on a link. The end is None if it lasts."""
+    """Return the start and end (None if it lasts) of each partition or absence that explains losses on a link."""
     ends = {link.source, link.destination}
     absences = [(absence.since, absence.until) for absence in facts.reach.missing if absence.node_id in ends]
     splits = [split for split in facts.reach.splits if sum(not ends.isdisjoint(side) for side in split.sides) > 1]
@@ -74,7 +79,7 @@ def _outages(link: Link, facts: ClusterFacts) -> list[tuple[int, int | None]]:
 
 
 def _unexplained(link: Link, facts: ClusterFacts) -> list[Loss]:
-    """Return the losses on a link that no split or absence explains."""
+    """Return the losses on a link that no partition or absence explains."""
     times = _outages(link, facts)
     return [
         loss
@@ -84,7 +89,7 @@ def _unexplained(link: Link, facts: ClusterFacts) -> list[Loss]:
 
 
 def _is_unread_version(lossy: Link) -> bool:
-    """Return whether the receiver on a lossy link cannot read protocol V1: it answers all questions but Syns of V1."""
+    """Return whether the receiver on a lossy link cannot read protocol V1: it answers all requests but Syns of V1."""
     unread = sum(loss.version > 0 and loss.kind == "Syn" for loss in lossy.losses)
     questions = lossy.questions
     return unread >= _NEARLY_ALL * len(lossy.losses) and questions.answered > questions.syns and not questions.v1_syns
@@ -99,7 +104,7 @@ def _ignored(lossy: Sequence[Link]) -> Problem:
         nodes=old,
         since=min(link.lost_since for link in lossy),
         text=(
-            f"{names(old)} answer{'s' if len(old) == 1 else ''} no Syn of {names(new)}: these are of protocol V1, "
+            f"{names(old)} answer{'s' if len(old) == 1 else ''} no Syn of {names(new)}: these Syns use protocol V1, "
             "which nodes before chitchat 0.12 cannot read."
         ),
         evidence=_evidence(lossy),
@@ -161,7 +166,7 @@ def _grouped(lossy: Sequence[Link], links: Iterable[Link]) -> Iterator[LossyGrou
 
 
 class Lossiness(NamedTuple):
-    """The number of questions sent on some links from the first loss to the last, and how many of these were lost."""
+    """The number of requests sent on some links from the first loss to the last, and how many of these were lost."""
 
     lost: int
     asked: int
@@ -170,12 +175,12 @@ class Lossiness(NamedTuple):
 
     @property
     def share(self) -> float:
-        """The share of the questions on these links that were lost, from 0 to 1."""
+        """The share of the requests on these links that were lost, from 0 to 1."""
         return self.lost / max(1, self.asked)
 
 
 def _lossiness(links: Sequence[Link], now: int) -> Lossiness:
-    """Return how many questions were lost on some links. Single losses long before or after the others do not count."""
+    """Return how many requests were lost on some links. Single losses long before or after the others do not count."""
     times = sorted(loss.time for link in links for loss in link.losses)
     first, last = times[len(times) // 20], times[-1 - len(times) // 20]
     # of a link that lost many, the earlier losses are forgotten
@@ -186,7 +191,7 @@ def _lossiness(links: Sequence[Link], now: int) -> Lossiness:
         lost += len(within)
         asked += len(within)
         if len(within) > 1:
-            # a link of which the losses are the first and the last question has lost one more than its share
+            # a link of which the losses are the first and the last request has lost one more than its share
             lost, asked = lost - 1, asked - 1
             asked += within[-1].answered - within[0].answered
         else:
@@ -212,19 +217,29 @@ def _lost(links: LossyGroup, facts: ClusterFacts) -> Problem | None:
     if _is_answered_too_large(group, facts):
         # it hears all others and has no key of them, or all others hear it and have no new key of it
         accused = [name for name in accused if name in facts.reach.starved or name in facts.reach.lags]
-        much, why = "large messages", " (heartbeats arrive, keys do not): are fragments dropped, or is the MTU smaller?"
+        much, why = "large messages", " (heartbeats arrive, keys do not)" + _MTU
     last = max(link.losses[-1].time for link in group)
     is_over = facts.now - last > max(_OVER_AFTER, 10 * (last - since) // total)
+    fate = f"{'were' if is_over else 'are'} lost{why}"
+    if all(_has_arrived(link, facts) for link in group):
+        fate = "arrived, but were not read." if is_over else "arrive, but are not read."
     return Problem(
         kind="lossy",
         severity="warning",
         nodes=accused,
         since=since,
         until=last if is_over else None,
-        text=f"{much[0].upper()}{much[1:]} {which} {'were' if is_over else 'are'} lost{why}",
+        text=f"{much[0].upper()}{much[1:]} {which} {fate}",
         evidence=_evidence(group),
         next=f"timeline --kind unanswered,not-read --node {shlex.quote(nodes[0])}",
     )
+
+
+def _has_arrived(lossy: Link, facts: ClusterFacts) -> bool:
+    """Return whether the lost requests reached the receiver's host: it has not read them, and was captured alone."""
+    is_only_host = all(lossy.destination in link.ends for link in facts.reach.links)
+    has_peers = len({link.ends for link in facts.reach.links}) > 1  # a single link may be captured at either end
+    return is_only_host and has_peers and sum(loss.is_unread for loss in lossy.losses) > len(lossy.losses) / 2
 
 
 def _is_answered_too_large(links: Sequence[Link], facts: ClusterFacts) -> bool:
@@ -271,47 +286,52 @@ def _too_large(facts: ClusterFacts) -> Problem | None:
         for link in facts.reach.links:
             if link.questions.total_large and not _outages(link, facts):
                 by_node[getattr(link, end)].append(link)
-        by_end.append({node_id: links for node_id, links in by_node.items() if _loses_large(links)})
+        by_end.append({node_id: blocked for node_id, links in by_node.items() if (blocked := _blocked(links))})
     from_nodes, to_nodes = by_end
     if not from_nodes and not to_nodes:
         return None
     is_from = bool(from_nodes) and (not to_nodes or len(from_nodes) < len(to_nodes))
     found = from_nodes if is_from else to_nodes
     nodes, links = sorted(found), [link for links in found.values() for link in links]
-    come_late = sum(link.questions.answered - link.questions.prompt for link in links)
-    largest = max(link.questions.largest for link in links)
+    count = _count_blocked(links)
+    fate = "late, while small ones are not." if count["late"] > count["lost"] else f"lost, while small ones pass{_MTU}"
     return Problem(
         kind="lossy",
         severity="warning",
         nodes=nodes,
-        since=min(link.questions.since or link.since for link in links),
-        text=(
-            f"Large messages {'from' if is_from else 'to'} {names(nodes)} are "
-            f"{'late or ' if come_late >= _LEAST_LOST else ''}lost (the largest that arrives has {largest:,} bytes): "
-            "are fragments dropped, or is the MTU smaller?"
-        ),
+        since=min(link.questions.blocked_during[0] for link in links),
+        text=f"Large messages {'from' if is_from else 'to'} {names(nodes)} are {fate}",
         evidence=[
-            f"{short(link.source)} to {short(link.destination)}: "
-            f"{counted(link.questions.total_large, 'large message')}, none answered at once"
+            f"{_way(link)}: of the last large requests, {each['lost']:,} unanswered, {each['late']:,} answered late"
             for link in links
+            if (each := link.questions.blocked)
         ],
         next=f"timeline --kind unanswered,not-read{only(nodes)}",
     )
 
 
-def _loses_large(links: Sequence[Link]) -> bool:
-    """Return whether small questions on these links are answered at once, and large ones never are."""
-    large = sum(link.questions.total_large for link in links)
-    small = sum(link.questions.total for link in links) - large
-    prompt = sum(link.questions.prompt for link in links)
-    return large >= _LEAST_LOST and not any(link.questions.prompt_large for link in links) and 2 * prompt > small
+def _count_blocked(links: Iterable[Link]) -> Counter[str]:
+    return sum((link.questions.blocked for link in links if link.questions.blocked), Counter())
+
+
+def _blocked(links: Sequence[Link]) -> list[Link]:
+    """Return the links on which only small requests are answered promptly, since any of them passed a large one."""
+    passed_at = max(link.questions.prompt_large for link in links)
+    found = [link for link in links if link.questions.blocked and link.questions.blocked_during[0] > passed_at]
+    count, times = _count_blocked(found), [time for link in found for time in link.questions.blocked_during]
+    is_enough = count["lost"] + count["late"] >= (_LEAST_LARGE if count["prompt"] == count["small"] else _LEAST_LOST)
+    is_lasting = is_enough and max(times) - min(times) >= _LEAST_LENGTH
+    return found if is_lasting and 2 * count["prompt"] > count["small"] else []
+
+
+def _way(link: Link) -> str:
+    return f"{short(link.source)} to {short(link.destination)}"
 
 
 def _evidence(lossy: Iterable[Link]) -> list[str]:
-    """Return a sentence for each lossy link: how many questions have an answer, and how many have none."""
+    """Return a sentence for each lossy link: how many requests have an answer, and how many have none."""
     return [
-        f"{short(link.source)} asked {short(link.destination)}: {counted(len(link.losses), 'message')} without "
-        f"an answer, {link.questions.answered:,} with one"
+        f"{_way(link)}: {counted(len(link.losses), 'request')} unanswered, {link.questions.answered:,} answered"
         for link in lossy
     ]
 
@@ -320,21 +340,21 @@ def _evidence(lossy: Iterable[Link]) -> list[str]:
 
 
 def late(facts: ClusterFacts) -> Iterator[Problem]:
-    """Yield a problem for each node that often stands still, then for each node or link that is always slow."""
+    """Yield a problem for each node that stalls in bursts, then for each node or link that is always slow."""
     busy = {absence.node_id for absence in facts.reach.missing} | {stray.node_id for stray in facts.reach.strays}
-    for problem in _late_often(facts, busy):
+    for problem in _stalls(facts, busy):
         busy.update(problem.nodes)
         yield problem
     pairs = [pair for pair in facts.reach.response_times if not busy & {pair.source, pair.destination}]
     for found in slow(pairs):
-        answer = "and the others answer" if len(found.nodes) == 1 else "answer"
+        answer = "answers" if len(found.nodes) == 1 else "answer each other"
         yield Problem(
             kind="slow",
             severity="warning",
             nodes=list(found.nodes),
             since=facts.reach.began,
             text=(
-                f"{names(found.nodes)} {answer} each other after {_milliseconds(found.seconds)}, most nodes after "
+                f"{names(found.nodes)} {answer} slowly: {_milliseconds(found.seconds)}, where other nodes take "
                 f"{_milliseconds(found.usual)}."
             ),
             evidence=[
@@ -346,32 +366,39 @@ def late(facts: ClusterFacts) -> Iterator[Problem]:
         )
 
 
-def _late_often(facts: ClusterFacts, busy: set[str]) -> Iterator[Problem]:
-    """Yield a problem for each node that often answers late. Leave out ``busy`` nodes, which have other problems."""
-    by_node: defaultdict[str, list[Link]] = defaultdict(list)
-    for link in facts.reach.links:
-        if link.questions.late:
-            by_node[link.destination].append(link)
-    for node_id in sorted(by_node, key=lambda name: -len(by_node[name])):
-        links = by_node[node_id]
-        number, answered = (sum(getattr(link.questions, name) for link in links) for name in ("late", "answered"))
-        # the questions of a node that stands still are answered in time: it was awake to ask them
-        is_often = number >= max(_LEAST_LOST, _LEAST_SHARE * answered)
-        if not is_often or node_id in busy or any(link.source in by_node for link in links):
+def _stalls(facts: ClusterFacts, busy: set[str]) -> Iterator[Problem]:
+    """Yield a problem for each node or link that stalls in bursts. Skip ``busy`` nodes, which have other problems."""
+    # after a loss, an answer may be matched to the wrong request
+    links = [link for link in facts.reach.links if busy.isdisjoint(link.ends) and len(link.losses) < _LEAST_LOST]
+    for nodes, group, is_to_blame in _grouped(
+        [link for link in links if _late_share([link]) > _LEAST_SHARE / 2], links
+    ):
+        share, times = _late_share(group), [time for link in group for time in link.questions.late_during]
+        # if the other links are late, too, the capturing host may be busy
+        least_share = max(_LEAST_SHARE, 2 * _late_share([link for link in links if link.ends.isdisjoint(nodes)]))
+        is_often = sum(link.questions.late for link in group) >= _LEAST_LOST and least_share <= share < _NEARLY_ALL
+        if not is_often or max(times) - min(times) < _LEAST_LENGTH:
             continue
-        share = f"{number / answered:.0%} of its answers take more than a second"
+        ends = {name for link in group for name in link.ends}
+        cleared = {name for link in links if not link.ends <= ends for name in link.ends}
+        accused = nodes if is_to_blame else sorted(ends - cleared or ends)
+        place = f"{names(accused)} or its network" if len(accused) == 1 else f"The traffic of {names(accused)}"
         yield Problem(
             kind="slow",
             severity="warning",
-            nodes=[node_id],
-            since=facts.reach.began,
-            text=f"{short(node_id)} stands still again and again: {share}.",
+            nodes=accused,
+            since=min(times),
+            until=max(times) if facts.now - max(times) > _STALLS_OVER_AFTER else None,
+            text=f"{place} has stalled in bursts: {share:.0%} of the answers took over {STALL // MILLISECOND} ms.",
             evidence=[
-                f"{short(link.source)} waited for {link.questions.late:,} of {link.questions.answered:,} answers"
-                for link in links
+                f"{_way(link)}: {link.questions.late:,} of {link.questions.answered:,} answers late" for link in group
             ],
-            next=f"read --from {shlex.quote(node_id)}",
+            next=f"read --from {shlex.quote(accused[0])}",
         )
+
+
+def _late_share(links: Sequence[Link]) -> float:
+    return sum(link.questions.late for link in links) / max(1, sum(link.questions.answered for link in links))
 
 
 class Slow(NamedTuple):
@@ -408,4 +435,4 @@ def slow(pairs: Iterable[PairCoverage]) -> Iterator[Slow]:
 
 
 def _milliseconds(seconds: float) -> str:
-    return f"{seconds * 1000:,.1f} ms"
+    return f"{seconds * 1000:,.{1 if seconds < 0.01 else 0}f} ms"

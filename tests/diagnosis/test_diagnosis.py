@@ -128,7 +128,7 @@ def test_what_was_over_can_be_forgotten() -> None:
 def test_a_slow_node_is_named_with_its_response_time() -> None:
     _, (problem,) = diagnosed(CAPTURES / "far-node.pcapng.gz")
     assert (problem.severity, problem.kind, problem.nodes) == ("warning", "slow", ["indexer-0"])
-    assert "indexer-0 and the others answer each other after 1" in problem.text
+    assert "indexer-0 answers slowly: 1" in problem.text
 
 
 def test_an_old_node_that_cannot_read_the_others_is_named() -> None:
