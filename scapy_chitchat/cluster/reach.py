@@ -99,7 +99,7 @@ class Reach(NamedTuple):
     loners: Sequence[Loner] = ()
     strays: Sequence[Stray] = ()
     starved: frozenset[str] = frozenset()
-    """The nodes that have heard others for long, but have none of their keys. Only known if there are ``links``."""
+    """The nodes that have long lacked keys which other nodes have received. Only known if there are ``links``."""
     lags: dict[str, int] = {}
     """The nodes whose changes reach no other node in time, and the versions that the nearest other node lacks."""
     changes: dict[str, int] = {}
@@ -153,7 +153,7 @@ def reach(community: Community, pairs: list[RunPair]) -> Reach:
             if (address := speakers.address_of(observer.run)) != (advertised := ids[observer.run].gossip_advertise_addr)
             and _is_unreached(pairs, observer.run)
         ],
-        starved=frozenset(name for name, observer in speaking if links and _is_starved(community, observer, living)),
+        starved=frozenset(name for name, observer in speaking if links and _is_starved(observer, observers, silence)),
         lags={name: lag for name, observer in speaking if (lag := _lag(observer, observers, silence // 2))},
         changes={name: _changes(observer) for name, observer in speaking},
         started={ids[run].node_id: _start(community, run) for run in living},
@@ -279,12 +279,18 @@ def _is_unreached(pairs: list[RunPair], run: int) -> bool:
     return answers >= 10 and any(outcomes.total for outcomes in asked) and not any(outcomes.syns for outcomes in asked)
 
 
-def _is_starved(community: Community, observer: Observer, living: set[int]) -> bool:
-    """Return whether an observer has heard the other ``living`` nodes for long, but has none of their keys."""
-    digest, lives = observer.last_digest, community.lives
-    with_keys = [run for run in living if run != observer.run and run in digest and lives[run].claimed_version]
-    is_settled = community.time - lives[observer.run].active_since > longest_silence(community.interval)
-    return is_settled and len(with_keys) > 1 and not any(digest.max_version_of(run) for run in with_keys)
+def _is_starved(observer: Observer, observers: list[Observer], silence: int) -> bool:
+    """Return whether an observer lacks a version that is ``silence`` nanoseconds old, and that a third node has."""
+    return any(
+        any(
+            other.last_digest.max_version_of(owner.run) >= earlier.own_version
+            for other in observers
+            if other is not owner
+        )
+        for owner in observers
+        if (earlier := owner.digest_before(silence)) and earlier.time + silence // 2 < observer.last_digest_at
+        if owner.run in observer.last_digest and observer.last_digest.max_version_of(owner.run) < earlier.own_version
+    )
 
 
 def _lag(owner: Observer, observers: list[Observer], silence: int) -> int:

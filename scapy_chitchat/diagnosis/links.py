@@ -316,7 +316,7 @@ def _count_blocked(links: Iterable[Link]) -> Counter[str]:
 
 def _blocked(links: Sequence[Link]) -> list[Link]:
     """Return the links on which only small requests are answered promptly, since any of them passed a large one."""
-    passed_at = max(link.questions.prompt_large for link in links)
+    passed_at = max(link.questions.prompt_large_at for link in links)
     found = [link for link in links if link.questions.blocked and link.questions.blocked_during[0] > passed_at]
     count, times = _count_blocked(found), [time for link in found for time in link.questions.blocked_during]
     is_enough = count["lost"] + count["late"] >= (_LEAST_LARGE if count["prompt"] == count["small"] else _LEAST_LOST)

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from scapy_chitchat import Cluster, read_messages
+from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster.inbox import Delivered
 from scapy_chitchat.cluster.liveness import MILLISECOND, SECOND
 from scapy_chitchat.cluster.pairs import Outcomes
@@ -17,6 +18,7 @@ from scapy_chitchat.diagnosis import Diagnosis, Problem
 from scapy_chitchat.diagnosis.links import late, lost
 from tests.diagnosis import CAPTURES
 from tests.diagnosis.test_parts import facts
+from tests.support import PCAPS
 
 
 def problems_in(path: Path) -> list[Problem]:
@@ -32,6 +34,7 @@ def problems_in(path: Path) -> list[Problem]:
     [
         ("throttled-in-bursts", "quickwit-searcher-1", "has stalled in bursts: 18% of the answers took over 100 ms."),
         ("receive-buffer-full", "ip-10-0-3-17", "to ip-10-0-3-17 arrive, but are not read."),
+        ("fragments-dropped-at-receiver", "searcher-1", "to searcher-1 are lost (heartbeats arrive, keys do not)"),
     ],
 )
 def test_one_host_shows_the_fault(name: str, node: str, words: str) -> None:
@@ -40,13 +43,26 @@ def test_one_host_shows_the_fault(name: str, node: str, words: str) -> None:
     assert words in problem.text
 
 
+def test_an_answer_that_the_snap_length_has_cut_is_no_loss() -> None:
+    cluster = Cluster()
+    diagnosis = Diagnosis(cluster)
+    messages = list(read_messages(PCAPS / "quickwit-healthy.pcap.gz"))
+    for number, message in enumerate(messages):
+        if message.datagram.data[3] == 1 and number % 2:  # a SynAck
+            messages[number] = CapturedMessage(message.datagram._replace(data=message.datagram.data[:40], cut=True))
+    for event in cluster.events(messages):
+        diagnosis.see(event)
+    assert cluster.unread > 50
+    assert [problem.text for problem in diagnosis.problems() if problem.kind == "lossy"] == []
+
+
 def link(ends: str, milliseconds: Iterable[float], large_above: float = 9999) -> Link:
     """A link with a request per second, and these response times. Those above ``large_above`` are of large requests."""
     outcomes = Outcomes()
     for second, taken in enumerate(milliseconds, 1):
         request = Delivered(second * SECOND, second, "Syn", "", "", 1, 4000 if taken > large_above else 400)
         request.read_at, request.is_timed = request.time + int(taken * MILLISECOND), True
-        outcomes.add(request, SECOND)
+        outcomes.add(request)
     return Link(ends[0], ends[1], outcomes, [], 0, 99)
 
 

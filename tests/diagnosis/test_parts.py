@@ -18,7 +18,7 @@ from scapy_chitchat.diagnosis.kinds import behind
 from scapy_chitchat.diagnosis.links import lost
 from scapy_chitchat.diagnosis.missing import missing
 from scapy_chitchat.diagnosis.problem import goes_on
-from tests.cluster.telling import A, B, C, Telling
+from tests.cluster.telling import A, B, Telling
 
 
 def facts(**reach: object) -> ClusterFacts:
