@@ -114,7 +114,7 @@ def problems(found: Iterable[Problem], clock: Clock, names: ShortNames) -> list[
     rows = []
     for problem in found:
         kind, text = problem.kind, shorten(problem.text, names)
-        cells = problem.severity, when(problem, clock), kind, text
+        cells = problem.severity, when(problem, clock), kind, f"{text} {problem.check}".rstrip()
         order = SEVERITIES.index(problem.severity), problem.since, kind, text
         rows.append(row(key_of(problem), *cells, style=SEVERITY_STYLES[problem.severity], order=order))
     return rows

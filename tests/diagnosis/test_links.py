@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 
 from scapy_chitchat import Cluster, read_messages
-from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster.inbox import Delivered
 from scapy_chitchat.cluster.liveness import MILLISECOND, SECOND
 from scapy_chitchat.cluster.pairs import Outcomes
@@ -18,7 +17,6 @@ from scapy_chitchat.diagnosis import Diagnosis, Problem
 from scapy_chitchat.diagnosis.links import late, lost
 from tests.diagnosis import CAPTURES
 from tests.diagnosis.test_parts import facts
-from tests.support import PCAPS
 
 
 def problems_in(path: Path) -> list[Problem]:
@@ -44,16 +42,7 @@ def test_one_host_shows_the_fault(name: str, node: str, words: str) -> None:
 
 
 def test_an_answer_that_the_snap_length_has_cut_is_no_loss() -> None:
-    cluster = Cluster()
-    diagnosis = Diagnosis(cluster)
-    messages = list(read_messages(PCAPS / "quickwit-healthy.pcap.gz"))
-    for number, message in enumerate(messages):
-        if message.datagram.data[3] == 1 and number % 2:  # a SynAck
-            messages[number] = CapturedMessage(message.datagram._replace(data=message.datagram.data[:40], cut=True))
-    for event in cluster.events(messages):
-        diagnosis.see(event)
-    assert cluster.unread > 50
-    assert [problem.text for problem in diagnosis.problems() if problem.kind == "lossy"] == []
+    assert problems_in(CAPTURES / "snap-length-1400.pcapng.xz") == []
 
 
 def link(ends: str, milliseconds: Iterable[float], large_above: float = 9999) -> Link:
