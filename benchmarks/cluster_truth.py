@@ -4,7 +4,7 @@
     python -m benchmarks.cluster_truth [FOLDER…] [--capture NAME] [--variant NAME] [--examples]
 
 Takes every capture with a truth beside it: those in pcaps/, those of the folder ``shared`` beside the repository where
-there is one, and those of the folders given, which ``sudo python -m tests.record judged FOLDER`` fills. Each is read
+there is one, and those of the folders given, which ``sudo python -m tools.record judged FOLDER`` fills. Each is read
 whole and in variants: messages left out (always the same ones), begun late, one node's traffic only. A row for each,
 and below the table how often what differed for which reason. Liveness: samples of live and dead lists that are equal.
 Ends with 1 where a key-value shown as certain is false, or the engine sees a contradiction.

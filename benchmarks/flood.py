@@ -20,9 +20,9 @@ import time
 from pathlib import Path
 
 from scapy_chitchat.capture import CaptureFile, DatagramReader
-from tests.live import sniffing
 from tests.support import ROOT
 from tests.support.namespaces import VETH, linked
+from tools.live import sniffing
 
 FLOOD = ROOT / "tests" / "capture" / "faults" / "dos-fragments.pcap.gz"
 

@@ -28,11 +28,11 @@ from rich import box
 from rich.console import Console
 from rich.table import Table
 
-from tests.record import record, report
 from tests.trust.healthy import why_unhealthy
 from tests.trust.judge import frames_of, judge, load
 from tests.trust.scenarios import NEIGHBOUR, SCENARIOS, SMALL
 from tests.trust.ways import WAYS
+from tools.record import record, report
 
 FOLDER = Path(tempfile.gettempdir()) / "chitchat-trust"
 TRIES = 3

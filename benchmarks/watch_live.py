@@ -3,7 +3,7 @@
 
     sudo python -m benchmarks.watch_live [--seconds 55] [--keep FOLDER]
 
-The nodes are those of ``tests.record large-story``, in a namespace of their own, with their truth; ``watch`` looks on
+The nodes are those of ``tools.record large-story``, in a namespace of their own, with their truth; ``watch`` looks on
 inside of the namespace, and its screen is read several times a second. Two things are held against the screen, from the
 moment when it shows members: what the nodes say that happened, and each event that the engine finds in the capture that
 tcpdump made meanwhile. Exit code 1: something that a message shows was not to be seen within 2 s.
@@ -35,9 +35,9 @@ import msgspec
 from scapy_chitchat import read_messages
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.watch.log import REPEATING
-from tests.recording.scenarios import SCENARIOS, UNSENDABLE
 from tests.support import ROOT
 from tests.support.peers import Oracle, eventually
+from tools.recording.scenarios import SCENARIOS, UNSENDABLE
 
 WIDTH, HEIGHT = 600, 150
 """Of the terminal: a row names all nodes that it is about, and what happens in 2 s has room."""
@@ -295,7 +295,7 @@ def look_on(capture: Path, seconds: float) -> Screen:
     screen = Screen()
     scenario = capture.with_suffix(".json")
     scenario.write_bytes(msgspec.json.encode(msgspec.structs.replace(SCENARIOS["large-story"], looks=LOOKS)))
-    record = [sys.executable, "-m", "tests.record", str(scenario), str(capture), "--seconds", str(seconds)]
+    record = [sys.executable, "-m", "tools.record", str(scenario), str(capture), "--seconds", str(seconds)]
     recorder = subprocess.Popen(record, cwd=ROOT, stdout=subprocess.DEVNULL)
     inside = ["ip", "netns", "exec", namespace_of(recorder)]
     watch = [*inside, sys.executable, "-m", "scapy_chitchat", "watch", "-i", "lo", "--utc"]

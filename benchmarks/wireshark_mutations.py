@@ -4,7 +4,7 @@
     python -m benchmarks.wireshark_mutations [--count 1000000] [--seed 1] [--batch 5000]
         [--tshark FOLDER ...] [--compiled]
 
-The messages are those of tests/mutations.py, and once in each batch one that is made to be as expensive as a datagram
+The messages are those of tools/mutations.py, and once in each batch one that is made to be as expensive as a datagram
 can be. Every tshark reads the same batches. Every field is made and labelled, as in the window. Prints the slowest
 message and the largest tshark; exits with 1 when anything went wrong, and keeps the batch. Ctrl-C ends it early, with
 what was found so far.
@@ -31,8 +31,8 @@ from pathlib import Path
 import zstandard
 
 from scapy_chitchat import Block, Chitchat, ChitchatAck, ChitchatSynAck, KeyValueOp, NodeDigest, NodeOp, SetMaxVersionOp
-from tests.mutations import Mutator
 from tests.support.tsharks import DISSECTOR, Tshark, write_capture
+from tools.mutations import Mutator
 
 TIMER = """
 local slowest = 0

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from scapy_chitchat.diagnosis.problem import Problem
+    from scapy_chitchat.node.answers import ToldMember
     from scapy_chitchat.node.members import Membership
-    from scapy_chitchat.node.told import ToldMember
     from scapy_chitchat.records.identity import ChitchatId, Identified
 
 

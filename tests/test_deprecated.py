@@ -11,8 +11,8 @@ import pytest
 from scapy_chitchat import Cluster, Member, Membership
 from scapy_chitchat.fuzz import STRATEGIES, Target
 from scapy_chitchat.fuzz.traps import TRAPS
+from scapy_chitchat.node.answers import ToldMember
 from scapy_chitchat.node.probe import Answer
-from scapy_chitchat.node.told import ToldMember
 from scapy_chitchat.records.identity import ChitchatId
 
 

@@ -9,12 +9,12 @@ import sys
 
 import pytest
 
-from tests.platforms import COMMANDS
+from tools.platforms import COMMANDS
 
 
 @pytest.mark.long
 def test_every_module_is_imported_and_commands_read_captures_on_other_systems() -> None:
-    done = subprocess.run([sys.executable, "-m", "tests.platforms"], capture_output=True, text=True, check=True)
+    done = subprocess.run([sys.executable, "-m", "tools.platforms"], capture_output=True, text=True, check=True)
     found = json.loads(done.stdout)
     assert found["missing"] == {}
     for words, (code, said) in zip(COMMANDS, found["outcomes"], strict=True):

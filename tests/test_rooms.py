@@ -30,11 +30,11 @@ BELOW = {
     "sightings": {"capture", "records", "wire", "net"},
     "cluster": {"sightings", "capture", "records", "wire", "net"},
     "diagnosis": {"cluster", "sightings", "capture", "records", "wire", "net"},
-    "words": {"diagnosis", "cluster", "sightings", "capture", "records", "wire", "net"},
+    "formatting": {"diagnosis", "cluster", "sightings", "capture", "records", "wire", "net"},
     "metrics": {"diagnosis", "cluster", "sightings", "capture", "records", "wire", "net"},
-    "report": {"words", "diagnosis", "cluster", "sightings", "capture", "records", "wire", "net"},
+    "report": {"formatting", "diagnosis", "cluster", "sightings", "capture", "records", "wire", "net"},
     "export": {"jobs", "cluster", "sightings", "capture", "records", "wire", "net"},
-    "watch": {"words", "diagnosis", "cluster", "sightings", "capture", "records", "wire", "net"},
+    "watch": {"formatting", "diagnosis", "cluster", "sightings", "capture", "records", "wire", "net"},
     "replay": {"node", "capture", "records", "wire", "net"},
     "integration": {"capture", "records", "wire", "net"},
     "wireshark": {"records", "wire", "net"},
@@ -51,7 +51,7 @@ BELOW = {
         "export",
         "metrics",
         "watch",
-        "words",
+        "formatting",
         "diagnosis",
         "cluster",
         "sightings",
@@ -67,7 +67,7 @@ BELOW = {
 PARTS = {
     "protocol": {"net", "wire", "records", "capture", "integration", "wireshark"},
     "tools that send": {"node", "replay", "fuzz", "testing"},
-    "cluster": {"sightings", "cluster", "diagnosis", "words", "metrics", "report", "export", "scale", "watch"},
+    "cluster": {"sightings", "cluster", "diagnosis", "formatting", "metrics", "report", "export", "scale", "watch"},
 }
 """The parts of docs/architecture.md. Besides them there are ``jobs``, which knows nothing of chitchat, and ``cli``."""
 
@@ -249,7 +249,7 @@ def test_the_first_steps_of_a_command_import_no_scapy() -> None:
 
 
 def test_reading_messages_imports_no_scapy_protocols() -> None:
-    assert not _scapy_after("scapy_chitchat.cli.showing", "scapy.layers.inet")
+    assert not _scapy_after("scapy_chitchat.cli.output", "scapy.layers.inet")
     assert _scapy_after("scapy_chitchat.layers", "scapy.layers.inet"), "the test sees them where they are"
 
 

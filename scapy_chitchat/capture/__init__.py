@@ -4,7 +4,7 @@
 A message passes these modules on its way: sources.py and compression.py open a file; pcap.py and pcapng.py read its
 frames, which frames.py merges; links.py, steps.py and tunnels.py find the IP packets in frames; reassembly.py
 reassembles fragments; datagrams.py returns UDP datagrams, without the copies that duplicates.py finds, and divides
-those that Linux joined (joined.py); messages.py selects the messages; contents.py decodes each different one once.
+those that Linux joined (joined.py); messages.py selects the messages; decode_cache.py decodes each different one once.
 
 together.py reads the captures of a command as one, counters.py counts what was lost, attribution.py finds the cluster
 of each message, live.py captures from an interface, and writing.py writes captures.

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import re
 
-from scapy_chitchat.capture.contents import RECENT
+from scapy_chitchat.capture.decode_cache import RECENT
 from scapy_chitchat.net.packets import UDP_HEADER_SIZE, checksum, pseudo_header, udp_header
 from scapy_chitchat.wire.errors import ERRORS_OF_MISSING_BYTES
 from scapy_chitchat.wire.headers import HEADERS

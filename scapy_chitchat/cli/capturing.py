@@ -83,7 +83,7 @@ def _may_capture(program: str) -> bool:
 
 # --- the rights of root ---
 
-_IMPORTED_LATER = ("encodings.utf_16_be", "rich.console", "rich.table", "rich.text", "scapy_chitchat.records.careful")
+_IMPORTED_LATER = ("encodings.utf_16_be", "rich.console", "rich.table", "rich.text", "scapy_chitchat.records.errors")
 """Modules that are otherwise imported when they are first needed, from a folder that the new user may not read."""
 
 _CAPSET_VERSION_3 = 0x20080522

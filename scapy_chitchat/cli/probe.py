@@ -18,10 +18,10 @@ from scapy_chitchat.cli.tables import print_table
 from scapy_chitchat.deprecated import untold
 from scapy_chitchat.net.targets import TargetError
 from scapy_chitchat.net.text import harmless_json, matches, printable
+from scapy_chitchat.node.answers import ToldMember
 from scapy_chitchat.node.members import FORMAT, KeyValue
 from scapy_chitchat.node.probe import Answer, ProbeError
 from scapy_chitchat.node.probe import probe as ask
-from scapy_chitchat.node.told import ToldMember
 
 MOST_CHARACTERS = 200
 """The length at which keys and values in tables are cut."""

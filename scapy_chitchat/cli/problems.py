@@ -13,9 +13,9 @@ from scapy_chitchat.cli.common import console, counted
 from scapy_chitchat.cli.declaring import Option, options_of
 from scapy_chitchat.cli.options import FileOptions
 from scapy_chitchat.diagnosis import SEVERITIES, Problem
+from scapy_chitchat.formatting.events import when
+from scapy_chitchat.formatting.moments import Clock
 from scapy_chitchat.net.text import printable
-from scapy_chitchat.words.events import when
-from scapy_chitchat.words.moments import Clock
 
 if TYPE_CHECKING:
     from rich.console import Console

@@ -18,10 +18,10 @@ from scapy_chitchat.cli.problems import capture_words, print_worst
 from scapy_chitchat.cli.tables import print_lines, print_table
 from scapy_chitchat.cluster import ClusterState, Estimates, KeyValueState, NodeState, ObserverState, ReplicaState
 from scapy_chitchat.diagnosis import Diagnosis
+from scapy_chitchat.formatting.moments import Clock, TimeRange
+from scapy_chitchat.formatting.nodes import EARLIER, ViewsInWords, confidence, doubts, guesses, key_count, run_text
 from scapy_chitchat.net.text import matches, printable
 from scapy_chitchat.records.identity import id_of
-from scapy_chitchat.words.moments import Clock, TimeRange
-from scapy_chitchat.words.nodes import EARLIER, ViewsInWords, confidence, doubts, guesses, key_count, run_text
 
 _MOST_CLUSTERS = 20
 _LONGEST_VALUE = 80

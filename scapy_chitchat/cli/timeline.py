@@ -30,11 +30,11 @@ from scapy_chitchat.cli.options import (
 from scapy_chitchat.cli.tables import table
 from scapy_chitchat.cluster import Event
 from scapy_chitchat.cluster.events import Kind
+from scapy_chitchat.formatting.events import NOT_READ, STYLES, sentence
+from scapy_chitchat.formatting.moments import TimeRange
+from scapy_chitchat.formatting.nodes import lacks
 from scapy_chitchat.net.text import matches, printable
 from scapy_chitchat.watch.log import MERGED_WITHIN, Entry, Log
-from scapy_chitchat.words.events import NOT_READ, STYLES, sentence
-from scapy_chitchat.words.moments import TimeRange
-from scapy_chitchat.words.nodes import lacks
 
 KINDS: tuple[str, ...] = get_args(Kind)
 """The values of --kind."""

@@ -10,9 +10,9 @@
 
 The words of the engine, in the order in which they build on each other:
 
-- *community*: one cluster. The class ``Cluster`` has all clusters of a capture.
+- *tracker*: follows one cluster. The class ``Cluster`` has all clusters of a capture.
 - *run*: a node from its start to its end, named by one ChitchatId. In the code, each run is a small number. A *life*
-  (owners.py) is what is known about it.
+  (lifetimes.py) is what is known about it.
 - *subject*: a run that others keep a copy of; *replica*: the copy; *observer*: the run that keeps the copy.
 - *digest*: the part of a Syn or SynAck that states the numbers of all replicas of its sender: heartbeat,
   last_gc_version and max_version.
@@ -24,30 +24,31 @@ The words of the engine, in the order in which they build on each other:
 - *dropped*: a subject that an observer considers dead and no longer names in its digests. Later it is *forgotten*.
 - *inbox*: the messages to a node that it has not read yet, as far as is known.
 - *round*: a node sends Syns to a few others, and then judges who is alive, usually once per second.
-- *question*: a Syn or SynAck, which wants an answer.
-- *speaker*: an address that messages come from or go to. A *pair* has the messages from one speaker to another.
+- *request*: a Syn or SynAck, which wants an answer.
+- *peer*: an address that messages come from or go to. A *pair* has the messages from one peer to another.
 
 Unless a text says otherwise, times are in nanoseconds since 1970, and lengths of time in nanoseconds, too. The
 parameter ``interval`` is the gossip interval of the cluster.
 
 Theory of operation:
 
-1. **Who sends** (speakers.py): the entry of the digest that has the packet's source address.
+1. **Who sends** (peers.py): the entry of the digest that has the packet's source address.
 2. **What the sender has read** (inbox.py). A node's heartbeat rises by one for each message that it reads and for each
    round. So the difference between two of its digests counts the messages that it has read in between. An answer also
-   names its question (pairs.py). These messages change the sender's replicas (observer.py, rules.py).
+   names its request (exchanges.py). These messages change the sender's replicas (observer.py, rules.py).
 3. **What the sender has** (observer.py). Its digest corrects these predictions, and shows how good they were. The
    sections add to the histories (history.py).
 4. **Who considers whom alive** (liveness.py): each observer's failure detector is calculated from the heartbeats that
    the observer has read. An observer that sends nothing any more judges nobody.
-5. **Who is alive** (owners.py). Every digest repeats the heartbeats of all nodes. If a run's heartbeat rises in any
+5. **Who is alive** (lifetimes.py). Every digest repeats the heartbeats of all nodes. If a run's heartbeat rises in any
    digest, the run is alive. If two runs claim the same node_id or address, it belongs to the living one.
-6. **Who reaches whom** (outages.py, pairs.py, reach.py). A node does not hear another one if the other's heartbeat
-   stands still in its digests and rises elsewhere. And each question was answered, was lost, or that is unknown.
+6. **Who reaches whom** (outages.py, exchanges.py, reachability.py). A node does not hear another one if the other's
+   heartbeat stands still in its digests and rises elsewhere. And each request was answered, was lost, or that is
+   unknown.
 
 An event that something did not happen needs a proof, because a capture rarely has all messages:
 
-- ``unanswered``: the capture has all that the sender has read, also after the question, and no answer fits.
+- ``unanswered``: the capture has all that the sender has read, also after the request, and no answer fits.
 - ``not-read``: the capture has all that the receiver reads, and its heartbeat rose by less than what reached it.
 - ``silent``: the capture has the node's traffic, and no node knows a higher heartbeat. Or the next heartbeat is too low
   for the time that has passed.
@@ -73,9 +74,9 @@ from scapy_chitchat.cluster.engine import Cluster
 from scapy_chitchat.cluster.estimates import Estimate, Estimates
 from scapy_chitchat.cluster.events import Event
 from scapy_chitchat.cluster.figures import ClusterFigures, Glance, Judged, NodeFigures
+from scapy_chitchat.cluster.peers import Exchanges
 from scapy_chitchat.cluster.propagation import Rung, Step
 from scapy_chitchat.cluster.settings import Settings
-from scapy_chitchat.cluster.speakers import Exchanges
 from scapy_chitchat.cluster.state import ClusterState, KeyValueState, NodeState, ObserverState, ReplicaState
 
 __all__ = [

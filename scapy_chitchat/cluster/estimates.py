@@ -19,8 +19,8 @@ from scapy_chitchat.cluster.liveness import MILLISECOND, SECOND, DetectorSetting
 from scapy_chitchat.records.identity import ChitchatId
 
 if TYPE_CHECKING:
-    from scapy_chitchat.cluster.community import Community
     from scapy_chitchat.cluster.observer import Observer
+    from scapy_chitchat.cluster.tracker import Tracker
 
 _SAMPLES = 1000
 """The number of last observations from which an estimate is calculated."""
@@ -145,19 +145,19 @@ class Estimates(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """The number of messages whose cluster is unknown."""
 
 
-def estimate(community: Community, doubled: int, unassigned: int) -> Estimates:
+def estimate(tracker: Tracker, doubled: int, unassigned: int) -> Estimates:
     """Return the ``Estimates`` of a cluster. ``doubled`` counts copies, ``unassigned`` messages of unknown clusters."""
-    initial = community.initial
+    initial = tracker.initial
     return Estimates(
-        cluster_id=community.cluster_id,
-        gossip_interval=_estimate(community.intervals.guess, community.intervals.count),
-        tombstone_grace=_estimate(community.tombstone_graces.guess, community.tombstone_graces.count),
-        dead_grace=_estimate(community.dead_graces.guess, community.dead_graces.count),
+        cluster_id=tracker.cluster_id,
+        gossip_interval=_estimate(tracker.intervals.guess, tracker.intervals.count),
+        tombstone_grace=_estimate(tracker.tombstone_graces.guess, tracker.tombstone_graces.count),
+        dead_grace=_estimate(tracker.dead_graces.guess, tracker.dead_graces.count),
         initial_interval=_estimate(initial.guess or 0, len(initial.samples)),
-        predicted=community.predicted,
-        entries=sum(observer.entries for observer in community.observers.values()),
-        not_captured=community.not_captured,
-        not_read=community.not_read,
+        predicted=tracker.predicted,
+        entries=sum(observer.entries for observer in tracker.observers.values()),
+        not_captured=tracker.not_captured,
+        not_read=tracker.not_read,
         doubled=doubled,
         unassigned=unassigned,
     )

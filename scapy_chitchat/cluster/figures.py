@@ -11,9 +11,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
-from scapy_chitchat.cluster.community import Community
 from scapy_chitchat.cluster.liveness import SECOND
 from scapy_chitchat.cluster.observer import Observer
+from scapy_chitchat.cluster.tracker import Tracker
 from scapy_chitchat.cluster.troubles import SILENT_ROUNDS
 from scapy_chitchat.records.identity import ChitchatId
 
@@ -55,27 +55,27 @@ class ClusterFigures(NamedTuple):
     """The members, in the order in which they were first named."""
 
 
-def figures(community: Community, syn_bytes: Mapping[int, int], time: int) -> ClusterFigures:
+def figures(tracker: Tracker, syn_bytes: Mapping[int, int], time: int) -> ClusterFigures:
     """Return the figures of a cluster at ``time``. ``syn_bytes`` has the size of each run's last Syn."""
-    speaking = speaking_observers(community, time)
-    members = sorted(runs_named_by(speaking) & community.owners.current())
+    speaking = speaking_observers(tracker, time)
+    members = sorted(runs_named_by(speaking) & tracker.owners.current())
     return ClusterFigures(
-        cluster_id=community.cluster_id,
+        cluster_id=tracker.cluster_id,
         observers=len(speaking),
         digest_bytes=max((syn_bytes.get(observer.run, 0) for observer in speaking), default=0),
-        predicted=community.predicted,
-        interval=community.interval / SECOND,
-        nodes=[node_figures(community, run, speaking, time) for run in members],
+        predicted=tracker.predicted,
+        interval=tracker.interval / SECOND,
+        nodes=[node_figures(tracker, run, speaking, time) for run in members],
     )
 
 
-def speaking_observers(community: Community, time: int) -> list[Observer]:
+def speaking_observers(tracker: Tracker, time: int) -> list[Observer]:
     """Return the observers that are current runs and have sent a digest shortly before ``time``, in nanoseconds."""
-    patience = max(_LEAST_PATIENCE, SILENT_ROUNDS * community.interval)
-    current = community.owners.current()
+    patience = max(_LEAST_PATIENCE, SILENT_ROUNDS * tracker.interval)
+    current = tracker.owners.current()
     return [
         observer
-        for observer in community.observers.values()
+        for observer in tracker.observers.values()
         if observer.has_stated and time - observer.last_digest_at <= patience and observer.run in current
     ]
 
@@ -87,22 +87,22 @@ def runs_named_by(observers: Iterable[Observer]) -> set[int]:
     return set().union(*places.values())
 
 
-def node_figures(community: Community, run: int, speaking: Collection[Observer], time: int) -> NodeFigures:
+def node_figures(tracker: Tracker, run: int, speaking: Collection[Observer], time: int) -> NodeFigures:
     """Return what other nodes know about a run at ``time``. ``speaking`` are the observers that still send digests."""
     versions = [observer.replicas.max_version_of(run) for observer in speaking]
-    newest = max([community.lives[run].claimed_version, *versions])
+    newest = max([tracker.lives[run].claimed_version, *versions])
     windows = [observer.windows.get(run) for observer in speaking if observer.run != run]
     judged = [window for window in windows if window is not None and window.alive is not None]
     alive = sum(window.alive is True for window in judged)
-    phis = [phi for window in judged if (phi := window.phi(time, community.detector)) is not None]
+    phis = [phi for window in judged if (phi := window.phi(time, tracker.detector)) is not None]
     return NodeFigures(
-        node_id=community.ids[run].node_id,
+        node_id=tracker.ids[run].node_id,
         alive=alive,
         dead=len(judged) - alive,
         behind=newest - min(versions, default=newest),
         behind_in_all=sum(newest - version for version in versions),
         phi=max(phis, default=None),
-        heard=community.lives[run].last_rise,
+        heard=tracker.lives[run].last_rise,
     )
 
 
@@ -123,9 +123,9 @@ class Glance(NamedTuple):
     judged: list[Judged]
 
 
-def glances(community: Community, time: int) -> list[Glance]:
+def glances(tracker: Tracker, time: int) -> list[Glance]:
     """Return the verdicts of all observers that still send digests at ``time``, in nanoseconds since 1970."""
-    ids, detector = community.ids, community.detector
+    ids, detector = tracker.ids, tracker.detector
     return [
         Glance(
             ids[observer.run],
@@ -135,5 +135,5 @@ def glances(community: Community, time: int) -> list[Glance]:
                 if subject != observer.run and subject not in observer.dropped
             ],
         )
-        for observer in speaking_observers(community, time)
+        for observer in speaking_observers(tracker, time)
     ]

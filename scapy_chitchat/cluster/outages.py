@@ -17,11 +17,11 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
+from scapy_chitchat.cluster.lifetimes import longest_pause, longest_silence
 from scapy_chitchat.cluster.liveness import SECOND
-from scapy_chitchat.cluster.owners import longest_pause, longest_silence
 
 if TYPE_CHECKING:
-    from scapy_chitchat.cluster.community import Community
+    from scapy_chitchat.cluster.tracker import Tracker
 
 _SPREAD_ROUNDS = 3
 """The number of rounds after which all nodes know the heartbeat of a node that has started, and it knows theirs."""
@@ -60,8 +60,8 @@ class Split(msgspec.Struct):
 class Outages:
     """Finds and remembers the splits of one cluster: times in which groups of living nodes do not hear each other."""
 
-    def __init__(self, community: Community) -> None:
-        self._community = community
+    def __init__(self, tracker: Tracker) -> None:
+        self._tracker = tracker
         self._next_update = 0
         self.splits: deque[Split] = deque(maxlen=_MOST_SPLITS)
         """Only the last one can last."""
@@ -73,9 +73,9 @@ class Outages:
 
     def update(self, now: int) -> None:
         """Find out whether a split of the cluster begins or ends. Do so at most once a second."""
-        if now < self._next_update or not self._community.interval:
+        if now < self._next_update or not self._tracker.interval:
             return
-        self._next_update = now + max(SECOND, self._community.interval)
+        self._next_update = now + max(SECOND, self._tracker.interval)
         active = self._active_nodes(now)
         unheard = self._unheard(active)
         split = self.current
@@ -89,8 +89,8 @@ class Outages:
 
     def forget(self) -> None:
         """Forget the present split if fewer than two of its sides are left, because runs were forgotten."""
-        split, community = self.current, self._community
-        known = {community.ids[run].node_id for run in community.lives}
+        split, tracker = self.current, self._tracker
+        known = {tracker.ids[run].node_id for run in tracker.lives}
         if split and sum(not known.isdisjoint(side) for side in split.sides) < 2:
             self.splits.pop()
 
@@ -100,20 +100,20 @@ class Outages:
         This is three rounds after the run's start or last pause, and may be in the future. A node that knows no other
         one is left out, because it is on no side of a split.
         """
-        interval, observers = self._community.interval, self._community.observers
+        interval, observers = self._tracker.interval, self._tracker.observers
         return {
             run: life.active_since + _SPREAD_ROUNDS * interval
-            for run, life in self._community.owners.runs_at_work(now - longest_pause(interval))
+            for run, life in self._tracker.owners.runs_at_work(now - longest_pause(interval))
             if run not in observers or len(observers[run].last_digest) != 1
         }
 
     def _unheard(self, active: dict[int, int]) -> dict[int, Unheard]:
         """Return for each active node the nodes that it does not hear. A node is left out if that is unknown."""
-        community = self._community
-        silence, lives = longest_silence(community.interval), community.lives
+        tracker = self._tracker
+        silence, lives = longest_silence(tracker.interval), tracker.lives
         found: dict[int, Unheard] = {}
         for run, known_since in active.items():
-            observer = community.observers.get(run)
+            observer = tracker.observers.get(run)
             if observer is None:
                 continue
             time, silent = observer.silent_subjects(silence)
@@ -141,7 +141,7 @@ class Outages:
 
     def _begin_split(self, groups: list[set[int]], unheard: dict[int, Unheard]) -> None:
         """Remember and report a split between groups of nodes, unless messages between them are answered after all."""
-        community, observers = self._community, self._community.observers
+        tracker, observers = self._tracker, self._tracker.observers
         side_of = {run: number for number, group in enumerate(groups) for run in group}
         last_rises: dict[int, int] = {}
         for run, (_, others) in unheard.items():
@@ -151,16 +151,16 @@ class Outages:
                     last_rises[other] = min(time, last_rises.get(other, time))
         # the last heartbeat of a node on the other side arrived there at about the time of the split
         since = max(last_rises.values(), default=0) // 1000 * 1000  # an estimate: JSON has microseconds
-        for source, destination, pair in community.speakers.pairs():
+        for source, destination, pair in tracker.peers.pairs():
             is_between = source in side_of and destination in side_of and side_of[source] != side_of[destination]
             # a captured answer may be lost on its further way, but not if it has an answer itself
-            if is_between and min(pair.questions.answered_at, pair.back.questions.answered_at) > since + SECOND:
+            if is_between and min(pair.requests.answered_at, pair.back.requests.answered_at) > since + SECOND:
                 return
         split = Split(
-            sides=_sides(groups, community),
-            since=since or community.began,
+            sides=_sides(groups, tracker),
+            since=since or tracker.began,
             until=None,
-            frame=community.frame,
+            frame=tracker.frame,
             from_start=not since,
             are_strangers=not last_rises,
             lost_from=_lost_from(groups, unheard) if len(groups) == 2 else None,
@@ -171,11 +171,11 @@ class Outages:
 
     def _continue_split(self, split: Split, groups: list[set[int]], active: Iterable[int], now: int) -> None:
         """End a split if one of the present ``groups`` has nodes of several sides, or else add the new sides."""
-        sides = _sides(groups, self._community)
+        sides = _sides(groups, self._tracker)
         if any(sum(not set(side).isdisjoint(earlier) for earlier in split.sides) > 1 for side in sides):
             split.until = now
             if split.are_strangers:
-                active_names = {self._community.ids[run].node_id for run in active}
+                active_names = {self._tracker.ids[run].node_id for run in active}
                 split.joined_by = sorted(active_names.difference(*split.sides))
             else:
                 self._emit(split)
@@ -185,7 +185,7 @@ class Outages:
     def _emit(self, split: Split) -> None:
         until = {"until": split.until} if split.until else {}
         from_start = {"from_start": True} if split.from_start else {}
-        self._community.emit("split", None, sides=split.sides, since=split.since, **until, **from_start)
+        self._tracker.emit("split", None, sides=split.sides, since=split.since, **until, **from_start)
 
 
 def _lost_from(groups: list[set[int]], unheard: dict[int, Unheard]) -> int | None:
@@ -201,9 +201,9 @@ def _lost_from(groups: list[set[int]], unheard: dict[int, Unheard]) -> int | Non
     return None if hears[0] == hears[1] else hears.index(True)
 
 
-def _sides(groups: Iterable[Collection[int]], community: Community) -> list[list[str]]:
+def _sides(groups: Iterable[Collection[int]], tracker: Tracker) -> list[list[str]]:
     """Return the node_ids of each group, the largest group first."""
-    sides = [sorted({community.ids[run].node_id for run in group}) for group in groups]
+    sides = [sorted({tracker.ids[run].node_id for run in group}) for group in groups]
     return sorted(sides, key=lambda side: (-len(side), side))
 
 

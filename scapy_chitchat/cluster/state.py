@@ -23,7 +23,7 @@ from scapy_chitchat.cluster.replicas import Numbers, Replicas
 from scapy_chitchat.cluster.rules import shown
 
 if TYPE_CHECKING:
-    from scapy_chitchat.cluster.community import Community
+    from scapy_chitchat.cluster.tracker import Tracker
 
 
 _SILENT_ROUNDS = 4
@@ -124,13 +124,13 @@ class PresumedReplicas(NamedTuple):
     """The subjects whose numbers come from messages that may not have been read."""
 
 
-def view(community: Community, time: int) -> ClusterState:
+def view(tracker: Tracker, time: int) -> ClusterState:
     """Return the state of a cluster at ``time``, which must not be before the last message."""
-    for observer in community.observers.values():
+    for observer in tracker.observers.values():
         if observer.round_end < time:
-            community.judge(observer)
-    speaking = [observer for observer in community.observers.values() if observer.has_stated]
-    presumed = {observer.run: _presume(community, observer) for observer in speaking}
+            tracker.judge(observer)
+    speaking = [observer for observer in tracker.observers.values() if observer.has_stated]
+    presumed = {observer.run: _presume(tracker, observer) for observer in speaking}
     best: dict[int, PresumedReplicas] = {}
     """The first observer with the highest max_version of a run, or the run itself."""
     last_rise: dict[int, int] = {}
@@ -142,28 +142,28 @@ def view(community: Community, time: int) -> ClusterState:
         for run, window in known.observer.windows.items():
             last_rise[run] = max(window.last, last_rise.get(run, 0))
     best.update(presumed)
-    current = community.owners.current()
+    current = tracker.owners.current()
     return ClusterState(
-        cluster_id=community.cluster_id,
+        cluster_id=tracker.cluster_id,
         time=time,
-        decimals=community.decimals,
-        messages=community.messages,
-        predicted=community.predicted,
+        decimals=tracker.decimals,
+        messages=tracker.messages,
+        predicted=tracker.predicted,
         nodes=[
-            _node(community, run, best.get(run), last_rise.get(run, 0), is_current=run in current)
-            for run in sorted(community.lives, key=lambda run: community.ids[run])
+            _node(tracker, run, best.get(run), last_rise.get(run, 0), is_current=run in current)
+            for run in sorted(tracker.lives, key=lambda run: tracker.ids[run])
         ],
         observers=[
-            ObserverState(*community.ids[run], _replicas(community, presumed[run], time))
-            for run in sorted(presumed, key=lambda run: community.ids[run][:2])
+            ObserverState(*tracker.ids[run], _replicas(tracker, presumed[run], time))
+            for run in sorted(presumed, key=lambda run: tracker.ids[run][:2])
         ],
     )
 
 
-def _presume(community: Community, observer: Observer) -> PresumedReplicas:
+def _presume(tracker: Tracker, observer: Observer) -> PresumedReplicas:
     """Return the replicas that an observer has if it has read the messages in its inbox. Do not change the observer."""
     last = observer.last_digest_at
-    latest = last + _SILENT_ROUNDS * community.interval if community.interval else community.time
+    latest = last + _SILENT_ROUNDS * tracker.interval if tracker.interval else tracker.time
     waiting = [message for message in observer.inbox.waiting if message.read_at or last <= message.time <= latest]
     if not waiting:
         return PresumedReplicas(observer, observer.replicas, observer.gaps, set())
@@ -173,34 +173,34 @@ def _presume(community: Community, observer: Observer) -> PresumedReplicas:
     trial.forgotten = dict(observer.forgotten)
     unproven: set[int] = set()
     for message in waiting:
-        if message.cluster_id == community.cluster_id:
+        if message.cluster_id == tracker.cluster_id:
             if message.digest is not None and not message.read_at:
                 unproven.update(trial.replicas.missing_subjects(message.digest))
-            for subject, _, kind, _, _ in trial.read_message(message, community.detector):
+            for subject, _, kind, _, _ in trial.read_message(message, tracker.detector):
                 if kind in ("apply", "reset") and not message.read_at:
                     unproven.add(subject)
     return PresumedReplicas(observer, trial.replicas, trial.gaps, unproven)
 
 
-def _replicas(community: Community, presumed: PresumedReplicas, time: int) -> list[ReplicaState]:
+def _replicas(tracker: Tracker, presumed: PresumedReplicas, time: int) -> list[ReplicaState]:
     """Return the ``presumed`` replicas of an observer, with its verdicts if it still sends digests at ``time``."""
     observer, replicas, gaps, unproven = presumed
-    windows = observer.windows if community.still_speaks(observer, time) else {}
+    windows = observer.windows if tracker.still_speaks(observer, time) else {}
     found = []
-    for subject in sorted(replicas, key=lambda run: community.ids[run][:2]):
+    for subject in sorted(replicas, key=lambda run: tracker.ids[run][:2]):
         window, is_dropped = windows.get(subject), subject in observer.dropped
         alive = phi = None
         if subject == observer.run:
             alive = True
         elif window is not None and window.alive is not None:
-            phi = window.phi(time, community.detector)
+            phi = window.phi(time, tracker.detector)
             # a dropped subject is dead until the observer forgets it, and that time must be known
-            if not is_dropped or (community.dead_grace and window.judged_dead):
+            if not is_dropped or (tracker.dead_grace and window.judged_dead):
                 alive = window.alive
-        key_values, unknown = _contents(community, subject, replicas[subject], gaps.get(subject, NO_GAPS))
+        key_values, unknown = _contents(tracker, subject, replicas[subject], gaps.get(subject, NO_GAPS))
         found.append(
             ReplicaState(
-                *community.ids[subject],
+                *tracker.ids[subject],
                 *replicas[subject],
                 alive=alive,
                 phi=phi,
@@ -213,11 +213,9 @@ def _replicas(community: Community, presumed: PresumedReplicas, time: int) -> li
     return found
 
 
-def _contents(
-    community: Community, subject: int, numbers: Numbers, gaps: Gaps
-) -> tuple[dict[str, KeyValueState], Ranges]:
+def _contents(tracker: Tracker, subject: int, numbers: Numbers, gaps: Gaps) -> tuple[dict[str, KeyValueState], Ranges]:
     """Return the key-values of a replica by key, and the ranges of versions whose key-values are unknown."""
-    history = community.histories.get(subject) or History()
+    history = tracker.histories.get(subject) or History()
     _, gc_version, max_version = numbers
     gaps = gaps._replace(unknown=history.unknown(gaps.unknown, max_version))
     key_values = {
@@ -227,22 +225,20 @@ def _contents(
     return key_values, gaps.unknown
 
 
-def _node(
-    community: Community, run: int, best: PresumedReplicas | None, last_rise: int, *, is_current: bool
-) -> NodeState:
+def _node(tracker: Tracker, run: int, best: PresumedReplicas | None, last_rise: int, *, is_current: bool) -> NodeState:
     """Return the state of a run, as the ``best`` informed observer has it: the run itself, if it sent a digest.
 
     ``last_rise`` is when an observer last read a higher heartbeat of the run.
     """
-    life, observer = community.lives[run], community.observers.get(run)
+    life, observer = tracker.lives[run], tracker.observers.get(run)
     numbers, gaps = (best.replicas[run], best.gaps.get(run, NO_GAPS)) if best else ((0, 0, 0), NO_GAPS)
-    key_values, unknown = _contents(community, run, numbers, gaps)
+    key_values, unknown = _contents(tracker, run, numbers, gaps)
     rate = None
     first_time, first_heartbeat = life.first_statement or (0, 0)
     if life.first_statement and observer and observer.last_digest_at > first_time:
         rate = (observer.heartbeat - first_heartbeat) * SECOND / (observer.last_digest_at - first_time)
     return NodeState(
-        *community.ids[run],
+        *tracker.ids[run],
         "current" if is_current else "earlier",
         *numbers,
         complete=best is not None and not unknown,
@@ -251,6 +247,6 @@ def _node(
         last_seen=max(life.last_seen, last_rise),
         last_spoke=life.last_spoke,
         heartbeat_rate=rate,
-        stuck=community.troubles.is_stuck(run),
+        stuck=tracker.troubles.is_stuck(run),
         rules=shown(observer.possible_rules) if observer else None,
     )

@@ -21,7 +21,7 @@ SILENT_ROUNDS = 5
 
 
 Emit = Callable[..., None]
-"""The method ``Community.emit``, which adds an event to those of its cluster."""
+"""The method ``Tracker.emit``, which adds an event to those of its cluster."""
 
 
 class Troubles:

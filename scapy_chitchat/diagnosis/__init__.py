@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Find out what is wrong with a cluster: many events become a few problems.
 
-facts.py keeps the facts from which problems follow, and kinds.py lists the functions that find them. missing.py finds
+facts.py keeps the facts from which problems follow, and finders.py lists the functions that find them. missing.py finds
 nodes that others do not hear, links.py finds messages that are lost or late between living nodes.
 """
 
@@ -12,10 +12,10 @@ from collections.abc import Iterator
 import msgspec
 
 from scapy_chitchat.cluster import Cluster, Event
-from scapy_chitchat.cluster.reach import Reach
+from scapy_chitchat.cluster.reachability import Reach
 from scapy_chitchat.deprecated import ProblemsInFigures
 from scapy_chitchat.diagnosis.facts import ClusterFacts, KeptEvents
-from scapy_chitchat.diagnosis.kinds import problems
+from scapy_chitchat.diagnosis.finders import problems
 from scapy_chitchat.diagnosis.problem import CHECKS, KINDS, SEVERITIES, Problem, ProblemKind, Severity, order
 
 __all__ = ["KINDS", "SEVERITIES", "Diagnosis", "Problem", "ProblemKind", "Severity"]

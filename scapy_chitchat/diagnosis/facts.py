@@ -9,7 +9,7 @@ from typing import NamedTuple
 import msgspec
 
 from scapy_chitchat.cluster import Event
-from scapy_chitchat.cluster.reach import Reach
+from scapy_chitchat.cluster.reachability import Reach
 
 Run = tuple[str, int]
 """The node_id and generation_id of a run."""

@@ -15,9 +15,9 @@ from statistics import median_low
 from typing import NamedTuple
 
 from scapy_chitchat.cluster import PairCoverage
+from scapy_chitchat.cluster.exchanges import MOST_LOSSES, STALL, Loss
 from scapy_chitchat.cluster.liveness import MILLISECOND, SECOND
-from scapy_chitchat.cluster.pairs import MOST_LOSSES, STALL, Loss
-from scapy_chitchat.cluster.reach import LEAST_ANSWERS, Link
+from scapy_chitchat.cluster.reachability import LEAST_ANSWERS, Link
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.problem import Problem, names, only, short, side
 from scapy_chitchat.net.text import counted
@@ -91,8 +91,8 @@ def _unexplained(link: Link, facts: ClusterFacts) -> list[Loss]:
 def _is_unread_version(lossy: Link) -> bool:
     """Return whether the receiver on a lossy link cannot read protocol V1: it answers all requests but Syns of V1."""
     unread = sum(loss.version > 0 and loss.kind == "Syn" for loss in lossy.losses)
-    questions = lossy.questions
-    return unread >= _NEARLY_ALL * len(lossy.losses) and questions.answered > questions.syns and not questions.v1_syns
+    requests = lossy.requests
+    return unread >= _NEARLY_ALL * len(lossy.losses) and requests.answered > requests.syns and not requests.v1_syns
 
 
 def _ignored(lossy: Sequence[Link]) -> Problem:
@@ -184,7 +184,7 @@ def _lossiness(links: Sequence[Link], now: int) -> Lossiness:
     times = sorted(loss.time for link in links for loss in link.losses)
     first, last = times[len(times) // 20], times[-1 - len(times) // 20]
     # of a link that lost many, the earlier losses are forgotten
-    first = max([first, *(link.losses[0].time for link in links if len(link.questions.losses) == MOST_LOSSES)])
+    first = max([first, *(link.losses[0].time for link in links if len(link.requests.losses) == MOST_LOSSES)])
     lost = asked = 0
     for link in links:
         within = [loss for loss in link.losses if first <= loss.time <= last]
@@ -195,7 +195,7 @@ def _lossiness(links: Sequence[Link], now: int) -> Lossiness:
             lost, asked = lost - 1, asked - 1
             asked += within[-1].answered - within[0].answered
         else:
-            asked += round(link.questions.answered * (last - first) / max(SECOND, now - link.since))
+            asked += round(link.requests.answered * (last - first) / max(SECOND, now - link.since))
     return Lossiness(lost, asked, first, last)
 
 
@@ -284,7 +284,7 @@ def _too_large(facts: ClusterFacts) -> Problem | None:
     for end in ("source", "destination"):
         by_node: defaultdict[str, list[Link]] = defaultdict(list)
         for link in facts.reach.links:
-            if link.questions.total_large and not _outages(link, facts):
+            if link.requests.total_large and not _outages(link, facts):
                 by_node[getattr(link, end)].append(link)
         by_end.append({node_id: blocked for node_id, links in by_node.items() if (blocked := _blocked(links))})
     from_nodes, to_nodes = by_end
@@ -299,26 +299,26 @@ def _too_large(facts: ClusterFacts) -> Problem | None:
         kind="lossy",
         severity="warning",
         nodes=nodes,
-        since=min(link.questions.blocked_during[0] for link in links),
+        since=min(link.requests.blocked_during[0] for link in links),
         text=f"Large messages {'from' if is_from else 'to'} {names(nodes)} are {fate}",
         evidence=[
             f"{_way(link)}: of the last large requests, {each['lost']:,} unanswered, {each['late']:,} answered late"
             for link in links
-            if (each := link.questions.blocked)
+            if (each := link.requests.blocked)
         ],
         next=f"timeline --kind unanswered,not-read{only(nodes)}",
     )
 
 
 def _count_blocked(links: Iterable[Link]) -> Counter[str]:
-    return sum((link.questions.blocked for link in links if link.questions.blocked), Counter())
+    return sum((link.requests.blocked for link in links if link.requests.blocked), Counter())
 
 
 def _blocked(links: Sequence[Link]) -> list[Link]:
     """Return the links on which only small requests are answered promptly, since any of them passed a large one."""
-    passed_at = max(link.questions.prompt_large_at for link in links)
-    found = [link for link in links if link.questions.blocked and link.questions.blocked_during[0] > passed_at]
-    count, times = _count_blocked(found), [time for link in found for time in link.questions.blocked_during]
+    passed_at = max(link.requests.prompt_large_at for link in links)
+    found = [link for link in links if link.requests.blocked and link.requests.blocked_during[0] > passed_at]
+    count, times = _count_blocked(found), [time for link in found for time in link.requests.blocked_during]
     is_enough = count["lost"] + count["late"] >= (_LEAST_LARGE if count["prompt"] == count["small"] else _LEAST_LOST)
     is_lasting = is_enough and max(times) - min(times) >= _LEAST_LENGTH
     return found if is_lasting and 2 * count["prompt"] > count["small"] else []
@@ -331,7 +331,7 @@ def _way(link: Link) -> str:
 def _evidence(lossy: Iterable[Link]) -> list[str]:
     """Return a sentence for each lossy link: how many requests have an answer, and how many have none."""
     return [
-        f"{_way(link)}: {counted(len(link.losses), 'request')} unanswered, {link.questions.answered:,} answered"
+        f"{_way(link)}: {counted(len(link.losses), 'request')} unanswered, {link.requests.answered:,} answered"
         for link in lossy
     ]
 
@@ -373,10 +373,10 @@ def _stalls(facts: ClusterFacts, busy: set[str]) -> Iterator[Problem]:
     for nodes, group, is_to_blame in _grouped(
         [link for link in links if _late_share([link]) > _LEAST_SHARE / 2], links
     ):
-        share, times = _late_share(group), [time for link in group for time in link.questions.late_during]
+        share, times = _late_share(group), [time for link in group for time in link.requests.late_during]
         # if the other links are late, too, the capturing host may be busy
         least_share = max(_LEAST_SHARE, 2 * _late_share([link for link in links if link.ends.isdisjoint(nodes)]))
-        is_often = sum(link.questions.late for link in group) >= _LEAST_LOST and least_share <= share < _NEARLY_ALL
+        is_often = sum(link.requests.late for link in group) >= _LEAST_LOST and least_share <= share < _NEARLY_ALL
         if not is_often or max(times) - min(times) < _LEAST_LENGTH:
             continue
         ends = {name for link in group for name in link.ends}
@@ -391,14 +391,14 @@ def _stalls(facts: ClusterFacts, busy: set[str]) -> Iterator[Problem]:
             until=max(times) if facts.now - max(times) > _STALLS_OVER_AFTER else None,
             text=f"{place} has stalled in bursts: {share:.0%} of the answers took over {STALL // MILLISECOND} ms.",
             evidence=[
-                f"{_way(link)}: {link.questions.late:,} of {link.questions.answered:,} answers late" for link in group
+                f"{_way(link)}: {link.requests.late:,} of {link.requests.answered:,} answers late" for link in group
             ],
             next=f"read --from {shlex.quote(accused[0])}",
         )
 
 
 def _late_share(links: Sequence[Link]) -> float:
-    return sum(link.questions.late for link in links) / max(1, sum(link.questions.answered for link in links))
+    return sum(link.requests.late for link in links) / max(1, sum(link.requests.answered for link in links))
 
 
 class Slow(NamedTuple):

@@ -14,10 +14,10 @@ from typing import TypeVar
 
 from msgspec import structs
 
+from scapy_chitchat.cluster.lifetimes import Absence
 from scapy_chitchat.cluster.liveness import SECOND
 from scapy_chitchat.cluster.outages import Split
-from scapy_chitchat.cluster.owners import Absence
-from scapy_chitchat.cluster.reach import Loner
+from scapy_chitchat.cluster.reachability import Loner
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.problem import (
     OFTEN,

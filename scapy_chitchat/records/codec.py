@@ -2,7 +2,7 @@
 """Messages as plain records, and back.
 
 ``decode`` accepts what a chitchat 0.13 node accepts, within the limits of protocol.py. It knows only what nodes send.
-If it fails, careful.py reads the message again and finds the wrong byte and the reason.
+If it fails, errors.py reads the message again and finds the wrong byte and the reason.
 """
 
 from __future__ import annotations
@@ -198,7 +198,7 @@ def decode_whole(data: Any, limit: int = STREAM_LIMIT) -> Decoded:
     try:
         version, kind, cluster_id, digest, delta, end, streams = read_message(data, limit, _read_digest, operations)
     except _UNUSABLE:
-        from scapy_chitchat.records.careful import why_refused
+        from scapy_chitchat.records.errors import why_refused
 
         if not isinstance(data, bytes):
             return decode_whole(message_bytes(message_layer(data)), limit)
@@ -263,7 +263,7 @@ def item_bytes(item: Any) -> bytes:
     try:
         return _entry_bytes(item) if type(item) is NodeDigest else _operation_bytes(item)
     except _UNUSABLE as error:
-        from scapy_chitchat.records.careful import why_unwritable
+        from scapy_chitchat.records.errors import why_unwritable
 
         raise ValueError(why_unwritable(item) or str(error)) from None
 
@@ -282,6 +282,6 @@ def encode(message: Message) -> bytes:
             parts += [items.u16_bytes(len(cluster_id)), cluster_id]
         return b"".join(parts)
     except _UNUSABLE as error:
-        from scapy_chitchat.records.careful import why_unencodable
+        from scapy_chitchat.records.errors import why_unencodable
 
         raise ValueError(why_unencodable(message) or str(error)) from None

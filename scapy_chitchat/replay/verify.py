@@ -7,8 +7,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
 from scapy_chitchat.net.text import counted, printable
+from scapy_chitchat.node.answers import ToldMember
 from scapy_chitchat.node.members import KeyValue
-from scapy_chitchat.node.told import ToldMember
 from scapy_chitchat.records.classes import KeyValueOp, Syn
 from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.records.identity import ChitchatId, id_of

@@ -16,6 +16,8 @@ from scapy_chitchat.cluster import ClusterState, NodeState, Step
 from scapy_chitchat.diagnosis import Problem, ProblemKind
 from scapy_chitchat.diagnosis.problem import short
 from scapy_chitchat.diagnosis.views import WHY_BEHIND, Views
+from scapy_chitchat.formatting.events import when
+from scapy_chitchat.formatting.moments import Clock, Place
 from scapy_chitchat.net.text import short_names
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.report.bins import Bins
@@ -25,8 +27,6 @@ from scapy_chitchat.report.spreading import EDGES, ChangeTimes
 from scapy_chitchat.report.texts import SHORT_NAME, Names
 from scapy_chitchat.report.traffic import TYPES, DigestSize
 from scapy_chitchat.wire.protocol import DIGEST_PANICS_ABOVE
-from scapy_chitchat.words.events import when
-from scapy_chitchat.words.moments import Clock, Place
 
 MOST_SIDE = 300
 """The most observers, and the most subjects, of a matrix."""

@@ -21,12 +21,12 @@ from plotly.offline import get_plotlyjs
 from scapy_chitchat.cluster import ClusterState, Estimates, Step
 from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.diagnosis.problem import short
+from scapy_chitchat.formatting.moments import Clock, date_text
+from scapy_chitchat.formatting.nodes import confidence, doubts, guesses
 from scapy_chitchat.net.text import counted
 from scapy_chitchat.report import texts
 from scapy_chitchat.report.charts import Charts, charts
 from scapy_chitchat.report.collect import Collected, Collector
-from scapy_chitchat.words.moments import Clock, date_text
-from scapy_chitchat.words.nodes import confidence, doubts, guesses
 
 
 @dataclass

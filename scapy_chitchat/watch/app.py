@@ -16,12 +16,12 @@ from textual.binding import Binding
 
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.cluster import ClusterState
+from scapy_chitchat.formatting.moments import SECOND, Clock, Zone
 from scapy_chitchat.net.text import printable, without_middle
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.watch.rows import EventRows
 from scapy_chitchat.watch.screens import Help, OneNode, Overview, Peers, Problems, TableScreen
 from scapy_chitchat.watch.watcher import Snapshot, Watcher
-from scapy_chitchat.words.moments import SECOND, Clock, Zone
 
 EVERY = 0.25
 """The seconds between two requests for a snapshot."""

@@ -16,14 +16,14 @@ from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import ClusterState, NodeState, Step
 from scapy_chitchat.diagnosis import SEVERITIES, Problem, Severity
 from scapy_chitchat.diagnosis.views import WHY_BEHIND
+from scapy_chitchat.formatting.events import STYLES, together, when
+from scapy_chitchat.formatting.moments import Clock
+from scapy_chitchat.formatting.nodes import ViewsInWords, key_count, run_text
 from scapy_chitchat.net.text import printable, short_names, without_middle
 from scapy_chitchat.records.classes import Ack, Syn, SynAck
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.watch.log import Entry
 from scapy_chitchat.wire.protocol import MessageType
-from scapy_chitchat.words.events import STYLES, together, when
-from scapy_chitchat.words.moments import Clock
-from scapy_chitchat.words.nodes import ViewsInWords, key_count, run_text
 
 COLUMNS = {
     "members": (

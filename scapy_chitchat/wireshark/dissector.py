@@ -26,10 +26,10 @@ from scapy_chitchat.wireshark.tables import Layer, Tables
 COMMAND = "scapy-chitchat wireshark generate"
 """The command that writes the dissector."""
 
-LUA = ("protocol", "zstd", "known", "runtime", "stream", "layers", "dissector")
+LUA = ("protocol", "zstd", "cache", "runtime", "stream", "layers", "dissector")
 """The parts in Lua that every protocol has."""
 CHITCHAT_LUA = (
-    *("protocol", "zstd", "tables", "known", "runtime", "stream", "names", "checks", "layers", "computed"),
+    *("protocol", "zstd", "tables", "cache", "runtime", "stream", "names", "checks", "layers", "computed"),
     *("summary", "conversation", "older", "statistics", "dissector"),
 )
 """The parts in Lua of the dissector for chitchat."""

@@ -13,12 +13,12 @@ import pytest
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CapturedMessage, Counters
-from tests.live import sniffing, tcpdump
-from tests.record import OUTER, beside, network, record, settled
-from tests.recording.recorder import Recorder
-from tests.recording.scenarios import TUNNELLED
 from tests.support.namespaces import TUNNEL, NoNamespaces
 from tests.support.peers import PATIENCE, why_no_peer
+from tools.live import sniffing, tcpdump
+from tools.record import OUTER, beside, network, record, settled
+from tools.recording.recorder import Recorder
+from tools.recording.scenarios import TUNNELLED
 
 pytestmark = pytest.mark.long  # real nodes in a tunnel for seconds
 

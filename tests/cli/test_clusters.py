@@ -18,10 +18,10 @@ import pytest
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.cli.timeline import KINDS
+from scapy_chitchat.formatting.events import SENTENCES
+from scapy_chitchat.formatting.moments import parse_moment
 from scapy_chitchat.records.classes import BadCluster, NodeDigest, Syn
 from scapy_chitchat.records.codec import encode
-from scapy_chitchat.words.events import SENTENCES
-from scapy_chitchat.words.moments import parse_moment
 from tests.cli.test_cli import COMMAND, FAULTS, THREE, run
 from tests.support import PCAPS, ROOT
 

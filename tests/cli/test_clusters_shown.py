@@ -22,10 +22,10 @@ from hypothesis import strategies as st
 from scapy_chitchat import Cluster, read_messages
 from scapy_chitchat.cli.application import run as run_here
 from scapy_chitchat.cluster import Coverage
+from scapy_chitchat.formatting.nodes import gaps, lacks
 from scapy_chitchat.net.text import printable, short_names
 from scapy_chitchat.records.classes import Ack, KeyValueOp, Message, NodeDigest, NodeOp, Syn, SynAck
 from scapy_chitchat.records.codec import encode
-from scapy_chitchat.words.nodes import gaps, lacks
 from tests.cli.test_cli import COMMAND, THREE, run
 from tests.cli.test_clusters import objects, pcap
 from tests.support import PCAPS

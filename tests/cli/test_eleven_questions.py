@@ -14,10 +14,10 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from tests import questions
 from tests.cli.test_cli import run
 from tests.support import PCAPS, ROOT
 from tests.support.truth import Change, Run, Truth, View, read_truth
+from tools import examples as questions
 
 pytestmark = pytest.mark.long  # each answer is a run of a command on the whole story
 
@@ -34,7 +34,7 @@ BLOCKS = [block for page in questions.PAGES for block in questions.blocks(page.r
 
 @pytest.mark.parametrize("block", BLOCKS, ids=lambda block: block.splitlines()[1][2:70])
 def test_a_page_shows_what_its_commands_print(block: str) -> None:
-    assert questions.renewed(block) == block, "run python -m tests.questions"
+    assert questions.renewed(block) == block, "run python -m tools.examples"
 
 
 def test_the_pages_have_such_blocks() -> None:

@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.live import PROGRAM
 from tests.support import PCAPS
 from tests.support.peers import PATIENCE
+from tools.live import PROGRAM
 
 
 @pytest.mark.parametrize(("command", "way"), [("report", signal.SIGTERM), ("export", signal.SIGHUP)])

@@ -27,13 +27,13 @@ from scapy_chitchat import (
 )
 from scapy_chitchat.capture import CaptureError, CaptureFile
 from scapy_chitchat.capture.live import Interface
-from tests import live
 from tests.cli.sniffed import ACK, BEGINS, SYN, lines_of, needs_root, send
-from tests.live import PROGRAM, SNIFF, sniffing, tcpdump
 from tests.support.hostile import dense_ack
 from tests.support.namespaces import linked, put_on_wire
 from tests.support.peers import PATIENCE, eventually, free_port, why_no_peer
 from tests.support.tools import needs
+from tools import live
+from tools.live import PROGRAM, SNIFF, sniffing, tcpdump
 
 NO_PEER = why_no_peer()
 

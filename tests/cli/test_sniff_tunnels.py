@@ -18,10 +18,10 @@ from scapy.packet import Raw
 from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.capture.live import udp_filter
 from tests.cli.sniffed import SYN, lines_of
-from tests.live import sniffing
 from tests.support.namespaces import linked, put_on_wire
 from tests.support.peers import PATIENCE
 from tests.support.wrapped import inner4, mac, tunnels
+from tools.live import sniffing
 
 FAULTS = Path(__file__).parents[1] / "capture" / "faults"
 

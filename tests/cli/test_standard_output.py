@@ -12,8 +12,8 @@ import sys
 import pytest
 
 from scapy_chitchat import read_messages
-from tests.live import PROGRAM
 from tests.support import PCAPS
+from tools.live import PROGRAM
 
 THREE = PCAPS / "v0-three-nodes.pcap"
 COMMAND = [sys.executable, "-c", PROGRAM]

@@ -11,10 +11,10 @@ from msgspec.structs import replace
 
 from scapy_chitchat.cli.state import StateOptions, StateTables, narrowed
 from scapy_chitchat.cluster import ClusterState
+from scapy_chitchat.formatting.moments import Clock
+from scapy_chitchat.formatting.nodes import ViewsInWords
 from scapy_chitchat.records.classes import Ack, Syn, SynAck
 from scapy_chitchat.records.codec import encode
-from scapy_chitchat.words.moments import Clock
-from scapy_chitchat.words.nodes import ViewsInWords
 from tests.cli.test_clusters import pcap
 from tests.cluster.telling import A, B, C, Who, delta, digest, introduced, kv
 from tests.support.commands import run

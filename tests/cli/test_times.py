@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 from scapy.layers.inet import IP, UDP
 
+from scapy_chitchat.formatting.moments import SECOND, TimeRange, parse_moment
 from scapy_chitchat.records.classes import Syn
 from scapy_chitchat.records.codec import encode
-from scapy_chitchat.words.moments import SECOND, TimeRange, parse_moment
 from tests.support import PCAPS
 from tests.support.commands import run
 

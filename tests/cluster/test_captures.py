@@ -96,12 +96,12 @@ def test_feeding_again_holds_no_more() -> None:
             later = message.datagram.time + turn * 3600 * 10**message.datagram.decimals
             message.datagram = message.datagram._replace(time=later)
             cluster.feed(message)
-        (community,) = cluster._communities.values()
+        (tracker,) = cluster._trackers.values()
         held.append(
             (
                 len(cluster._roster),
-                sum(len(each.versions) for each in community.histories.values()),
-                sum(len(each.replicas) for each in community.observers.values()),
+                sum(len(each.versions) for each in tracker.histories.values()),
+                sum(len(each.replicas) for each in tracker.observers.values()),
             )
         )
     assert held[1:] == held[:1] * 3

@@ -104,8 +104,8 @@ def test_memory_does_not_grow_with_the_versions_of_a_key() -> None:
         told.syn_ack(B, A, {A: (heartbeat, 0, version - 1), B: (heard, 0, 0)})
         told.ack(A, B, (A, 0, version - 1, [kv("k", version)]))
         heard += 1
-    (community,) = told.cluster._communities.values()
-    (made,) = community.histories.values()
+    (tracker,) = told.cluster._trackers.values()
+    (made,) = tracker.histories.values()
     assert len(made.versions) < 200
     assert told.keys(B, A)["k"][:2] == ("v", 999)
 

@@ -8,15 +8,15 @@ import json
 import pytest
 
 from scapy_chitchat.cluster import Settings
-from scapy_chitchat.cluster.community import Community
 from scapy_chitchat.cluster.contents import ReadSection
 from scapy_chitchat.cluster.estimates import Samples, roundest
+from scapy_chitchat.cluster.exchanges import Pair
 from scapy_chitchat.cluster.history import History
 from scapy_chitchat.cluster.inbox import MOST_BYTES, Inbox
 from scapy_chitchat.cluster.liveness import MILLISECOND, SECOND, DetectorSettings, Window
-from scapy_chitchat.cluster.pairs import Pair
+from scapy_chitchat.cluster.peers import Peer
 from scapy_chitchat.cluster.replicas import Replicas
-from scapy_chitchat.cluster.speakers import Speaker
+from scapy_chitchat.cluster.tracker import Tracker
 from scapy_chitchat.cluster.troubles import Troubles
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
@@ -27,12 +27,12 @@ from tests.cluster.test_parts import delivered
 def answered(pair: Pair, *answers: tuple[int, int]) -> None:
     """Let Syns be answered: when each was sent, and how long it took, in milliseconds."""
     for heartbeat, (sent, took) in enumerate(answers, start=1):
-        pair.open_questions.append(delivered(sent * MILLISECOND, "Syn", heartbeat=heartbeat))
+        pair.open_requests.append(delivered(sent * MILLISECOND, "Syn", heartbeat=heartbeat))
         assert pair.match_syn(heartbeat, (sent + took) * MILLISECOND) is not None
 
 
 def pair() -> Pair:
-    return Pair(Speaker("127.0.0.1:7280", ""), Speaker("127.0.0.2:7280", ""))
+    return Pair(Peer("127.0.0.1:7280", ""), Peer("127.0.0.2:7280", ""))
 
 
 @pytest.mark.parametrize(("answers", "delay"), [(4, 0), (5, 20)])
@@ -184,7 +184,7 @@ def test_the_addresses_of_forgotten_runs_are_forgotten() -> None:
     told.wait(2 * 3600 * 1000)
     told.syn(C, A, {C: (2, 0, 0)})
     told.cluster.forget(told.now - SECOND)
-    assert len(told.cluster._speakers) == 1
+    assert len(told.cluster._peers) == 1
 
 
 def test_a_state_can_be_asked_for_at_a_later_time() -> None:
@@ -262,13 +262,13 @@ def test_who_said_nothing_for_long_is_no_observer() -> None:
 
 def test_old_versions_are_looked_for_when_there_are_twice_as_many(monkeypatch: pytest.MonkeyPatch) -> None:
     sizes: list[int] = []
-    tidy = Community.tidy
+    tidy = Tracker.tidy
 
-    def counted(self: Community, subject: int, history: History) -> None:
+    def counted(self: Tracker, subject: int, history: History) -> None:
         sizes.append(len(history.order))
         tidy(self, subject, history)
 
-    monkeypatch.setattr(Community, "tidy", counted)
+    monkeypatch.setattr(Tracker, "tidy", counted)
     told = introduced()
     for version in range(2, 140):
         told.ack(A, B, (A, 0, version - 1, [kv("k", version)]))
@@ -277,18 +277,18 @@ def test_old_versions_are_looked_for_when_there_are_twice_as_many(monkeypatch: p
 
 def test_an_answer_that_may_be_to_another_message_is_not_measured() -> None:
     unsure = pair()
-    unsure.open_questions.append(delivered(MILLISECOND, "Syn", heartbeat=5))
+    unsure.open_requests.append(delivered(MILLISECOND, "Syn", heartbeat=5))
     assert unsure.match_syn(7, 30 * MILLISECOND) is not None
     assert not unsure.response_times
 
 
-def test_questions_without_an_answer_are_forgotten_after_two_minutes() -> None:
+def test_requests_without_an_answer_are_forgotten_after_two_minutes() -> None:
     told = introduced()
     told.syn(A, B, {A: (9, 0, 1)})
     told.wait(121_000)
     told.syn(C, A, {C: (2, 0, 0)})
     told.cluster.forget(0)
-    assert [len(each.open_questions) for each in told.cluster._speakers._pairs.values() if each.open_questions] == [1]
+    assert [len(each.open_requests) for each in told.cluster._peers._pairs.values() if each.open_requests] == [1]
 
 
 def test_the_defaults_are_those_of_the_crate() -> None:
@@ -300,7 +300,7 @@ def test_the_defaults_are_those_of_the_crate() -> None:
 def test_a_digest_near_the_limit_is_told_of_once(size: int, events: int) -> None:
     said: list[object] = []
     troubles = Troubles([ChitchatId("n1", 1, "")], lambda *_, **more: said.append(more))
-    digest = introduced().cluster._communities["c"].observers[0].last_digest
+    digest = introduced().cluster._trackers["c"].observers[0].last_digest
     for _ in range(2):
         troubles.check_digest(0, digest, size)
     assert len(said) == events

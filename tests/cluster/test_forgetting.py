@@ -112,4 +112,4 @@ def test_a_dead_node_that_others_still_name_keeps_no_replicas() -> None:
     (state,) = told.cluster.at()
     assert [each.node_id for each in state.observers] == ["n1"]
     assert [each.node_id for each in state.nodes] == ["n1", "n2"]
-    assert len(told.cluster._speakers.at("127.0.0.2", 7280).inbox.waiting) == 0, "nobody reads it any more"
+    assert len(told.cluster._peers.at("127.0.0.2", 7280).inbox.waiting) == 0, "nobody reads it any more"

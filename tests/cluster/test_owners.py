@@ -13,12 +13,12 @@ def runs(told: Telling) -> dict[tuple[str, int], str]:
     return {(node.node_id, node.generation_id): node.run for node in told.cluster.at()[0].nodes}
 
 
-def gossip(told: Telling, seconds: int, *speakers: Who, since: int = 10) -> None:
+def gossip(told: Telling, seconds: int, *peers: Who, since: int = 10) -> None:
     """Let these nodes have a round in each second, in which all hear of all."""
     for second in range(seconds):
         told.wait(1000)
-        for speaker in speakers:
-            told.syn(speaker, C, dict.fromkeys(speakers, (since + 2 * second, 0, 0)))
+        for peer in peers:
+            told.syn(peer, C, dict.fromkeys(peers, (since + 2 * second, 0, 0)))
 
 
 @pytest.mark.parametrize("generation", [5, 0])
@@ -32,7 +32,7 @@ def test_a_run_that_speaks_where_another_spoke_is_a_restart(generation: int) -> 
     assert told.of("contradiction") == []
 
 
-def test_a_restarted_node_stays_the_speaker_when_it_hears_of_its_earlier_run() -> None:
+def test_a_restarted_node_stays_the_peer_when_it_hears_of_its_earlier_run() -> None:
     told = introduced()
     again = Who(1, generation=0)
     told.syn(again, B, {again: (2, 0, 0)})

@@ -7,12 +7,12 @@ from typing import Any
 import pytest
 
 from scapy_chitchat.cluster.contents import ReadSection
+from scapy_chitchat.cluster.exchanges import Pair
 from scapy_chitchat.cluster.history import History
 from scapy_chitchat.cluster.inbox import MOST_BYTES, Delivered, Inbox
+from scapy_chitchat.cluster.lifetimes import Owners
 from scapy_chitchat.cluster.liveness import SECOND
-from scapy_chitchat.cluster.owners import Owners
-from scapy_chitchat.cluster.pairs import Pair
-from scapy_chitchat.cluster.speakers import Speaker
+from scapy_chitchat.cluster.peers import Peer
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
 
@@ -32,9 +32,9 @@ def test_a_socket_has_room_again_for_as_much_as_was_read(left: int) -> None:
 
 
 def test_a_higher_heartbeat_answers_the_latest_syn_below_it() -> None:
-    pair = Pair(Speaker("127.0.0.1:7280", ""), Speaker("127.0.0.2:7280", ""))
+    pair = Pair(Peer("127.0.0.1:7280", ""), Peer("127.0.0.2:7280", ""))
     syns = [delivered(time, "Syn", heartbeat=time) for time in (5, 7, 11)]
-    pair.open_questions.extend(syns)
+    pair.open_requests.extend(syns)
     assert pair.match_syn(9, 20) is syns[1]
 
 

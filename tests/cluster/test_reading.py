@@ -63,7 +63,7 @@ def test_a_datagram_that_others_overtook_is_read_later() -> None:
     assert told.of("not-read") == told.of("not-captured") == []
 
 
-def test_an_overtaken_question_without_an_answer_does_not_count_as_read() -> None:
+def test_an_overtaken_request_without_an_answer_does_not_count_as_read() -> None:
     told = introduced()
     told.syn(C, B, {C: (2, 0, 0)})
     told.syn(A, B, {A: (4, 0, 1), B: (3, 0, 0)})

@@ -60,7 +60,7 @@ def test_loopback_behind_address_translation_is_reached() -> None:
     assert not told.of("odd-address")
 
 
-def test_behind_address_translation_the_speaker_is_the_entry_that_rises() -> None:
+def test_behind_address_translation_the_peer_is_the_entry_that_rises() -> None:
     told = introduced()
     mover = Who(7, advertised="10.0.0.7:7280")
     for turn in range(3):

@@ -17,15 +17,15 @@ from scapy_chitchat import read_messages
 from scapy_chitchat.cli.state import StateOptions, StateTables
 from scapy_chitchat.cluster import Cluster
 from scapy_chitchat.diagnosis.problem import side
+from scapy_chitchat.formatting.moments import Clock
+from scapy_chitchat.formatting.nodes import key_count
 from scapy_chitchat.report.texts import member_rows
 from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.watcher import Snapshot
-from scapy_chitchat.words.moments import Clock
-from scapy_chitchat.words.nodes import key_count
 from tests.cli.test_cli import run
 from tests.diagnosis import CAPTURES
 from tests.support import PCAPS
-from tests.watch.pictures import watcher_of
+from tools.watch_pictures import watcher_of
 
 ITEM = re.compile(r'<li class="(\w+)"><b>\w+</b> (.*?) <a .*?<small>(.*?)</small>\s*<code>(.*?)</code>', re.DOTALL)
 

@@ -21,10 +21,10 @@ from scapy_chitchat.cli.problems import capture_words
 from tests.cli.sniffed import SYN, needs_root, send
 from tests.cli.test_cli import COMMAND, THREE, interrupt, run
 from tests.diagnosis import CAPTURES
-from tests.diagnosis.pictures import PICTURE
 from tests.support import PCAPS
 from tests.support.peers import free_port
-from tests.watch.pictures import text_in
+from tools.diagnose_picture import PICTURE
+from tools.watch_pictures import text_in
 
 STORY = PCAPS / "story.pcap.gz"
 SPLIT = CAPTURES / "one-dead-and-a-split.pcap.xz"
@@ -40,7 +40,7 @@ def test_the_answer_is_short_and_the_worst_stands_first() -> None:
     assert max(len(line) for line in lines if "scapy-chitchat" not in line) <= 100
     picture = "".join(text_in(PICTURE.read_text()).split())
     said = "".join(done.stdout.replace(str(STORY), "pcaps/story.pcap.gz").split())
-    assert picture.endswith(said), "python -m tests.diagnosis.pictures takes it anew"
+    assert picture.endswith(said), "python -m tools.diagnose_picture takes it anew"
 
 
 @pytest.mark.long

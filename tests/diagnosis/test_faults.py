@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Diagnose real clusters with network faults, and healthy ones during rollouts; most were captured on one host.
 
-The captures are parts of recordings by ``tests.record``; tests/recording/switched.py has the clusters.
+The captures are parts of recordings by ``tools.record``; tools/recording/switched.py has the clusters.
 """
 
 from __future__ import annotations

@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 from scapy_chitchat import Cluster, read_messages
+from scapy_chitchat.cluster.exchanges import Outcomes
 from scapy_chitchat.cluster.inbox import Delivered
 from scapy_chitchat.cluster.liveness import MILLISECOND, SECOND
-from scapy_chitchat.cluster.pairs import Outcomes
-from scapy_chitchat.cluster.reach import Link
+from scapy_chitchat.cluster.reachability import Link
 from scapy_chitchat.diagnosis import Diagnosis, Problem
 from scapy_chitchat.diagnosis.links import late, lost
 from tests.diagnosis import CAPTURES

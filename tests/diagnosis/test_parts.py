@@ -8,13 +8,13 @@ from typing import Any
 import pytest
 
 from scapy_chitchat.cluster import Event, Settings
+from scapy_chitchat.cluster.exchanges import Loss, Outcomes
+from scapy_chitchat.cluster.lifetimes import Absence
 from scapy_chitchat.cluster.liveness import SECOND
-from scapy_chitchat.cluster.owners import Absence
-from scapy_chitchat.cluster.pairs import Loss, Outcomes
-from scapy_chitchat.cluster.reach import Link, Reach
+from scapy_chitchat.cluster.reachability import Link, Reach
 from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.diagnosis.facts import ClusterFacts, EventSeries, KeptEvents
-from scapy_chitchat.diagnosis.kinds import behind
+from scapy_chitchat.diagnosis.finders import behind
 from scapy_chitchat.diagnosis.links import lost
 from scapy_chitchat.diagnosis.missing import missing
 from scapy_chitchat.diagnosis.problem import goes_on
@@ -130,12 +130,12 @@ def test_a_hundred_changes_a_second_are_many(changes: int, problems: int) -> Non
 
 def link(source: str, destination: str, lost_at: range, answered: int, version: int = 0) -> Link:
     """A way on which a Syn was lost in each of these seconds, while others were answered in between."""
-    questions = Outcomes()
-    questions.answered = answered
+    requests = Outcomes()
+    requests.answered = answered
     for number, second in enumerate(lost_at):
         before = answered * number // max(1, len(lost_at) - 1)
-        questions.add_loss(Loss(second * SECOND, "Syn", version, 1, before, number, is_unread=True))
-    return Link(source, destination, questions, list(questions.losses), 0, 99)
+        requests.add_loss(Loss(second * SECOND, "Syn", version, 1, before, number, is_unread=True))
+    return Link(source, destination, requests, list(requests.losses), 0, 99)
 
 
 def losses(*ways: Link, **more: object) -> list[Problem]:
@@ -168,7 +168,7 @@ def test_syns_that_only_old_nodes_ignore_are_of_another_version() -> None:
     unread = link("b", "c", range(70, 95), 40, version=1)
     (problem,) = losses(unread)
     assert (problem.kind, problem.nodes) == ("ignored", ["c"])
-    unread.questions.v1_syns = 1
+    unread.requests.v1_syns = 1
     assert [each.kind for each in losses(unread)] == ["lossy"], "it can read V1"
 
 

@@ -78,8 +78,8 @@ def test_a_split_ends_when_a_whole_side_has_been_removed() -> None:
     for event in cluster.events(messages):
         diagnosis.see(event)
     assert [each.kind for each in diagnosis.problems()] == ["split"]
-    community = cluster._communities["prod"]
+    tracker = cluster._trackers["prod"]
     for gone, left in (("indexer-1", 1), ("indexer-0", 0)):
-        community.owners.forget({run for run in community.lives if community.ids[run].node_id == gone})
-        community.outages.forget()
-        assert len(community.outages.splits) == left, "it lasts while both sides are there"
+        tracker.owners.forget({run for run in tracker.lives if tracker.ids[run].node_id == gone})
+        tracker.outages.forget()
+        assert len(tracker.outages.splits) == left, "it lasts while both sides are there"

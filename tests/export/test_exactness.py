@@ -15,9 +15,9 @@ from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.export.exporting import export
 from tests.capture.test_faults import FOLDER as FAULTS
 from tests.export.rows import lists_of, message_row, operation_rows, parsed, rows_of
-from tests.mutations import Mutator
 from tests.report.hostile import write_hostile
 from tests.support import PCAPS
+from tools.mutations import Mutator
 
 
 def check(capture: Path, folder: Path) -> tuple[int, int]:

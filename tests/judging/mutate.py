@@ -32,8 +32,8 @@ def lossy(messages: Messages, choice: Choice) -> list[CapturedMessage]:
     if kind == 1:
         return _without_bursts(messages, choice)
     if kind == 2:
-        speaker, share = choice.choice(messages).source, choice.random()
-        return [message for message in messages if message.source != speaker or choice.random() >= share]
+        peer, share = choice.choice(messages).source, choice.random()
+        return [message for message in messages if message.source != peer or choice.random() >= share]
     if kind == 3:
         hearer, share = choice.choice(messages).destination, choice.random()
         return [message for message in messages if message.destination != hearer or choice.random() >= share]

@@ -75,7 +75,7 @@ class Judge:
         self._wrong: list[tuple[View, set[Run]]] = []
 
     def run(self) -> Score:
-        """Ask all questions in order of time, and count."""
+        """Ask all requests in order of time, and count."""
         fed = 0
         for view in sorted([*self._truth.samples, *self._truth.states], key=lambda view: view.answered):
             while fed < len(self._messages) and time_of(self._messages[fed]) <= view.answered:

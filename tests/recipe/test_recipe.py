@@ -18,7 +18,7 @@ from tests.support import ROOT
 from tests.support.tools import want
 
 PAGE = ROOT / "docs" / "contributing.md"
-COPIED = ("scapy_chitchat", "tests", "docs", "examples", "lua", "pcaps", "README.md", "pyproject.toml")
+COPIED = ("scapy_chitchat", "tests", "tools", "docs", "examples", "lua", "pcaps", "README.md", "pyproject.toml")
 
 
 PROBLEM = "## To add a problem to diagnose"
@@ -169,7 +169,7 @@ def test_every_command_goes_on_with_something_new(changed: tuple[Path, str]) -> 
 @pytest.mark.long
 def test_both_dissectors_show_something_new(changed: tuple[Path, str]) -> None:
     copy, recipe = changed
-    run(copy, "-m", "tests.regenerate")
+    run(copy, "-m", "tools.regenerate")
     shown = run(copy, "-c", f"WANTED = {NEW[recipe][2]!r}\n{SHOW}")
     assert "shown True" in shown
     assert "shown False" not in shown
@@ -190,7 +190,7 @@ def test_both_dissectors_show_a_computed_field(tmp_path: Path) -> None:
     copy = copy_of(tmp_path, *COPIED)
     _, _, text = PAGE.read_text(encoding="utf-8").partition("## To add a computed field")
     assert len(apply_recipe(copy, re.findall(r"^```diff\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)[0])) == 3
-    run(copy, "-m", "tests.regenerate")
+    run(copy, "-m", "tools.regenerate")
     deltas = [each.values().get("delta", ()) for each in read_messages(ROOT / "pcaps" / "story.pcap.gz")]
     expected = sum([item["op"] for item in delta].count("Node") == 1 for delta in deltas)
     assert set(run(copy, "-c", COUNT_FRAMES).split()) == {str(expected)} != {"0"}

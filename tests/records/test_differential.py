@@ -24,9 +24,9 @@ from scapy_chitchat import (
     encode,
 )
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
-from tests.differential import compare_seeds
 from tests.support import debug_text
 from tests.support.peers import Oracle, why_no_peer
+from tools.differential import compare_seeds
 
 NO_PEER = why_no_peer()
 pytestmark = [
@@ -36,7 +36,7 @@ pytestmark = [
 
 SEEDS = (1, 2)
 COUNT = 20_000
-"""``python -m tests.differential`` compares as many as are wanted."""
+"""``python -m tools.differential`` compares as many as are wanted."""
 LARGEST = 2**64 - 1
 
 

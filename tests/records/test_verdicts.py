@@ -10,8 +10,8 @@ import pytest
 import zstandard
 
 from scapy_chitchat import DecodeError, decode, findings
-from tests import mutations
 from tests.support import debug_text
+from tools import mutations
 
 REASONS = {
     r"buffer too small to store": {"too-short"},

@@ -15,7 +15,7 @@ import pytest
 from scapy.config import conf
 
 from scapy_chitchat import Chitchat, DecodeError, NodeOp, decode
-from scapy_chitchat.capture.contents import RECENT
+from scapy_chitchat.capture.decode_cache import RECENT
 from scapy_chitchat.wire.protocol import STREAM_LIMIT, BlockType
 from scapy_chitchat.wire.stream import compress_block
 

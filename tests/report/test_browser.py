@@ -13,7 +13,7 @@ from scapy_chitchat.net.text import printable
 from tests.cli.test_cli import run
 from tests.report.browser import chromium, opened, why_no_browser
 from tests.report.hostile import NAMES, write_hostile
-from tests.report.pictures import story_page
+from tools.report_pictures import story_page
 
 if TYPE_CHECKING:
     from playwright.sync_api import Browser

@@ -11,6 +11,7 @@ import pytest
 from scapy_chitchat.capture import CapturedMessage, Datagram
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.cluster.figures import Glance
+from scapy_chitchat.formatting.moments import Clock
 from scapy_chitchat.records.classes import Ack
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.records.sections import delta_of, digest_of
@@ -22,7 +23,6 @@ from scapy_chitchat.report.collect import Collector
 from scapy_chitchat.report.liveness import Liveness
 from scapy_chitchat.report.texts import count_rows, finding_rows
 from scapy_chitchat.report.traffic import Traffic, figures_of
-from scapy_chitchat.words.moments import Clock
 from tests.cluster.telling import Telling, delta, kv
 from tests.sightings.gossip import A, B, Gossip
 

@@ -86,10 +86,10 @@ def test_who_is_spoken_to_is_not_the_one_who_speaks() -> None:
 
 def test_of_two_runs_at_one_address_the_younger_speaks_until_the_other_one_rises() -> None:
     endpoint, again = Endpoint(("127.0.0.1", 7280, "")), Who(1, generation=2)
-    speakers = []
+    peers = []
     for heartbeat in (7, 8):
         said = digest({A: (heartbeat, 0, 0), again: (3, 0, 0)})
         read = outline(encode(Syn(cluster_id="c", digest=said)), 1 << 20).digest
         assert read is not None
-        speakers.append(endpoint.sender_among((0, 1), read))
-    assert speakers == [1, 0]
+        peers.append(endpoint.sender_among((0, 1), read))
+    assert peers == [1, 0]

@@ -19,7 +19,7 @@ from scapy.layers.inet import IP, TCP, UDP
 from scapy.packet import Packet, Raw
 from scapy.utils import wrpcap
 
-from scapy_chitchat.wireshark.another import dissector_of, find_layer
+from scapy_chitchat.wireshark.generic import dissector_of, find_layer
 from scapy_chitchat.wireshark.stock.dissector import Ports, bound_ports
 from tests.support.tsharks import Tshark, last_tshark
 

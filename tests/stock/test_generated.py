@@ -47,7 +47,7 @@ from scapy.fields import (
 from scapy.layers.inet import TCP, UDP
 from scapy.packet import Packet, bind_layers
 
-from scapy_chitchat.wireshark.another import dissector_of
+from scapy_chitchat.wireshark.generic import dissector_of
 from scapy_chitchat.wireshark.stock.dissector import Ports, StockDissector, bound_ports
 from scapy_chitchat.wireshark.stock.recording import UnreadableError
 from tests.cli.test_choosing import run

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What real nodes said of themselves while their traffic was captured, read from the lines beside a capture.
 
-tests/recording/recorder.py describes the lines. Captures that were made elsewhere have fewer details: nodes are called
+tools/recording/recorder.py describes the lines. Captures that were made elsewhere have fewer details: nodes are called
 ``node-`` and their number, settings are not told, and a change of a key does not say which version it got.
 """
 

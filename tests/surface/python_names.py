@@ -14,8 +14,8 @@ from scapy.packet import Packet
 
 from scapy_chitchat import Finding, cluster, fuzz, replay
 from scapy_chitchat.capture import CapturedMessage, Datagram, Frame
+from scapy_chitchat.node.answers import ToldMember
 from scapy_chitchat.node.probe import Answer
-from scapy_chitchat.node.told import ToldMember
 from scapy_chitchat.records import classes
 from tests.support import ROOT
 

@@ -10,12 +10,12 @@ import pytest
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import Counters
 from tests.judging.traffic import time_of
-from tests.record import main, record
-from tests.recording.scenario import Fault, Scenario, Step
-from tests.recording.scenarios import SCENARIOS, again, asleep, cut_off, on_loopback
 from tests.support.peers import why_no_peer
 from tests.support.tools import needs
 from tests.support.truth import Truth, read_truth
+from tools.record import main, record
+from tools.recording.scenario import Fault, Scenario, Step
+from tools.recording.scenarios import SCENARIOS, again, asleep, cut_off, on_loopback
 
 NO_PEER = why_no_peer()
 recording = [

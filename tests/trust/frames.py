@@ -6,7 +6,7 @@ from __future__ import annotations
 import struct
 
 from scapy_chitchat.net.packets import checksum
-from tests.recording.relay import RELAYED
+from tools.recording.relay import RELAYED
 
 IP_AT, UDP_AT, MESSAGE_AT = 14, 34, 42
 ETHERNET, COOKED = 1, 276

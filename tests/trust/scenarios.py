@@ -5,8 +5,8 @@ from __future__ import annotations
 
 from itertools import chain
 
-from tests.recording.scenario import Fault, Scenario, Step
-from tests.recording.scenarios import UNSENDABLE, again, asleep, cut_off, on_loopback, quickwit_nodes, stranger
+from tools.recording.scenario import Fault, Scenario, Step
+from tools.recording.scenarios import UNSENDABLE, again, asleep, cut_off, on_loopback, quickwit_nodes, stranger
 
 V0, V1 = ("0.13",), ("0.13/1",)
 

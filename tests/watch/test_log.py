@@ -9,10 +9,10 @@ from typing import Any
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.cluster import Cluster, Event
+from scapy_chitchat.formatting.events import together
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.watch.log import MOST_ENTRIES, REPEATING, Entry, Log
-from scapy_chitchat.words.events import together
-from tests.watch.pictures import SECOND, STORY
+from tools.watch_pictures import SECOND, STORY
 
 
 def event(kind: str, node_id: str, at: float, observer: str = "", **more: Any) -> Event:

@@ -10,9 +10,9 @@ import sys
 
 import pytest
 
-from tests.live import PROGRAM
 from tests.support import PCAPS
 from tests.support.peers import PATIENCE, eventually
+from tools.live import PROGRAM
 
 SETS = (b"\x1b[?1049", b"\x1b[?1000", b"\x1b[?1003")
 """The alternate screen, and the modes of the mouse: on with h behind it, off with l."""

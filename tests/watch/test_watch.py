@@ -24,6 +24,7 @@ from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.cli.watch import reader_of, settings_of
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.diagnosis import Diagnosis, Problem
+from scapy_chitchat.formatting.moments import Clock
 from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.records.classes import Ack, KeyValueOp, Message, NodeDigest, NodeOp, Syn, SynAck
 from scapy_chitchat.records.codec import encode
@@ -31,10 +32,9 @@ from scapy_chitchat.watch.app import WatchApp
 from scapy_chitchat.watch.rows import COLUMNS, first_lines, problems
 from scapy_chitchat.watch.screens import Help, OneNode, Overview, PeerMessages, Peers
 from scapy_chitchat.watch.watcher import Watcher
-from scapy_chitchat.words.moments import Clock
 from tests.support import PCAPS
 from tests.trust.frames import later
-from tests.watch.pictures import (
+from tools.watch_pictures import (
     OPTIONS,
     PICTURES,
     SECOND,
@@ -493,4 +493,4 @@ def test_the_pictures_in_the_documentation_are_current() -> None:
     assert {path.stem for path in PICTURES.glob("watch-*.svg")} == set(made)
     for name, svg in made.items():
         there = (PICTURES / f"{name}.svg").read_text()
-        assert text_in(there) == text_in(svg), f"{name}: python -m tests.watch.pictures"
+        assert text_in(there) == text_in(svg), f"{name}: python -m tools.watch_pictures"

@@ -21,8 +21,8 @@ from scapy_chitchat import (
     NodeOp,
     SetMaxVersionOp,
 )
-from tests.mutations import Mutator
 from tests.support.tsharks import DISSECTOR, Tshark, every_tshark, last_tshark, write_capture
+from tools.mutations import Mutator
 
 FIELDS = re.findall(r'ProtoField\.\w+\("(chitchat\.[\w.]+)"', DISSECTOR.read_text(encoding="utf-8"))
 LEARNT = {f"chitchat.{name}" for name in ("src_node", "dst_node", "src", "dst", "node_id", "finding.meaning")}

@@ -30,7 +30,7 @@ def names(tshark: Tshark, capture: Path, *options: str) -> dict[int, tuple[str, 
 def names_of_engine(capture: Path) -> Iterator[tuple[int, str, str]]:
     """The same as the engine has it when it has taken the message; empty where it cannot tell."""
     cluster = Cluster()
-    speakers, ids = cluster._speakers, cluster._roster.ids
+    speakers, ids = cluster._peers, cluster._roster.ids
     for message in read_messages(capture):
         cluster.feed(message)
         of = message.datagram

@@ -25,9 +25,9 @@ from scapy_chitchat import (
 )
 from scapy_chitchat.records.checks import CODES
 from scapy_chitchat.wireshark.experts import EXPERTS, UNSEEN
-from tests.mutations import Mutator
 from tests.support.legacy import legacy_frame
 from tests.support.tsharks import EVERY_DATAGRAM, Tshark, both_dissectors, every_dissector, write_capture
+from tools.mutations import Mutator
 
 LIMIT = 1024 * 1024
 """The dissector's default bound on a stream."""

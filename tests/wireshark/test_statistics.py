@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from scapy_chitchat import Chitchat, ChitchatSynAck, Cluster, layers, read_messages
+from scapy_chitchat.formatting.moments import generation_text
 from scapy_chitchat.records.classes import KeyValueOp, NodeOp
-from scapy_chitchat.words.moments import generation_text
 from tests.support import PCAPS
 from tests.support.tsharks import DISSECTOR, Tshark, every_tshark
 from tests.wireshark.test_dissector_names import capture_of, syn

@@ -17,7 +17,7 @@ from scapy_chitchat.wire.fields import StringField, TagField
 from scapy_chitchat.wire.layers import CHITCHAT_ID, DELTA, Chitchat, ChitchatMessage, ChitchatSyn, NodeDigest, NodeOp
 from scapy_chitchat.wire.packet import WirePacket
 from scapy_chitchat.wireshark import dissector
-from scapy_chitchat.wireshark.another import dissector_of
+from scapy_chitchat.wireshark.generic import dissector_of
 from scapy_chitchat.wireshark.stock.dissector import Ports
 from scapy_chitchat.wireshark.tables import CannotDescribeError, Tables
 from tests.support.tools import want
@@ -141,7 +141,7 @@ def test_what_no_dissector_can_read_is_refused_by_name() -> None:
 
 
 def test_the_file_in_the_repository_is_what_the_layers_say() -> None:
-    assert DISSECTOR.read_text(encoding="utf-8") == dissector.lua(), "run: python -m tests.regenerate"
+    assert DISSECTOR.read_text(encoding="utf-8") == dissector.lua(), "run: python -m tools.regenerate"
 
 
 @pytest.mark.parametrize("compiler", ["luac5.1", "luac5.2", "luac5.3", "luac5.4"])

@@ -11,8 +11,8 @@ from typing import Annotated, ClassVar
 from scapy_chitchat.cli.common import CommandFailed, WrongUsage
 from scapy_chitchat.cli.declaring import Command, Option
 from scapy_chitchat.cli.wireshark.files import Force, write_ours
-from scapy_chitchat.wireshark.another import NoDissectorError, Written, dissector_of, find_layer
 from scapy_chitchat.wireshark.dissector import lua
+from scapy_chitchat.wireshark.generic import NoDissectorError, Written, dissector_of, find_layer
 from scapy_chitchat.wireshark.stock.dissector import Ports
 
 

@@ -6,7 +6,7 @@
 --   * With a visible tree (a click, tshark -V), everything is read and shown.
 --   * Otherwise wanted() asks Wireshark which fields a filter, column or tap needs, and only those are added to the tree.
 --   * The first pass reads every list, for findings, node names and pairing (checks.lua, names.lua, conversation.lua).
---   * For a message without findings, known.lua keeps the Info text and where each list ends. Later passes then skip a list
+--   * For a message without findings, cache.lua keeps the Info text and where each list ends. Later passes then skip a list
 --     unless one of its fields is wanted. A message with the same bytes as a recent one is skipped on the first pass, too.
 --   * A skipped list leaves no counts and no notes. So a field that is computed from lists goes into computed.lua, which
 --     turns skipping off whenever that field is wanted.

@@ -1,0 +1,281 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Printers of messages: as lines, with all fields, as JSON, or as columns."""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Callable
+from datetime import datetime, timezone
+from functools import lru_cache
+from types import SimpleNamespace
+from typing import TYPE_CHECKING
+
+from msgspec import structs, to_builtins
+
+from scapy_chitchat.capture.decode_cache import MOST_RECENT
+from scapy_chitchat.cli.common import is_coloured
+from scapy_chitchat.cli.filters import selected_entries, selected_key_values
+from scapy_chitchat.net.addresses import join_address
+from scapy_chitchat.net.text import printable
+from scapy_chitchat.wire.protocol import MessageType
+
+if TYPE_CHECKING:
+    from scapy_chitchat.capture import CapturedMessage
+    from scapy_chitchat.cli.options import MessageOptions
+    from scapy_chitchat.records.base import JsonObject
+    from scapy_chitchat.records.classes import Message
+
+_TYPE_COLOURS = {
+    MessageType.Syn.name: "green",
+    MessageType.SynAck.name: "cyan",
+    MessageType.Ack.name: "blue",
+    MessageType.BadCluster.name: "magenta",
+}
+_SEVERITY_COLOURS = {"error": "red", "warning": "yellow", "note": None}  # None: the terminal's usual colour
+_COLOUR_CODES = {"red": 31, "green": 32, "yellow": 33, "blue": 34, "magenta": 35, "cyan": 36}
+
+
+class Printer:
+    """The base class of the printers of messages. It prints nothing; each subclass has a format."""
+
+    def show(self, captured: CapturedMessage) -> None:
+        """Print a message in the format of the subclass."""
+
+
+def printer_for(options: MessageOptions) -> Printer:
+    """Return the printer that the options ask for."""
+    if options.json:
+        return JsonPrinter()
+    if options.fields:
+        return ColumnPrinter(options)
+    return LinePrinter(options) if options.prints_messages else Printer()
+
+
+class JsonPrinter(Printer):
+    """Prints each message as a JSON object on one line."""
+
+    def __init__(self) -> None:
+        self._write = sys.stdout.buffer.write
+
+    def show(self, captured: CapturedMessage) -> None:
+        """Print a message as a JSON object."""
+        self._write(captured.as_json() + b"\n")
+
+
+def columns(names: str) -> tuple[str, ...]:
+    """Split ``names``, the value of ``--fields``, at its commas. Raises ValueError for an unknown field."""
+    from scapy_chitchat.records.checks import Finding
+    from scapy_chitchat.records.classes import json_names
+
+    known = {**{name: set() for name in _COMMON_FIELDS}, **json_names(), "findings": set(Finding._fields)}
+    columns = tuple(name.strip() for name in names.split(",") if name.strip())
+    for name in columns:
+        first, dot, rest = name.partition(".")
+        if first not in known:
+            raise ValueError(f"there is no {name!r}; there are {', '.join(known)}")
+        if dot and rest not in known[first]:
+            below = ", ".join(f"{first}.{field}" for field in sorted(known[first]))
+            raise ValueError(f"there is no {name!r}; there are {below or first}")
+    return columns
+
+
+_COMMON_FIELDS: dict[str, Callable[[CapturedMessage], object]] = {
+    "frame": lambda captured: captured.frame,
+    "time": lambda captured: captured.time_text,
+    "source": lambda captured: captured.source,
+    "destination": lambda captured: captured.destination,
+    "length": lambda captured: len(captured.data),
+    "tunnel": lambda captured: ", ".join(captured.tunnel),
+    "error": lambda captured: captured.error.code if captured.error else "",
+}
+"""The fields that messages of every type have, and the functions that return their values."""
+
+
+class ColumnPrinter(Printer):
+    """Prints the fields of ``--fields``, separated by tabs: a row for each message.
+
+    If a field is in a list, such as delta.key, the row has the values of all entries, with commas between them. With
+    ``--rows``, each entry of the list has a row of its own instead, unless it has none of the fields.
+    """
+
+    def __init__(self, options: MessageOptions) -> None:
+        self.options = options
+        self.list = next(iter(options.lists)) if options.rows else ""
+        """The list whose entries are the rows; empty if each message is a row."""
+        self.paths = [name.partition(".")[::2] for name in options.fields.split(",")]
+        """The parts of each column's name: ``("delta", "key")``, or ``("time", "")``."""
+        self.fields: dict[str, set[str]] = {}  # the second parts by the first
+        for first, rest in self.paths:
+            self.fields.setdefault(first, set()).add(rest)
+
+    def show(self, captured: CapturedMessage) -> None:
+        """Print the row or rows of a message."""
+        values = self._values(captured)
+        if not self.list:
+            print("\t".join(self._column(values, *path) for path in self.paths))
+            return
+        for entry in selected_entries(self.options, self.list, values):
+            if not self.fields[self.list].isdisjoint(entry):
+                print("\t".join(_cell(entry.get(rest) if rest else values.get(first)) for first, rest in self.paths))
+
+    def _values(self, captured: CapturedMessage) -> JsonObject:
+        """Return the JSON of a message, but only the fields that are in the columns."""
+        values: JsonObject = {}
+        message = captured.message
+        record = structs.asdict(message) if message else captured.values()
+        for name in self.fields:
+            if name in _COMMON_FIELDS:
+                values[name] = _COMMON_FIELDS[name](captured)
+            elif name == "findings":
+                values[name] = [finding.as_dict() for finding in captured.findings]
+            elif name in record:
+                values[name] = to_builtins(record[name])
+        return values
+
+    def _column(self, values: JsonObject, first: str, rest: str) -> str:
+        if not rest:
+            return _cell(values.get(first))
+        entries = (entry for entry in values.get(first, ()) if not self.fields[first].isdisjoint(entry))
+        return ",".join(_quoted(_cell(entry.get(rest))) for entry in entries)
+
+
+def _cell(value: object) -> str:
+    if value is None:
+        return ""
+    return json.dumps(value) if isinstance(value, (dict, list, tuple)) else printable(value)
+
+
+def _quoted(cell: str) -> str:
+    """Put a value in quotes if it contains a comma or a quote, as in CSV."""
+    if "," not in cell and '"' not in cell:
+        return cell
+    doubled = cell.replace('"', '""')
+    return f'"{doubled}"'
+
+
+class LinePrinter(Printer):
+    """Prints each message as a line, and details below that line if options such as ``-v`` ask for them."""
+
+    def __init__(self, options: MessageOptions) -> None:
+        self.options = options
+        self._selects_key_values = options.selects_key_values
+        self.colour = is_coloured(sys.stdout)
+        self._write = sys.stdout.write  # a third of what print costs
+        self._known: dict[tuple[bytes, bool], str] = {}
+        """The texts of the latest datagrams by their bytes, and by whether they were cut: half of them come again."""
+        if options.verbose:
+            from scapy.config import conf
+            from scapy.themes import DefaultTheme, NoTheme
+
+            from scapy_chitchat.wire import layers  # noqa: F401  (now, as root may give up its rights before the first message)
+
+            conf.color_theme = DefaultTheme() if self.colour else NoTheme()
+
+    def show(self, captured: CapturedMessage) -> None:
+        """Print the line of a message, and the details below it."""
+        self._write(f"{self.line(captured)}\n")
+        if self._selects_key_values:
+            for key_value in selected_key_values(self.options, captured.values()):
+                print(f"        {_key_value_line(key_value)}")
+        if self.options.findings:
+            for finding in captured.findings:
+                severity = self._paint(finding.severity, _SEVERITY_COLOURS[finding.severity])
+                place = f"{finding.stream} byte {finding.offset}".lstrip()
+                detail = f" Here: {finding.detail}." if finding.detail else ""
+                print(f"        {severity} {finding.code} ({place}): {printable(finding.text + detail)}")
+        if self.options.verbose:
+            for tunnel in captured.tunnel:
+                print(f"        in {tunnel}")
+            self._show_tree(captured)
+
+    def _show_tree(self, captured: CapturedMessage) -> None:
+        """Print all fields of a message, unless it has too many items: to print 250,000 takes many seconds."""
+        from scapy_chitchat.wire.layers import Chitchat
+
+        values = captured.values()
+        items = len(values.get("digest", ())) + len(values.get("delta", ()))
+        if 0 < self.options.limit < items:
+            print(f"        {items:,} items not printed; --limit 0 or --json prints them")
+        else:
+            Chitchat(captured.data).show()
+
+    def line(self, captured: CapturedMessage) -> str:
+        """Return the line of a message: its frame, time, addresses, type and contents."""
+        datagram = captured.datagram
+        number, time, decimals, source, source_port, destination, destination_port, data, cut, _, _, _, _, _ = datagram
+        text = self._known.get((data, cut))
+        if text is None:
+            if len(self._known) >= MOST_RECENT:
+                self._known.clear()
+            text = self._known[data, cut] = self._describe(captured)
+        digits = str(time)
+        date = _iso_second(digits[:-decimals]) if 0 < decimals < len(digits) and time > 0 else None
+        when = f"{date}.{digits[-decimals:]}Z" if date else _iso(captured)
+        return f"{number!s:>6}  {when}  {_ends(source, source_port, destination, destination_port)}  {text}"
+
+    def _describe(self, captured: CapturedMessage) -> str:
+        """Return type, version, size and contents of a message, and codes for what is wrong in it: ``[bad-utf8]``."""
+        message = captured.message or SimpleNamespace(**captured.values())
+        kind = getattr(message, "type", "?")
+        version = getattr(message, "version", None)
+        words = [
+            self._paint(f"{kind:<10}", _TYPE_COLOURS.get(kind)),
+            "-" if version is None else f"V{version}",
+            f"{len(captured.data)!s:>5} B",
+            *_contents(message),
+        ]
+        if findings := captured.findings:
+            for severity, colour in _SEVERITY_COLOURS.items():
+                codes = dict.fromkeys(each.code for each in findings if each.severity == severity)
+                words += [self._paint(f"[{code}]", colour) for code in codes]
+        return "  ".join(words)
+
+    def _paint(self, text: str, colour: str | None) -> str:
+        return f"\x1b[{_COLOUR_CODES[colour]}m{text}\x1b[0m" if self.colour and colour else text
+
+
+def _key_value_line(entry: JsonObject) -> str:
+    """Return node, key, value, version and status of a key-value, as far as the message has them."""
+    node = f"{printable(entry['node_id'])}  " if entry.get("node_id") is not None else ""
+    value = f' = "{printable(entry["value"])}"' if "value" in entry else ""
+    version = f"  version {entry['version']}" if "version" in entry else ""
+    status = f"  {entry['status']}" if "status" in entry else ""
+    return f"{node}{printable(entry['key'])}{value}{version}{status}"
+
+
+@lru_cache(maxsize=8192)
+def _ends(source: str, source_port: int, destination: str, destination_port: int) -> str:
+    """Return the addresses of sender and receiver: ``10.0.0.1:7280 > 10.0.0.2:7280``."""
+    return f"{join_address(source, source_port)} > {join_address(destination, destination_port)}"
+
+
+def _iso(captured: CapturedMessage) -> str:
+    """Return the time of a message as ISO 8601 in UTC, with as many decimals as the capture has."""
+    text = captured.time_text
+    seconds, _, decimals = text.partition(".")
+    date = _iso_second(seconds)
+    return f"{date}.{decimals}Z" if date else text
+
+
+@lru_cache(maxsize=16)
+def _iso_second(seconds: str) -> str | None:
+    """Convert seconds since the epoch to a date and time in UTC. Return None if Python has no date for them."""
+    try:
+        return f"{datetime.fromtimestamp(int(seconds), timezone.utc):%Y-%m-%dT%H:%M:%S}"
+    except (OverflowError, ValueError, OSError):
+        return None
+
+
+def _contents(message: Message | SimpleNamespace) -> list[str]:
+    """Return what a message contains, as far as it could be read: ``["cluster=prod", "digest=3"]``."""
+    words = []
+    if (cluster_id := getattr(message, "cluster_id", None)) is not None:
+        words.append(f"cluster={printable(cluster_id)}")
+    if (digest := getattr(message, "digest", None)) is not None:
+        words.append(f"digest={len(digest)}")
+    if (delta := getattr(message, "delta", None)) is not None:
+        # most deltas are empty
+        ops = delta and [op["op"] if isinstance(op, dict) else op.__struct_config__.tag for op in delta]
+        words.append(f"delta={ops.count('Node')} nodes/{ops.count('KeyValue')} keys")
+    return words

@@ -1,0 +1,383 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Match requests and answers between two addresses, and measure how long answers take.
+
+A *request* is a message that wants an answer: a Syn or a SynAck. An answer names its request: a SynAck repeats the
+heartbeat of the Syn's sender, and the sections of an Ack start at the max_versions in the digest of the SynAck.
+
+A large cluster has tens of thousands of pairs with few messages. So pairs keep lists: an empty list is ten times
+smaller than an empty deque.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, deque
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from math import inf
+from statistics import median_low
+from typing import TYPE_CHECKING, NamedTuple
+
+from scapy_chitchat.cluster.inbox import Delivered
+from scapy_chitchat.cluster.liveness import MILLISECOND, SECOND
+from scapy_chitchat.cluster.replicas import EMPTY_DIGEST
+
+if TYPE_CHECKING:
+    from scapy_chitchat.cluster.contents import ReadSection
+    from scapy_chitchat.cluster.peers import Peer
+
+LATEST = 10 * SECOND
+"""The largest delay of a datagram."""
+_MOST_UNMATCHED = 64
+"""The number of answers without a known request that are remembered."""
+_FAR = 5 * MILLISECOND
+"""The response time above which a node is far."""
+_FARTHEST = SECOND
+"""The response time above which a node is not far, but catches up after a pause."""
+_MOMENT = 50 * MILLISECOND
+"""The time after a measured answer in which no other is measured: a node that stalled answers many at once."""
+_MOST_TIMES = 15
+"""The number of response times that are kept."""
+_ENOUGH = 5
+"""The number of last answers that show how far a node is. A link may become slow."""
+MOST_LOSSES = 64
+"""The number of lost requests that are remembered. After so many answers without a loss, a new series begins."""
+FITS_ALWAYS = 1200
+"""The bytes up to which no network drops a message for its size. IPv6 demands 1,280 with the headers."""
+_PROMPT = SECOND // 2
+"""The response time up to which an answer is prompt, however far the node is."""
+STALL = 100 * MILLISECOND
+"""The delay above which an answer is late, in addition to four times the shortest response time of its link."""
+
+
+class Loss(NamedTuple):
+    """A request that a live node has not read, or whose answer was lost."""
+
+    time: int
+    kind: str
+    version: int
+    """The version of the protocol."""
+    receiver: int
+    """The run that should have answered."""
+    answered: int
+    """The number of requests of this pair that had been answered before."""
+    returned: int
+    """The number of messages in the other direction that the capture had before."""
+    is_unread: bool
+    """Whether the heartbeat of the receiver proves that it has not read the request."""
+
+
+@dataclass(slots=True, eq=False)
+class Outcomes:
+    """Counts the requests from one address to another by what became of them, such as answered or lost.
+
+    A *large* request has more than 1,200 bytes: some networks split or drop it. A *prompt* answer takes at most half a
+    second. A *late* answer takes much longer than the fastest, and a normal one follows: the link is not always slow.
+    """
+
+    total: int = 0
+    total_large: int = 0
+    answered: int = 0
+    prompt_large_at: int = 0
+    """The time of the last large request with a prompt answer; 0 if there is none."""
+    blocked: Counter[str] | None = None
+    """What became of the requests since the next large one: ``lost`` or ``late`` if large, ``small``, ``prompt``."""
+    blocked_during: tuple[int, int] = (0, 0)
+    late: int = 0
+    late_during: tuple[int, int] = (0, 0)
+    delayed: int = 0
+    """The number of answers in a row that will count as late when a normal one follows."""
+    fastest: float = inf
+    syns: int = 0
+    """The number of Syns that were answered."""
+    v1_syns: int = 0
+    """The number of Syns of protocol V1 that were answered."""
+    answered_at: int = 0
+    """The time of the last request that was answered."""
+    losses: list[Loss] = field(default_factory=list)
+    since: int = 0
+    """The time of the first loss in the present series, even if that loss is no longer remembered."""
+
+    def add_loss(self, loss: Loss) -> None:
+        """Add a lost request. It begins a new series of losses if many answers came since the last loss."""
+        if not self.losses or self.answered - self.losses[-1].answered > MOST_LOSSES:
+            self.losses.clear()
+            self.since = loss.time
+        self.losses.append(loss)
+        del self.losses[:-MOST_LOSSES]
+
+    def add(self, request: Delivered) -> bool:
+        """Count a request that was answered, or that has waited too long for an answer.
+
+        Return whether it may prove a loss: the answer came late, or a large request has no prompt one.
+        """
+        is_large = request.length > FITS_ALWAYS
+        self.total += 1
+        self.total_large += is_large
+        response_time = request.read_at - request.time
+        is_prompt = request.read_at > 0 and response_time <= _PROMPT
+        if is_large and is_prompt:
+            self.prompt_large_at, self.blocked = request.time or 1, None
+        elif is_large:
+            self.blocked_during = (self.blocked_during[0] if self.blocked else request.time), request.time
+            self.blocked = self.blocked or Counter()
+            self.blocked["late" if request.read_at else "lost"] += 1
+        elif self.blocked:
+            self.blocked.update(small=1, prompt=is_prompt)
+        if not request.read_at:
+            return is_large
+        self.answered += 1
+        self.answered_at = request.time
+        if request.kind == "Syn":
+            self.syns += 1
+            self.v1_syns += request.version > 0
+        if request.is_timed and response_time != SECOND:  # time stamps in whole seconds round a short time up to it
+            if response_time < self.fastest:
+                self.fastest = max(0, response_time)
+            if response_time > STALL + 4 * self.fastest:
+                self.delayed += 1
+                self.late_during = self.late_during[0] or request.time, request.time
+            elif self.delayed:
+                self.late, self.delayed = self.late + self.delayed, 0
+                return True
+        return is_large and not is_prompt
+
+
+@dataclass(slots=True, eq=False)
+class Pair:
+    """The messages from one address to another, and how they were answered."""
+
+    source: Peer
+    destination: Peer
+    """The address from which the reader of the messages speaks. They may have been sent to another address."""
+    back: Pair = field(init=False)
+    """The messages in the other direction."""
+    cluster_id: str | None = None
+    """The cluster of the last Syn."""
+    messages: int = 0
+    """The number of captured messages."""
+    missing: int = 0
+    """The number of messages that the capture lacks, as answers and heartbeats prove."""
+    single_syn_acks: int = 0
+    """The number of SynAcks that were captured once."""
+    repeated_syn_acks: int = 0
+    """The number of SynAcks that were captured more than once."""
+    unmatched_answers: list[int] = field(default_factory=list)
+    """The times of answers without a known request."""
+    requests: Outcomes = field(default_factory=Outcomes)
+    open_requests: list[Delivered] = field(default_factory=list)
+    """The requests that wait for an answer, oldest first."""
+    response_times: list[int] = field(default_factory=list)
+    """The last response times in nanoseconds, as captured."""
+    next_sample: int = 0
+    """The time from which on a response time is measured again."""
+    delay: int = 0
+    """The least time between a message and a captured statement that knows it; 0 for near nodes."""
+
+    def cluster_of(self, kind: str | None) -> str | None:
+        """Return the cluster_id of a message from the pair's first address to its second; None if it is unknown.
+
+        Only a Syn names its cluster. An Ack belongs to the cluster of the last Syn from the same address, a SynAck or
+        BadCluster to that of the last Syn from the other address. ``kind`` is None if no node can read the header.
+        """
+        if kind == "BadCluster" and self.destination.cluster_id:
+            return self.destination.cluster_id  # the sender refuses a Syn, because it is in another cluster itself
+        asked = self.back if kind in ("SynAck", "BadCluster") else self
+        if asked.cluster_id is not None:
+            return asked.cluster_id
+        known = asked.destination.cluster_id
+        return asked.source.cluster_id if known is None else known
+
+    @property
+    def response_time(self) -> int | None:
+        """The median response time in nanoseconds, the lower one of two medians; None if no request was answered."""
+        # of two medians, the longer one may belong to a request that the capture lacks
+        return median_low(self.response_times) if self.response_times else None
+
+    # --- the request of an answer ---
+
+    def match_syn(self, heartbeat: int | None, now: int) -> Delivered | None:
+        """Return the Syn that a SynAck answers; None if it was not captured.
+
+        ``heartbeat`` is what the SynAck states for the sender of the Syn; None if that is unknown. Mostly the Syn has
+        the same heartbeat. If no Syn has it, the SynAck answers the latest Syn with a lower heartbeat.
+        """
+        latest = None
+        for request in self.open_requests:
+            if request.kind == "Syn":
+                if heartbeat is None or request.heartbeat == heartbeat:
+                    return self._take_answer(request, now)
+                if request.heartbeat < heartbeat and not request.settled:
+                    latest = request
+        return self._take_answer(latest, now, is_certain=False)
+
+    def match_syn_ack(self, sections: Iterable[tuple[int, ReadSection]], now: int) -> Delivered | None:
+        """Return the SynAck that an Ack with these sections answers; None if it was not captured.
+
+        Each section starts at 0, or at the max_version in the SynAck's digest. If several SynAcks fit, it is the
+        oldest, but for two exceptions. If the node is near, the SynAck was not overtaken, and not read before the last
+        statement: the Ack of such a SynAck came before the statement and was not captured. And a SynAck that has waited
+        for long is probably lost or late, if there is a newer one.
+        """
+        starts = [(subject, start) for subject, section in sections if (start := section.from_version_excluded)]
+        best = overdue = None
+        for request in self.open_requests:
+            if request.kind == "SynAck":
+                digest = request.digest or EMPTY_DIGEST
+                if all(digest.max_version_of(subject) == start for subject, start in starts):
+                    if self.delay or not (request.settled or request.overtaken):
+                        if now - request.time <= 4 * self.delay + _MOMENT:
+                            return self._take_answer(request, now, is_certain=self._has_all_since(request))
+                        overdue = overdue or request
+                    elif best is None or (best.settled and not request.settled):
+                        best = request
+        best = overdue or best
+        return self._take_answer(best, now, is_certain=best is not None and self._has_all_since(best))
+
+    def match_refused_syn(self, cluster_id: str | None, now: int) -> Delivered | None:
+        """Return the Syn that a BadCluster from the cluster ``cluster_id`` refuses; None if it was not captured."""
+        for request in self.open_requests:
+            if request.kind == "Syn" and request.cluster_id != cluster_id:
+                return self._take_answer(request, now)
+        return self._take_answer(None, now)
+
+    def _has_all_since(self, request: Delivered) -> bool:
+        """Return whether the capture has all messages that a request's sender has read since, and so all answers."""
+        return not self.missing and self.source.inbox.read_uncaptured_or_rounds == request.uncaptured_at_sender
+
+    def _take_answer(self, request: Delivered | None, now: int, *, is_certain: bool = True) -> Delivered | None:
+        """Record an answer that came at the time ``now``. Return the answered request; None if it was not captured.
+
+        ``is_certain``: the answer belongs to no other request, so that the response time can be measured.
+        """
+        if request is None:
+            self.missing += 1
+            self.unmatched_answers.append(now)
+            del self.unmatched_answers[:-_MOST_UNMATCHED]
+            return None
+        waiting = self.open_requests
+        while waiting[0].time < request.time - LATEST:  # much older requests will not be answered any more
+            del waiting[0]
+        waiting.remove(request)
+        request.read_at = now or 1  # in a capture without time stamps, all times are 0
+        request.is_timed = is_certain
+        if now >= self.next_sample and is_certain:
+            self.next_sample = now + _MOMENT
+            times, response_time = self.response_times, now - request.time
+            times.append(response_time)
+            del times[:-_MOST_TIMES]
+            if response_time > _FAR or self.delay:
+                fastest = min(times[-_ENOUGH:])
+                self.delay = fastest if _FAR < fastest < _FARTHEST and len(times) >= _ENOUGH else 0
+        return request
+
+    # --- requests without an answer ---
+
+    def take_unmatched_answer(self, request: Delivered) -> bool:
+        """Give this request an answer that has no known request. Return False if no such answer came after it.
+
+        If answers overtake each other, they may be matched to the wrong requests, and one answer is left over.
+        """
+        if not self.unmatched_answers or self.unmatched_answers[-1] < request.time:
+            return False
+        self.unmatched_answers.pop()
+        self.missing -= 1
+        return True
+
+    def may_be_refused(self, request: Delivered) -> bool:
+        """Return whether a BadCluster from another address may have answered this request.
+
+        Address translation, as of a Kubernetes Service, hides who answers, and a BadCluster does not name its sender.
+        """
+        return request.kind == "Syn" and not self.back.messages and self.source.refused_at >= request.time
+
+
+_LEAST_PATIENCE = SECOND
+"""The shortest time after which a request counts as unanswered."""
+_PATIENT_ROUNDS = 3
+"""The number of rounds after which a request counts as unanswered."""
+_MOST_REQUESTS = 100_000
+"""The number of requests that can wait."""
+
+
+class OpenRequests:
+    """The requests of the whole capture that wait for an answer, oldest first."""
+
+    def __init__(self) -> None:
+        self._due: deque[tuple[int, Delivered, Pair]] = deque()
+        """The time at which a request has waited too long, the request, and its pair."""
+        self.next_due: float = inf
+        """The time at which the oldest request has waited too long."""
+
+    def add(self, request: Delivered, pair: Pair, interval: int) -> None:
+        """Add a Syn or SynAck to the open requests. It may wait for its answer for some gossip rounds."""
+        patience = _PATIENT_ROUNDS * interval
+        due = request.time + (patience if patience > _LEAST_PATIENCE else _LEAST_PATIENCE)
+        self._due.append((due, request, pair))
+        if len(self._due) > _MOST_REQUESTS:
+            self._due.popleft()
+        self.next_due = self._due[0][0]
+
+    def overdue(self, now: int) -> Iterator[tuple[Delivered, Pair]]:
+        """Remove and yield the requests that have waited long enough, answered or not, each with its ``Pair``."""
+        while self._due and self.next_due < now:
+            _, request, pair = self._due.popleft()
+            self.next_due = self._due[0][0] if self._due else inf
+            if not request.read_at and request.settled and request in pair.open_requests:
+                pair.open_requests.remove(request)
+            yield request, pair
+
+
+_MOST_COPIED = 100_000
+"""The number of messages of which a copy may come."""
+
+
+class CopyFilter:
+    """Finds messages that the capture has twice, because it was made in two places, such as both ends of a slow link.
+
+    ``sightings`` has removed copies that are a moment apart, if the program uses it. A SynAck never repeats, because
+    each states another heartbeat. So an equal one is a copy, or the network doubled it, and the receiver reads it
+    twice. A capture in two places has nearly every SynAck twice, a network doubles a few. Equal Syns and Acks are
+    copies where SynAcks are.
+    """
+
+    def __init__(self) -> None:
+        self._recent: deque[tuple[int, tuple[Pair, bytes]]] = deque()
+        self._waiting: dict[tuple[Pair, bytes], tuple[int, bool]] = {}
+        """The messages of which a copy may come, each with its time and whether it is a SynAck without a copy."""
+        self.count = 0
+        """The number of copies."""
+
+    def has(self, pair: Pair, data: bytes, kind: str, now: int) -> bool:
+        """Return whether the capture already has this message between the same addresses. If not, remember it."""
+        is_syn_ack = kind == "SynAck"
+        if not is_syn_ack and not self._expects_copies(pair):
+            return False
+        recent, waiting = self._recent, self._waiting
+        while recent and (recent[0][0] < now - SECOND or len(recent) > _MOST_COPIED):
+            time, old = recent.popleft()
+            since, is_single = waiting.get(old, (0, False))
+            if since == time:
+                old_pair, _ = old
+                old_pair.single_syn_acks += is_single
+                del waiting[old]
+        message = pair, data
+        if message not in waiting:
+            waiting[message] = now, is_syn_ack
+            recent.append((now, message))
+            return False
+        if is_syn_ack:
+            since, is_single = waiting[message]
+            pair.repeated_syn_acks += is_single
+            waiting[message] = since, False
+        if not self._expects_copies(pair):
+            return False
+        self.count += 1
+        if not is_syn_ack:
+            del waiting[message]
+        return True
+
+    def _expects_copies(self, pair: Pair) -> bool:
+        """Return whether the capture has most SynAcks between the two nodes of a pair twice."""
+        repeated = pair.repeated_syn_acks + pair.back.repeated_syn_acks
+        single = pair.single_syn_acks + pair.back.single_syn_acks
+        return repeated >= single if repeated or single else self.count > 0

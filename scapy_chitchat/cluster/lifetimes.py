@@ -1,0 +1,356 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Follow the lives of runs: whether they live, what they state of themselves, and who has a node_id or an address now.
+
+A run's own heartbeat, max_version and last_gc_version never fall, and no other node has higher ones. All digests in the
+capture repeat the run's heartbeat. If the heartbeat rises in any of them, the run is alive. If it hardly rises for
+long, the node stood still.
+
+Two runs may claim the same node_id or address. The run whose heartbeat rises has it. If both heartbeats rise, there are
+two living nodes.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict, deque
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from scapy_chitchat.cluster.exchanges import LATEST
+from scapy_chitchat.cluster.inbox import Inbox
+from scapy_chitchat.cluster.liveness import SECOND
+from scapy_chitchat.cluster.replicas import Numbers, Places
+from scapy_chitchat.cluster.troubles import SILENT_ROUNDS, Emit, why_unreachable
+from scapy_chitchat.records.identity import ChitchatId
+
+_LEAST_SILENCE = 5 * SECOND
+"""The time for which networks and machines may stand still without a problem, as gossip repeats everything."""
+_SILENT_ROUNDS = 10
+"""The rounds without a higher heartbeat after which a node is missing. A heartbeat reaches all nodes in about three."""
+_LEAST_PAUSE = 3 * SECOND
+"""The shortest pause of a node that is remembered, if its heartbeat proves that it stood still."""
+_MOST_ABSENCES = 1000
+"""The number of past absences that are remembered."""
+
+
+def longest_silence(interval: int) -> int:
+    """Return for how many nanoseconds a heartbeat may stand still before the node counts as missing."""
+    return max(_LEAST_SILENCE, _SILENT_ROUNDS * interval)
+
+
+def longest_pause(interval: int) -> int:
+    """Return for how many nanoseconds a living node's heartbeat may stand still before the node counts as paused."""
+    return max(SILENT_ROUNDS * interval, SECOND)
+
+
+class Absence(NamedTuple):
+    """A time in which a node gave no sign of life, or none reached the capture."""
+
+    node_id: str
+    since: int
+    until: int | None
+    """None if the node is still missing."""
+    stood_still: bool = False
+    """Whether the next heartbeat proves that the node did nothing in this time. Otherwise it may have been cut off."""
+    is_captured: bool = False
+    """Whether the capture would have shown the messages of the node."""
+    lived: bool = True
+    """Whether the node gave a sign of life in the capture before."""
+    address: str = ""
+    started: int = 0
+    """When the node had started; 0 if that is unknown."""
+    was_told_to_end: bool = False
+    """Whether the node announced its end. An indexer of Quickwit does so after SIGTERM; other nodes never do."""
+    is_metastore: bool = False
+    fatal: str = ""
+    """The finding and the frame of a message that makes nodes panic, if the node got one as it fell silent."""
+
+
+@dataclass(slots=True, eq=False)
+class Life:
+    """The signs of life of a run, and what is known about its identity."""
+
+    first_seen: int
+    last_seen: int
+    last_rise: int
+    """The time at which the heartbeat last rose."""
+    active_since: int
+    """The time since which the heartbeat has risen without a pause of several rounds."""
+    last_spoke: int | None = None
+    """The time of the last digest from the run itself."""
+    last_frame: int | None = None
+    """The frame of that digest."""
+    inbox: Inbox | None = None
+    """The inbox at the address from which the run spoke last."""
+    heartbeat: int = 0
+    """The highest heartbeat that any node has stated."""
+    lives_since: int = 0
+    """The time of the first sign of life; 0 if there was none."""
+    stood_still: tuple[int, int] = (0, 0)
+    """The beginning and the end of the last pause that the heartbeat proves."""
+    first_statement: tuple[int, int] | None = None
+    """The time and the heartbeat of the run's first digest since its last start."""
+    low_statement: tuple[int, int] | None = None
+    """The time and the heartbeat of a digest with a lower heartbeat than before, while its reason is open."""
+    starts: int = 1
+    """How often the run has started. It is more than once if a node keeps its generation_id."""
+
+    replaced_at: int = 0
+    """The time at which another run had taken its node_id; 0 if none has."""
+    rivals: list[int] = field(default_factory=list)
+    """The runs with the same node_id or address, while it is open who has it."""
+
+    version_since: int = 0
+    """The time at which the run first stated its present max_version."""
+    claimed_version: int = 0
+    """The highest max_version that other nodes have stated for the run."""
+    claimed_frame: int | None = None
+    claimed_at: int = 0
+    is_claim_reported: bool = False
+    """Whether an event has reported that others claim a higher max_version than the run has."""
+
+    is_doubted: bool = False
+    """Whether others consider the run dead, and only its next heartbeat can prove that it was silent."""
+    reported_silence: int = 0
+    """The beginning of the last silence that an event has reported."""
+
+    def speak(self, now: int, frame: int | None) -> None:
+        """Record that the run itself has sent a digest, in the frame with the number ``frame``."""
+        self.last_spoke = self.last_seen = now
+        self.last_frame = frame
+
+
+class Owners:
+    """The runs of one cluster, and which of them has each node_id and each address now."""
+
+    def __init__(self, ids: list[ChitchatId], emit: Emit) -> None:
+        self._ids = ids
+        self._emit = emit
+        self.lives: dict[int, Life] = {}
+        self._owner_of: dict[str, int] = {}
+        """The run that has a node_id, or an address. Addresses begin with a space here."""
+        self._last_named: Places | None = None
+        """The runs that the last digest named."""
+        self._active: set[int] = set()
+        """All runs whose heartbeat rose recently, and maybe some others."""
+        self.absences: deque[tuple[int, Absence]] = deque(maxlen=_MOST_ABSENCES)
+        """The runs that were missing and came back."""
+        self.resumed = 0
+        """The time at which digests came again after the capture had none for some rounds."""
+
+    def add_runs(self, named: Places, now: int) -> None:
+        """Add the runs that no digest has named before. ``named`` are all runs of the last digest."""
+        if named is self._last_named or named.keys() <= self.lives.keys():
+            self._last_named = named
+            return
+        self._last_named = named
+        for run in [run for run in named if run not in self.lives]:
+            self.lives[run] = Life(now, now, now, now)
+            self._emit("joined", run)
+            for name in self._names_of(run):
+                self._owner_of.setdefault(name, run)
+            if why := why_unreachable(self._ids[run]):
+                self._emit("odd-address", run, why=why)
+
+    def _names_of(self, run: int) -> tuple[str, str]:
+        """Return the two names that only one living run may have, such as ``("node-1", " 10.0.0.1:7280")``.
+
+        The space distinguishes an address from a node_id.
+        """
+        node_id, _, address = self._ids[run]
+        return node_id, f" {address}"
+
+    def forget(self, runs: set[int]) -> None:
+        """Forget runs that are gone from the cluster, and which node_ids and addresses they had."""
+        self._last_named = None
+        for run in runs:
+            del self.lives[run]
+        self._owner_of = {name: run for name, run in self._owner_of.items() if run not in runs}
+
+    def runs_at_work(self, since: int) -> Iterator[tuple[int, Life]]:
+        """Yield the runs whose heartbeat has risen since this time, each with its ``Life``. Leave out replaced runs.
+
+        ``since`` must be at least a second ago: a run that was left out stays out until its next heartbeat.
+        """
+        for run in list(self._active):
+            life = self.lives.get(run)
+            if life is None or life.last_rise < since:
+                self._active.discard(run)  # the next heartbeat adds it again
+            elif not life.replaced_at:
+                yield run, life
+
+    def current(self) -> set[int]:
+        """Return the current runs: for each node_id the runs that live, or else the youngest run."""
+        runs_of: defaultdict[str, list[int]] = defaultdict(list)
+        for run in self.lives:
+            runs_of[self._ids[run].node_id].append(run)
+        found: set[int] = set()
+        for runs in runs_of.values():
+            living = [run for run in runs if self.lives[run].lives_since and not self.lives[run].replaced_at]
+            found.update(living or [max(reversed(runs), key=lambda run: self._ids[run].generation_id)])
+        return found
+
+    # --- signs of life ---
+
+    def take_own_heartbeat(self, run: int, heartbeat: int, inbox: Inbox, now: int, interval: int) -> None:
+        """Record the heartbeat that a run states of itself. ``inbox`` has the messages to the run."""
+        life = self.lives[run]
+        life.inbox = inbox
+        if heartbeat <= life.heartbeat:
+            return
+        if life.lives_since and now - life.last_rise < SECOND and not (life.replaced_at or life.rivals):
+            life.heartbeat, life.last_rise = heartbeat, now  # as nearly always
+        else:
+            self._raise_heartbeat(run, life, heartbeat, now, interval, is_own=True)
+
+    def take_claim(self, subject: int, stated: Numbers, frame: int | None, now: int, interval: int) -> None:
+        """Record the numbers that another node has ``stated`` for a subject, in the frame with the number ``frame``."""
+        life = self.lives[subject]
+        heartbeat, _, version = stated
+        if version > life.claimed_version:
+            life.claimed_version, life.claimed_frame, life.claimed_at = version, frame, now
+        if heartbeat > life.heartbeat:
+            if life.heartbeat:
+                self._raise_heartbeat(subject, life, heartbeat, now, interval, is_own=False)
+            else:
+                life.heartbeat = heartbeat
+
+    def _raise_heartbeat(self, run: int, life: Life, heartbeat: int, now: int, interval: int, *, is_own: bool) -> None:
+        """Record a heartbeat above all earlier ones, which proves that the run lives. ``is_own``: the run states it."""
+        gap, rounds, patience = now - life.last_rise, heartbeat - life.heartbeat, longest_pause(interval)
+        is_captured = self.resumed <= life.last_rise  # it was not the capture that stood still
+        if (gap > patience and is_captured) or not life.lives_since:
+            life.active_since = now
+        stood_still = gap > SILENT_ROUNDS * interval > 0 and 2 * rounds * interval < gap and life.lives_since > 0
+        if stood_still:
+            life.stood_still = (life.last_rise, now)
+            if life.is_doubted:
+                self._emit_silence(run, "subject", life.last_rise, now)
+        is_long = gap >= longest_silence(interval) and interval and is_captured
+        if is_long or (stood_still and gap >= _LEAST_PAUSE):
+            absence = Absence(self._ids[run].node_id, life.last_rise, now, stood_still, lived=life.lives_since > 0)
+            self.absences.append((run, absence))
+        life.is_doubted = False
+        self._active.add(run)
+        life.heartbeat, life.last_rise = heartbeat, now
+        if life.replaced_at and not is_own and now - life.replaced_at < patience:
+            return
+        if life.replaced_at or not life.lives_since:
+            life.lives_since, life.replaced_at = now, 0
+            for name in self._names_of(run):
+                other = self._owner_of.setdefault(name, run)
+                if other != run and other not in life.rivals:
+                    life.rivals.append(other)
+                    self.lives[other].rivals.append(run)
+        if life.rivals:
+            self._settle_rivalry(run, life, now, patience, is_own=is_own)
+
+    def report_silence(self, subject: int, silence: int, observer: int, pause: int, now: int) -> None:
+        """Report a silence of the observer or the subject that explains why the observer considers the subject dead.
+
+        ``pause`` is how long the observer stood still before its verdict, and ``silence`` how long the subject has
+        given no sign of life. Each is 0 if nothing proves it. If both are proven, only the pause is reported.
+        """
+        if pause:
+            self._emit_silence(observer, "observer", now - pause, now)
+        elif silence:
+            self._emit_silence(subject, "subject", now - silence, now)
+        else:
+            self.lives[subject].is_doubted = True
+
+    def _emit_silence(self, run: int, who: str, since: int, now: int) -> None:
+        if self.lives[run].reported_silence != since:
+            self.lives[run].reported_silence = since
+            self._emit("silent", run, seconds=(now - since) / SECOND, silent=who)
+
+    # --- two runs with one node_id or address ---
+
+    def _settle_rivalry(self, run: int, life: Life, now: int, patience: int, *, is_own: bool) -> None:
+        """Decide which of several runs with the same node_id or address has it now, if heartbeats prove it.
+
+        ``run`` has just proved that it lives. Another run is gone if its heartbeat has not risen for ``patience``
+        nanoseconds, or if ``run`` itself (``is_own``) speaks from its address.
+        """
+        for other in list(life.rivals):
+            rival = self.lives.get(other)
+            if rival is not None:
+                if (is_own and rival.inbox is life.inbox) or now - max(rival.last_rise, self.resumed) > patience:
+                    self._replace(other, rival, run, life, now)
+                elif min(life.last_rise, rival.last_rise) - max(life.lives_since, rival.lives_since) > patience:
+                    self._report_both(*((run, other) if life.first_seen >= rival.first_seen else (other, run)))
+                else:
+                    continue
+                if run in rival.rivals:
+                    rival.rivals.remove(run)
+            life.rivals.remove(other)
+
+    def _replace(self, gone: int, gone_life: Life, run: int, life: Life, now: int) -> None:
+        """Give a living run the node_id or address of a run that is gone. Report this if the living run is younger."""
+        for name in self._names_of(run):
+            if self._owner_of.get(name) == gone:
+                self._owner_of[name] = run
+        before, after = self._ids[gone], self._ids[run]
+        is_younger = life.first_seen > gone_life.first_seen
+        if before.node_id == after.node_id:
+            gone_life.replaced_at = now
+            if is_younger:
+                silence = (now - gone_life.last_rise) / SECOND
+                self._emit("restarted", run, earlier_generation_id=before.generation_id, seconds=silence)
+        elif is_younger:
+            self._emit("address-taken", run, earlier_node_id=before.node_id, addresses=[after.gossip_advertise_addr])
+
+    def _report_both(self, run: int, earlier: int) -> None:
+        """Report that two living runs have the same node_id or address: ``run``, and the ``earlier`` one."""
+        one, two = self._ids[run], self._ids[earlier]
+        if one.node_id == two.node_id:
+            addresses = [two.gossip_advertise_addr, one.gossip_advertise_addr]
+            self._emit("same-name", run, earlier_generation_id=two.generation_id, addresses=addresses)
+        else:
+            self._emit("odd-address", run, why=f"{two.node_id} advertises it, too")
+
+    # --- the numbers that a run states of itself ---
+
+    def has_restarted(self, run: int, heartbeat: int, heartbeat_before: int, stated_at: int, now: int) -> bool:
+        """Return whether a run that states a lower heartbeat than before has restarted. Otherwise its message is late.
+
+        It has restarted if the message would be more than ten seconds late, or if the heartbeat goes on rising from the
+        lower one. ``stated_at`` is the time of ``heartbeat_before``.
+        """
+        life = self.lives[run]
+        since, first = life.first_statement or (now, heartbeat_before)
+        rise = heartbeat_before - first
+        delay = now - since
+        if rise > 0:
+            delay = now - stated_at + (heartbeat_before - heartbeat) * (stated_at - since) // rise
+        if delay <= LATEST:
+            low_since, low_heartbeat = life.low_statement or (now, heartbeat)
+            if heartbeat <= low_heartbeat or now - low_since < SECOND:
+                life.low_statement = low_since, low_heartbeat
+                return False
+        life.starts += 1
+        life.claimed_version = 0
+        life.low_statement = None
+        life.heartbeat, life.last_rise = heartbeat, now
+        silence = (now - stated_at) / SECOND
+        self._emit("restarted", run, earlier_generation_id=self._ids[run].generation_id, seconds=silence)
+        return True
+
+    def check_own_numbers(self, run: int, before: Numbers | None, stated: Numbers, now: int) -> None:
+        """Report contradictions: a run's numbers fell from ``before`` to ``stated``, or other nodes had higher ones."""
+        life = self.lives[run]
+        life.low_statement = None
+        heartbeat, *versions = stated
+        heartbeat_before, *versions_before = before or stated
+        if heartbeat > heartbeat_before:  # the Syns of a round have the same heartbeat, and may be out of order
+            for name, old, new in zip(("last_gc_version", "max_version"), versions_before, versions, strict=True):
+                if new < old:
+                    self._emit("contradiction", run, what=f"its {name} was {old} (frame {life.last_frame}), now {new}")
+        _, _, version = stated
+        if life.claimed_version <= version:
+            life.is_claim_reported = False
+            return
+        is_certain = life.starts == 1 and heartbeat == life.heartbeat and now - life.claimed_at > LATEST
+        if is_certain and not life.is_claim_reported:
+            life.is_claim_reported = True
+            claim = f"another node had its version {life.claimed_version} (frame {life.claimed_frame})"
+            self._emit("contradiction", run, what=f"{claim}, itself is at {version}")

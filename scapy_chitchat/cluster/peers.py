@@ -1,0 +1,265 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Identify the senders of messages: from the address of a packet to the run that speaks there, and to its cluster.
+
+The sender of a digest is the entry with the packet's source address. If several entries have the address, it is the one
+whose heartbeat rises: a restarted node has the address of its earlier run, and gossips with itself. Behind address
+translation, no entry has the address. Then it is the only entry whose heartbeat rises with each digest from there, and
+that speaks nowhere else. A digest with one entry is the first one of a node.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from scapy_chitchat.cluster.contents import MessageContents, Roster
+from scapy_chitchat.cluster.exchanges import Pair
+from scapy_chitchat.cluster.inbox import Inbox
+from scapy_chitchat.cluster.replicas import Digest, Numbers
+from scapy_chitchat.net.addresses import join_address
+from scapy_chitchat.records.outlines import outline
+from scapy_chitchat.wire.headers import type_of
+from scapy_chitchat.wire.protocol import MessageType
+
+if TYPE_CHECKING:
+    from scapy_chitchat.capture import CapturedMessage
+
+_MOST_PAIRS = 100_000
+"""The number of address pairs that are remembered. When there are more, all are forgotten."""
+
+
+@dataclass(slots=True, eq=False)
+class Peer:
+    """An address that messages come from or go to, with the run that speaks there."""
+
+    address: str
+    network: str
+    run: int | None = None
+    """The run that speaks here now; None if it is unknown."""
+    last_numbers: Numbers = (0, 0, 0)
+    """The numbers that the run stated of itself last."""
+    cluster_id: str | None = None
+    inbox: Inbox = field(default_factory=Inbox)
+    """The messages to this address. They may have come before the run that reads them was known."""
+    candidates: dict[int, int] | None = None
+    """The runs that may speak here, each with its last heartbeat, if the address does not decide."""
+    last_data: bytes = b""
+    """The bytes of the last Syn from here."""
+    last_syn: MessageContents | None = None
+    """The contents of the last Syn from here. Nodes send each Syn to several peers."""
+    refused_at: int = 0
+    """The time of the last BadCluster to here that answers no message to its sender."""
+    cut_at: int = 0
+    """The time of the last message from here that the capture has cut short."""
+
+
+class Peers:
+    """All addresses of a capture, with the runs that speak there and the messages between them."""
+
+    def __init__(self, roster: Roster) -> None:
+        self._ids = roster.ids
+        self._runs_advertising = roster.by_address
+        self._by_address: dict[tuple[str, int, str], Peer] = {}
+        self._advertised: dict[tuple[str, str], int] = {}
+        """The last run that spoke, by the address that it advertises and its network."""
+        self._peer_of: dict[int, Peer] = {}
+        """The address from which a run speaks."""
+        self._pairs: dict[tuple[Peer, Peer], Pair] = {}
+
+    def __len__(self) -> int:
+        return len(self._by_address)
+
+    def waiting(self) -> int:
+        """Return how many captured messages wait in the inboxes of all addresses until they are read."""
+        return sum(len(peer.inbox.waiting) for peer in self._by_address.values())
+
+    def at(self, ip: str, port: int, network: str = "") -> Peer:
+        """Return the peer at an address in a network, such as a VLAN. A new address gets a new peer."""
+        peer = self._by_address.get((ip, port, network))
+        if peer is None:
+            peer = self._by_address[ip, port, network] = Peer(join_address(ip, port), network)
+        return peer
+
+    def pair(self, source: Peer, destination: Peer) -> Pair:
+        """Return what is known about the messages from one address to another.
+
+        A node behind address translation gets messages at one address, and sends from another. ``destination`` may be
+        either. The pair has the address from which the node sends.
+        """
+        if destination.run is None:
+            run = self._advertised.get((destination.address, destination.network))
+            destination = destination if run is None else self._peer_of[run]
+        pair = self._pairs.get((source, destination))
+        if pair is None:
+            if len(self._pairs) >= _MOST_PAIRS:
+                self._pairs.clear()
+            pair = Pair(source, destination)
+            # a restarted node gossips with its earlier run, which had its address
+            back = pair if source is destination else Pair(destination, source)
+            pair.back, back.back = back, pair
+            self._pairs[source, destination], self._pairs[destination, source] = pair, back
+        return pair
+
+    def pairs(self) -> Iterator[tuple[int, int, Pair]]:
+        """Yield the sending run, the receiving run and their ``Pair``. Messages of a run to itself are left out."""
+        for (source, destination), pair in self._pairs.items():
+            sender, receiver = self.run_at(source), self.run_at(destination)
+            if (pair.messages or pair.missing) and sender is not None and receiver is not None and sender != receiver:
+                yield sender, receiver, pair
+
+    def all_pairs(self) -> Iterator[tuple[int, int | None, Pair]]:
+        """Yield the sending run, the receiving run (None: unknown) and their ``Pair``, also from a run to itself."""
+        for (source, destination), pair in self._pairs.items():
+            if pair.messages and source.run is not None:
+                yield source.run, self.run_at(destination), pair
+
+    def reaches_itself(self, run: int) -> bool:
+        """Return whether the capture has messages of a run to itself."""
+        peer = self._peer_of.get(run)
+        return peer is not None and (peer, peer) in self._pairs
+
+    def address_of(self, run: int) -> str:
+        """Return the address from which a run sends."""
+        return self._peer_of[run].address if run in self._peer_of else self._ids[run].gossip_advertise_addr
+
+    def run_at(self, peer: Peer) -> int | None:
+        """Return the run that speaks at an address, or else the youngest run that advertises the address."""
+        if peer.run is not None:
+            return peer.run
+        advertising = self._runs_advertising.get(peer.address, ())
+        return max(advertising, key=lambda run: self._ids[run].generation_id, default=None)
+
+    # --- the sender of a digest ---
+
+    def identify(self, peer: Peer, digest: Digest) -> int | None:
+        """Return the run that sends this digest from an address; None if it is unknown, or a probe with heartbeat 0."""
+        known = peer.run
+        if known is not None and known in digest.places and self._ids[known].gossip_advertise_addr != peer.address:
+            return known
+        advertising, places = self._runs_advertising.get(peer.address, ()), digest.places
+        if len(advertising) <= len(places):
+            found = [run for run in advertising if run in places]
+        else:  # thousands of runs had this address
+            found = sorted(run for run in places if self._ids[run].gossip_advertise_addr == peer.address)
+        sender: int | None
+        if len(found) == 1:
+            (sender,) = found
+            peer.candidates = None
+        elif found:
+            sender = self._choose_rising(peer, found, digest)
+        elif len(digest) == 1:
+            (sender,) = digest
+        else:
+            sender = self._find_translated(peer, digest)
+        if sender is None or not digest.heartbeat_of(sender):
+            return None
+        if known != sender:
+            peer.run, peer.candidates = sender, None
+            self._peer_of[sender] = peer
+            self._advertised[self._ids[sender].gossip_advertise_addr, peer.network] = sender
+        peer.last_numbers = digest[sender]
+        return sender
+
+    def _choose_rising(self, peer: Peer, runs: list[int], digest: Digest) -> int:
+        """Return which of several runs with the same address speaks there: the one whose heartbeat rises.
+
+        If the digest has a lower max_version for the run that spoke there last, that run has ended. Its node has
+        restarted, and does not have all keys of the earlier run yet.
+        """
+        heartbeat, _, version = peer.last_numbers
+        before = peer.candidates or ({} if peer.run is None else {peer.run: heartbeat})
+        risen = [
+            run
+            for run in runs
+            if digest.heartbeat_of(run) > before.get(run, 0)
+            and (run != peer.run or digest.max_version_of(run) >= version)
+        ]
+        peer.candidates = {run: digest.heartbeat_of(run) for run in runs}
+        if peer.run in (risen or runs):
+            return peer.run
+        return max(risen or runs, key=lambda run: self._ids[run].generation_id)
+
+    def _find_translated(self, peer: Peer, digest: Digest) -> int | None:
+        """Return the run that speaks from an address that no run advertises, as behind address translation.
+
+        It is the only run without a known address whose heartbeat has risen since the last digest from there, or None.
+        """
+        before = peer.candidates
+        found = {
+            run: heartbeat
+            for run, (heartbeat, _, _) in digest.items()
+            if run not in self._peer_of and (before is None or heartbeat > before.get(run, heartbeat))
+        }
+        peer.candidates = found or None
+        return next(iter(found)) if len(found) == 1 and before is not None else None
+
+    def syn_bytes(self) -> dict[int, int]:
+        """Return the number of bytes of each run's last Syn."""
+        return {peer.run: len(peer.last_data) for peer in self._by_address.values() if peer.run is not None}
+
+    # --- memory ---
+
+    def remove_from_waiting(self, gone: Mapping[str, set[int]]) -> None:
+        """Remove forgotten runs from the messages that wait in inboxes. ``gone`` has the runs by cluster_id."""
+        for peer in self._by_address.values():
+            for message in peer.inbox.waiting:
+                if message.cluster_id is not None and gone[message.cluster_id]:
+                    message.forget_runs(gone[message.cluster_id])
+
+    def drop_waiting(self, before: int) -> None:
+        """Forget the messages from before this time that still wait to be read or answered."""
+        for peer in self._by_address.values():
+            peer.inbox.drop(before)
+        for pair in self._pairs.values():
+            while pair.open_requests and pair.open_requests[0].time < before:
+                del pair.open_requests[0]
+
+    def forget(self, gone: set[int], before: int) -> None:
+        """Forget the runs in ``gone`` with their addresses, and unknown peers without a message since ``before``."""
+        for address, peer in list(self._by_address.items()):
+            waiting = peer.inbox.waiting
+            if peer.run in gone or (peer.run is None and waiting and waiting[-1].time < before):
+                del self._by_address[address]
+        kept = set(self._by_address.values())
+        self._pairs = {ends: pair for ends, pair in self._pairs.items() if kept.issuperset(ends)}
+        for run in gone:
+            self._peer_of.pop(run, None)
+        self._advertised = {address: run for address, run in self._advertised.items() if run not in gone}
+
+
+MOST_ADDRESSES = 100_000
+"""The number of addresses that ``Exchanges`` remembers. When there are more, all are forgotten."""
+
+
+class Exchanges:
+    """Finds the cluster of each message. Only a Syn names it, so pass all messages in the order of the capture."""
+
+    def __init__(self) -> None:
+        self._peers = Peers(Roster())
+
+    def cluster_of(self, captured: CapturedMessage) -> str | None:
+        """Return the cluster_id of a message; None if no Syn has named the cluster yet."""
+        _, _, _, source, source_port, destination, port, data, _, _, _, _, _, network = captured.datagram
+        if len(self._peers) >= MOST_ADDRESSES:
+            self._peers = Peers(Roster())
+        sender = self._peers.at(source, source_port, network)
+        receiver = self._peers.at(destination, port, network)
+        pair = self._peers.pair(sender, receiver)
+        kind = type_of(data)
+        if kind is MessageType.Syn:
+            # a node sends the same Syn to several peers in a round
+            cluster_id = sender.cluster_id if data == sender.last_data else _cluster_id_in(captured)
+            if cluster_id is not None:
+                pair.cluster_id = sender.cluster_id = cluster_id
+                sender.last_data = data
+                return cluster_id
+        return pair.cluster_of(kind.name if kind else None)
+
+
+def _cluster_id_in(syn: CapturedMessage) -> str | None:
+    """Return the cluster_id in a Syn, even if a node refuses the Syn for another reason."""
+    try:
+        return (syn.outline or outline(syn.datagram.data, syn.limit)).cluster_id
+    except ValueError:
+        return syn.values().get("cluster_id")

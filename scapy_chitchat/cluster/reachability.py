@@ -1,0 +1,326 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Collect which nodes reach each other, as plain data for a diagnosis.
+
+There are two independent proofs. Heartbeats show which nodes do not hear each other on any way (outages.py). Requests
+show single links (exchanges.py): each Syn and SynAck wants an answer, and it was answered, it was lost, or that is
+unknown.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING, NamedTuple
+
+from scapy_chitchat.cluster.coverage import PairCoverage, RunPair, pair_coverage
+from scapy_chitchat.cluster.exchanges import Loss, Outcomes, Pair
+from scapy_chitchat.cluster.figures import node_figures, runs_named_by, speaking_observers
+from scapy_chitchat.cluster.lifetimes import Absence, longest_pause, longest_silence
+from scapy_chitchat.cluster.liveness import SECOND
+from scapy_chitchat.cluster.outages import Split
+
+if TYPE_CHECKING:
+    from scapy_chitchat.cluster.observer import Observer
+    from scapy_chitchat.cluster.tracker import Tracker
+
+_LEAVING = frozenset(("retiring", "decommissioning", "decommissioned"))
+"""The values of Quickwit's key ``ingester.status`` after SIGTERM."""
+_CRASH_LOOP = 5
+"""The number of generations of one node in the digests that may be a crash loop."""
+LEAST_ANSWERS = 3
+"""The smallest number of answers from which a response time is known."""
+
+_YEAR = 365 * 86400 * SECOND
+
+
+class Link(NamedTuple):
+    """The requests from one living node to another: one direction of the link between them."""
+
+    source: str
+    """The node_id of the node that asks."""
+    destination: str
+    """The node_id of the node that should answer."""
+    requests: Outcomes
+    losses: list[Loss]
+    since: int
+    """The time since which both nodes were alive."""
+    returned: int
+    """The number of captured messages in the other direction."""
+
+    @property
+    def ends(self) -> frozenset[str]:
+        """The node_ids of the sender and the receiver."""
+        return frozenset((self.source, self.destination))
+
+    @property
+    def lost_since(self) -> int:
+        """The time of the first loss on the link, even if only later ones are remembered."""
+        return self.requests.since if self.losses[0] is self.requests.losses[0] else self.losses[0].time
+
+
+class Loner(NamedTuple):
+    """A live node that knows no other node, or only a few, while its other seeds never answer."""
+
+    node_id: str
+    since: int
+    seeds: dict[str, int]
+    """The number of messages to each address that never answered; empty if the node only reaches itself."""
+    knows_others: bool = False
+
+
+class Stray(NamedTuple):
+    """A node that no other node reaches, because it advertises another address than the one from which it sends."""
+
+    node_id: str
+    since: int
+    address: str
+    advertised: str
+
+
+class Reach(NamedTuple):
+    """Facts for the diagnosis of a cluster: which nodes are missing, do not reach each other, or lack changes."""
+
+    cluster_id: str = ""
+    interval: int = 0
+    """The gossip interval in nanoseconds; 0 if it is unknown."""
+    share: float | None = None
+    """The share of the messages read by nodes that the capture holds, as in ``Coverage``."""
+    began: int = 0
+    """The time of the first message."""
+    ended: int = 0
+    """The time of the last message."""
+    silence: int = 0
+    """The time without a sign of life after which a node counts as missing."""
+    splits: Sequence[Split] = ()
+    missing: Sequence[Absence] = ()
+    speaking: Sequence[str] = ()
+    """The living nodes whose digests are in the capture."""
+    links: Sequence[Link] = ()
+    """The links for which the capture has the traffic of an end. Empty if no request was lost or answered late."""
+    loners: Sequence[Loner] = ()
+    strays: Sequence[Stray] = ()
+    starved: frozenset[str] = frozenset()
+    """The nodes that have long lacked keys which other nodes have received. Only known if there are ``links``."""
+    lags: dict[str, int] = {}
+    """The nodes whose changes reach no other node in time, and the versions that the nearest other node lacks."""
+    changes: dict[str, int] = {}
+    """The versions that each speaking node has written per second, in the last ten seconds or more."""
+    started: dict[str, int] = {}
+    """The time at which each living node started; 0 if it is unknown."""
+    living: Sequence[str] = ()
+    """The node_id of each living run. It is there twice if two nodes have it."""
+    response_times: Sequence[PairCoverage] = ()
+    """The pairs of nodes with enough answers to know their response time."""
+    stuck: dict[str, int] = {}
+    """The nodes with a key-value that fits no datagram, and the versions that other nodes lack."""
+    is_near_limit: bool = False
+    """Whether the digest of a living node nearly fills a datagram."""
+    not_ready: dict[str, int] = {}
+    """The live nodes whose key ``readiness`` is NOT_READY, and when the capture first showed that."""
+    generations: dict[str, list[int]] = {}
+    """The nodes with many generations in the digests, and when each started; 0 if that is unknown."""
+
+
+def reach(tracker: Tracker, pairs: list[RunPair]) -> Reach:
+    """Return which nodes of a cluster reach each other. ``pairs`` has all messages from and to its runs."""
+    ids, lives, peers = tracker.ids, tracker.lives, tracker.peers
+    silence = longest_silence(tracker.interval)
+    latest = max((life.last_rise for life in lives.values()), default=0)
+    current = tracker.owners.current()
+    living = {run for run in current if lives[run].lives_since and latest - lives[run].last_rise < silence}
+    observers = [observer for observer in speaking_observers(tracker, tracker.time) if observer.run in living]
+    speaking = [(ids[observer.run].node_id, observer) for observer in observers]
+    living_pairs = [
+        (source, destination, pair)
+        for source, destination, pair in pairs
+        if destination is not None and source != destination and source in living and destination in living
+    ]
+    links = _links(tracker, living_pairs, living) if tracker.has_losses else []
+    return Reach(
+        cluster_id=tracker.cluster_id,
+        interval=tracker.interval,
+        share=tracker.share,
+        began=tracker.began,
+        ended=tracker.time,
+        silence=silence,
+        splits=tracker.outages.splits,
+        missing=[*_absences(tracker, current, observers, latest)] if tracker.interval else (),
+        speaking=[name for name, _ in speaking],
+        links=links,
+        loners=list(_loners(tracker, pairs, speaking, living)),
+        strays=[
+            Stray(name, lives[observer.run].first_seen, address, advertised)
+            for name, observer in speaking
+            if (address := peers.address_of(observer.run)) != (advertised := ids[observer.run].gossip_advertise_addr)
+            and _is_unreached(pairs, observer.run)
+        ],
+        starved=frozenset(name for name, observer in speaking if links and _is_starved(observer, observers, silence)),
+        lags={name: lag for name, observer in speaking if (lag := _lag(observer, observers, silence // 2))},
+        changes={name: _changes(observer) for name, observer in speaking},
+        started={ids[run].node_id: _start(tracker, run) for run in living},
+        living=[ids[run].node_id for run in living],
+        response_times=[
+            pair_coverage(ids, source, destination, pair)
+            for source, destination, pair in living_pairs
+            if len(pair.response_times) >= LEAST_ANSWERS
+        ],
+        not_ready={ids[run].node_id: since for run in living if (since := _not_ready_since(tracker, run))},
+        generations=_generations(tracker),
+        stuck={
+            ids[run].node_id: node_figures(tracker, run, observers, tracker.time).behind
+            for run in tracker.troubles.stuck()
+            if run in current
+        },
+        is_near_limit=not living.isdisjoint(tracker.troubles.near_limit),
+    )
+
+
+def _links(tracker: Tracker, pairs: list[tuple[int, int, Pair]], living: set[int]) -> list[Link]:
+    """Return the links between living runs. The capture must have the traffic of at least one end of a link."""
+    ids, lives = tracker.ids, tracker.lives
+    captured = {run for run in living if tracker.has_traffic_of(run)}
+    links = [
+        Link(
+            source=ids[source].node_id,
+            destination=ids[destination].node_id,
+            requests=pair.requests,
+            losses=[loss for loss in pair.requests.losses if loss.receiver == destination],
+            since=max(lives[source].lives_since, lives[destination].lives_since),
+            returned=pair.back.messages,
+        )
+        for source, destination, pair in pairs
+        if source in captured or destination in captured
+    ]
+    if {link.source for link in links}.isdisjoint(link.destination for link in links):
+        return []  # only one direction was captured, so that no answer can be there
+    return links
+
+
+def _absences(tracker: Tracker, current: set[int], observers: list[Observer], latest: int) -> Iterator[Absence]:
+    """Yield past absences, then those at the time ``latest`` among ``current`` runs that the ``observers`` name."""
+    ids, lives, owners = tracker.ids, tracker.lives, tracker.owners
+    yield from (absence for run, absence in owners.absences if run in lives)
+    for run in runs_named_by(observers) & current:
+        life = lives[run]
+        last_sign = max(life.last_rise, life.last_spoke or 0)
+        # A starting node of Quickwit fetches the states of long gone nodes, and gossips them with heartbeat 0.
+        if life.heartbeat and latest - max(last_sign, owners.resumed) >= longest_silence(tracker.interval):
+            node_id, _, address = ids[run]
+            got_at, fatal = tracker.troubles.fatal.get(address, (0, ""))
+            yield Absence(
+                node_id,
+                last_sign,
+                None,
+                is_captured=tracker.has_traffic_of(run),
+                lived=life.lives_since > 0,
+                address=address,
+                started=_start(tracker, run),
+                was_told_to_end=_value(tracker, run, "ingester.status").lower() in _LEAVING,
+                is_metastore="metastore" in (_value(tracker, run, "enabled_services") or node_id),
+                fatal=fatal if abs(last_sign - got_at) <= longest_pause(tracker.interval) else "",
+            )
+
+
+def _value(tracker: Tracker, run: int, key: str) -> str:
+    """Return the newest value of a run's key that the capture has; empty if it has none."""
+    version = tracker.histories[run].newest(key) if run in tracker.histories else None
+    return version.value if version else ""
+
+
+def _not_ready_since(tracker: Tracker, run: int) -> int:
+    """Return since when a run is known to be NOT_READY; 0 if it is not, or if the capture may lack a later value."""
+    if _value(tracker, run, "readiness") != "NOT_READY":
+        return 0
+    history, life = tracker.histories[run], tracker.lives[run]
+    is_on_its_way = tracker.time - life.claimed_at < longest_pause(tracker.interval)
+    version, highest = history.newest("readiness"), history.order[-1] if is_on_its_way else life.claimed_version
+    return version.since if version and history.is_current(version, highest) else 0
+
+
+def _generations(tracker: Tracker) -> dict[str, list[int]]:
+    runs_of: defaultdict[str, list[int]] = defaultdict(list)
+    for run, life in tracker.lives.items():
+        if life.heartbeat:
+            runs_of[tracker.ids[run].node_id].append(run)
+    many = {name: runs for name, runs in runs_of.items() if len(runs) >= _CRASH_LOOP}
+    return {name: sorted(_start(tracker, run) for run in runs)[-_CRASH_LOOP:] for name, runs in many.items()}
+
+
+def _loners(
+    tracker: Tracker, pairs: list[RunPair], speaking: list[tuple[str, Observer]], living: set[int]
+) -> Iterator[Loner]:
+    """Yield the nodes that know no other node, or else all live nodes if they are few and many seeds never answer."""
+    ids, lives = tracker.ids, tracker.lives
+    members = {ids[run].gossip_advertise_addr for run in lives}
+    silent: defaultdict[int | None, Counter[str]] = defaultdict(Counter)
+    answered, reaches_itself = set(), set()
+    for source, destination, pair in pairs:
+        if source == destination:
+            reaches_itself.add(source)
+        elif pair.back.messages:
+            answered.add(source)
+        else:
+            silent[source][pair.destination.address] += pair.messages
+    seeds: Counter[str] = Counter()
+    for name, observer in speaking:
+        run = observer.run
+        if run in answered and len(observer.last_digest) > 1:
+            seeds.update({address: count for address, count in silent[run].items() if address not in members})
+        is_alone = len(observer.last_digest) == 1 and run not in answered and not observer.inbox.read_uncaptured
+        if is_alone and (silent[run] or run in reaches_itself):
+            yield Loner(name, lives[run].first_seen, dict(silent[run]))
+    if seeds.total() >= 10 and 2 * len(seeds) >= len(living):  # one stale seed does a larger cluster no harm
+        yield from (Loner(ids[run].node_id, lives[run].first_seen, dict(seeds), knows_others=True) for run in living)
+
+
+def _is_unreached(pairs: list[RunPair], run: int) -> bool:
+    """Return whether a run gets many answers itself, but has answered no request of other runs."""
+    answers = sum(pair.requests.syns for source, _, pair in pairs if source == run)
+    asked = [pair.requests for _, destination, pair in pairs if destination == run]
+    return answers >= 10 and any(outcomes.total for outcomes in asked) and not any(outcomes.syns for outcomes in asked)
+
+
+def _is_starved(observer: Observer, observers: list[Observer], silence: int) -> bool:
+    """Return whether an observer lacks a version that is ``silence`` nanoseconds old, and that a third node has."""
+    return any(
+        any(
+            other.last_digest.max_version_of(owner.run) >= earlier.own_version
+            for other in observers
+            if other is not owner
+        )
+        for owner in observers
+        if (earlier := owner.digest_before(silence)) and earlier.time + silence // 2 < observer.last_digest_at
+        if owner.run in observer.last_digest and observer.last_digest.max_version_of(owner.run) < earlier.own_version
+    )
+
+
+def _lag(owner: Observer, observers: list[Observer], silence: int) -> int:
+    """Return by how many versions even the best informed other node is behind the node ``owner``; 0 if that is normal.
+
+    It is normal if only the versions of the last ``silence`` nanoseconds are missing: they may be on their way.
+    """
+    run, earlier = owner.run, owner.digest_before(silence)
+    earlier_version, version = earlier.own_version if earlier else 0, owner.last_digest.max_version_of(owner.run)
+    others = [observer.last_digest for observer in observers if observer is not owner and run in observer.last_digest]
+    newest = max((digest.max_version_of(run) for digest in others), default=version)
+    return version - newest if newest < earlier_version < version else 0
+
+
+def _changes(owner: Observer) -> int:
+    """Return how many versions the node ``owner`` writes per second; 0 if its digests cover less than ten seconds."""
+    if not owner.earlier_digests:
+        return 0
+    earliest = owner.earlier_digests[0]
+    seconds = (owner.last_digest_at - earliest.time) // SECOND
+    return (owner.last_digest.max_version_of(owner.run) - earliest.own_version) // seconds if seconds >= 10 else 0
+
+
+def _start(tracker: Tracker, run: int) -> int:
+    """Return when a run started, in nanoseconds since 1970; 0 if it is unknown.
+
+    Quickwit's generation_id is this time. Other nodes started when they were first seen, unless the capture began then.
+    """
+    generation_id, first_seen = tracker.ids[run].generation_id, tracker.lives[run].first_seen
+    if abs(first_seen - generation_id) < _YEAR:
+        return generation_id
+    return first_seen if first_seen > tracker.began + SECOND else 0
