@@ -6,8 +6,10 @@ A class that had such names inherits them from a class of this module. docs/comp
 
 from __future__ import annotations
 
+import functools
+import inspect
 import warnings
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -98,6 +100,24 @@ class StrategyDifferent:
         """Deprecated: the same as ``single_cases``."""
         _warn("Strategy.different", "Strategy.single_cases")
         return self.single_cases
+
+
+def with_different(function: Callable[..., Any]) -> Any:
+    """Return ``function``, which then also takes its argument ``single_cases`` by the deprecated name ``different``."""
+
+    @functools.wraps(function)
+    def call(*arguments: Any, different: int | None = None, **named: Any) -> Any:
+        if different is not None:
+            _warn("The argument different", "single_cases")
+            named["single_cases"] = different
+        return function(*arguments, **named)
+
+    signature, former = (
+        inspect.signature(function),
+        inspect.signature(call, follow_wrapped=False).parameters["different"],
+    )
+    call.__signature__ = signature.replace(parameters=[*signature.parameters.values(), former])  # type: ignore[attr-defined]
+    return call
 
 
 class TargetLook:

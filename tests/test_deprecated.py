@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from scapy_chitchat import Cluster, Member, Membership
-from scapy_chitchat.fuzz import STRATEGIES, Target
+from scapy_chitchat.fuzz import STRATEGIES, Strategy, Target
 from scapy_chitchat.fuzz.traps import TRAPS
 from scapy_chitchat.node.answers import ToldMember
 from scapy_chitchat.node.probe import Answer
@@ -47,6 +47,7 @@ TOLD = [
         (lambda: MEMBER.identity, MEMBER.chitchat_id, "Member.chitchat_id"),
         (lambda: Answer("", 1, 0, 1, 9, 0, Membership("", TOLD), "").untold, ("none",), "told_up_to"),
         (lambda: STRATEGIES["traps"].different, len(TRAPS), "Strategy.single_cases"),
+        (lambda: Strategy("a", "", 1, True, print, different=3).single_cases, 3, "single_cases"),
         (lambda: SilentTarget().look(), "all", "Target.ask_all"),
         (lambda: SilentTarget().look_at(MEMBER.chitchat_id), MEMBER.chitchat_id, "Target.ask_about"),
     ],

@@ -8,15 +8,13 @@ fields, which have the names and meanings of the JSON. A field that a kind does 
 from __future__ import annotations
 
 from decimal import Decimal
-from typing import TYPE_CHECKING, Any, Literal, cast
+from typing import Any, Literal, cast
 
 import msgspec
 from msgspec import UNSET, UnsetType
 
 from scapy_chitchat.net.text import harmless_json
-
-if TYPE_CHECKING:
-    from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.records.identity import ChitchatId
 
 Json = str | int | float | bool | Decimal | None | list["Json"] | dict[str, "Json"]
 """A value of JSON. Times are decimals, so that they keep all digits of the capture."""

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from itertools import count
 from typing import NamedTuple
 
-from scapy_chitchat.deprecated import StrategyDifferent
+from scapy_chitchat.deprecated import StrategyDifferent, with_different
 from scapy_chitchat.fuzz.draw import ANY_NODE, Context, Draw
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 
@@ -37,6 +37,8 @@ class Strategy(StrategyDifferent):
     single_cases: int = 0
     """Number of its first cases that each test something different. Each of them is sent in a batch of its own."""
 
+
+Strategy.__init__ = with_different(Strategy.__init__)  # type: ignore[method-assign]
 
 STRATEGIES: dict[str, Strategy] = {}
 """All strategies, by name."""

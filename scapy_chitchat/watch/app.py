@@ -20,7 +20,7 @@ from scapy_chitchat.formatting.moments import SECOND, Clock, Zone
 from scapy_chitchat.net.text import printable, without_middle
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.watch.rows import EventRows
-from scapy_chitchat.watch.screens import Help, OneNode, Overview, Peers, Problems, TableScreen
+from scapy_chitchat.watch.screens import Help, OneNode, Overview, PeerScreen, Problems, TableScreen
 from scapy_chitchat.watch.watcher import Snapshot, Watcher
 
 EVERY = 0.25
@@ -204,9 +204,9 @@ class WatchApp(App[None]):
     def action_peers(self) -> None:
         """Show which nodes exchange messages with the node on the screen, or with the member under the cursor."""
         if isinstance(self.screen, OneNode):
-            self.push_screen(Peers(self.screen.run))
+            self.push_screen(PeerScreen(self.screen.run))
         elif isinstance(self.screen, Overview) and (current := self.screen.tables["members"].current):
-            self.push_screen(Peers(cast(ChitchatId, current.key)))
+            self.push_screen(PeerScreen(cast(ChitchatId, current.key)))
 
     def action_skip(self, seconds: int) -> None:
         """Go forward in the capture by a number of seconds, or back if the number is negative."""

@@ -289,7 +289,7 @@ class OneNode(TableScreen):
         self.tables["propagation"].show(self._propagation())
 
 
-class Peers(TableScreen):
+class PeerScreen(TableScreen):
     """The screen with the nodes that recently exchanged messages with one node."""
 
     TABLES = ("peers",)

@@ -16,8 +16,8 @@ from pathlib import Path
 
 from scapy.layers.inet import IP, UDP
 
-from scapy_chitchat import Chitchat, ChitchatSyn
 from scapy_chitchat.net.files import write_whole
+from scapy_chitchat.wire.layers import Chitchat, ChitchatSyn
 from scapy_chitchat.wireshark.dissector import COMMAND
 
 FILE_NAME = "chitchat.lua"

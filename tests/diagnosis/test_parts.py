@@ -131,10 +131,11 @@ def test_a_hundred_changes_a_second_are_many(changes: int, problems: int) -> Non
 def link(source: str, destination: str, lost_at: range, answered: int, version: int = 0) -> Link:
     """A way on which a Syn was lost in each of these seconds, while others were answered in between."""
     requests = Outcomes()
-    requests.answered = answered
     for number, second in enumerate(lost_at):
-        before = answered * number // max(1, len(lost_at) - 1)
-        requests.add_loss(Loss(second * SECOND, "Syn", version, 1, before, number, is_unread=True))
+        requests.answered = answered * number // max(1, len(lost_at) - 1)
+        requests.add_loss(Loss(second * SECOND, "Syn", version, 1, requests.answered, number, is_unread=True))
+    requests.answered = answered
+    assert len(requests.losses) == len(lost_at)
     return Link(source, destination, requests, list(requests.losses), 0, 99)
 
 

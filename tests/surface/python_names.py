@@ -12,7 +12,6 @@ from typing import Any, get_origin
 
 from scapy.packet import Packet
 
-from scapy_chitchat import Finding, cluster, fuzz, replay
 from scapy_chitchat.capture import CapturedMessage, Datagram, Frame
 from scapy_chitchat.node.answers import ToldMember
 from scapy_chitchat.node.probe import Answer
@@ -34,20 +33,12 @@ RESULTS: dict[str, type] = {
 }
 """Classes whose instances users get from a function, wherever the class itself is."""
 
-NOT_MADE_BY_USERS = {
-    *RESULTS.values(),
-    *(getattr(cluster, name) for name in cluster.__all__ if name not in ("Cluster", "Settings")),
-    *(fuzz.CampaignFinding, fuzz.CampaignProgress, fuzz.Case, fuzz.Report, fuzz.Strategy),
-    *(replay.Outgoing, replay.Tally, Finding),
-}
-"""Classes of which the attributes count, but not how an instance is made."""
-
 _IMPORT = re.compile(r"^(?:>>> )?from (scapy_chitchat[\w.]*) import ([\w, ]+)", re.MULTILINE)
 
 
 def imported_by_pages() -> set[str]:
-    """The names that README, docs and examples import. The pages for contributors show internal ones."""
-    docs = {*(ROOT / "docs").glob("*.md")} - {ROOT / "docs" / name for name in ("architecture.md", "contributing.md")}
+    """The names that README, docs and examples import. The page for contributors shows internal ones."""
+    docs = {*(ROOT / "docs").glob("*.md")} - {ROOT / "docs" / "contributing.md"}
     pages = (ROOT / "README.md", *sorted(docs), *(ROOT / "examples").glob("*.py"))
     found = (match for page in pages for match in _IMPORT.findall(page.read_text("utf-8")))
     return {f"{module}.{name.strip()}" for module, names in found for name in names.split(",")}
@@ -66,6 +57,8 @@ def python_names(released: Iterable[str]) -> Iterator[tuple[str, str]]:
         yield from _described(f"python {name}", thing)
     for source, record in RESULTS.items():
         yield from ((f"python {source}.{name}", _kind(record, name)) for name in _attributes(record))
+        yield f"python {source}", "class"
+        yield from _parameters(f"python {source}", record)
 
 
 def _described(entry: str, thing: Any) -> Iterator[tuple[str, str]]:
@@ -78,7 +71,7 @@ def _described(entry: str, thing: Any) -> Iterator[tuple[str, str]]:
     if issubclass(thing, Packet):
         yield from ((f"{entry} {field.name}", "field") for field in thing.fields_desc)
         return
-    if thing not in NOT_MADE_BY_USERS and not (issubclass(thing, Exception) and "__init__" not in vars(thing)):
+    if not (issubclass(thing, Exception) and "__init__" not in vars(thing)):
         yield from _parameters(entry, thing)
     for name in _attributes(thing):
         yield f"{entry}.{name}", _kind(thing, name)
@@ -111,7 +104,7 @@ def _parameters(entry: str, thing: Any) -> Iterator[tuple[str, str]]:
     """The parameters of a function or class: their places, where they have one, and their defaults."""
     place = 0
     for name, each in inspect.signature(thing).parameters.items():
-        if name == "self":
+        if name == "self" or name.startswith("_"):
             continue
         if each.kind in (each.VAR_POSITIONAL, each.VAR_KEYWORD):
             yield f"{entry} {'*' if each.kind is each.VAR_POSITIONAL else '**'}", "any number"

@@ -46,3 +46,11 @@ def test_a_break_is_named(before: dict[str, str], now: dict[str, str], line: str
 )
 def test_what_only_adds_is_no_break(before: dict[str, str], now: dict[str, str]) -> None:
     assert list(broken(before, now)) == []
+
+
+def test_the_surface_has_how_each_class_is_made() -> None:
+    """So the first test sees a renamed argument, a signature that cannot be read, and fields in another order."""
+    released = load()
+    assert released["python scapy_chitchat.fuzz.Strategy different"] == "by name, default None"
+    assert released["python read_messages() datagram"] == "argument 1, required"
+    assert released["python scapy_chitchat.cluster.ReplicaState presumed"] == "argument 12, required"

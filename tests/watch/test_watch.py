@@ -30,7 +30,7 @@ from scapy_chitchat.records.classes import Ack, KeyValueOp, Message, NodeDigest,
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.watch.app import WatchApp
 from scapy_chitchat.watch.rows import COLUMNS, first_lines, problems
-from scapy_chitchat.watch.screens import Help, OneNode, Overview, PeerMessages, Peers
+from scapy_chitchat.watch.screens import Help, OneNode, Overview, PeerMessages, PeerScreen
 from scapy_chitchat.watch.watcher import Watcher
 from tests.support import PCAPS
 from tests.trust.frames import later
@@ -191,7 +191,7 @@ def test_the_ladder_of_two_nodes() -> None:
     async def script(pilot: Pilot[None]) -> None:
         await stand_at(pilot, 10)
         await pilot.press("l")
-        assert isinstance(pilot.app.screen, Peers)
+        assert isinstance(pilot.app.screen, PeerScreen)
         await until(pilot, lambda: len(table(pilot, "peers").shown) > 8)
         await pilot.press("G", "enter")
         assert isinstance(pilot.app.screen, PeerMessages)
