@@ -27,7 +27,6 @@ from tests.support import PCAPS, ROOT
 
 TWO_CLUSTERS = PCAPS / "v0-bad-cluster.pcap"
 STORY = PCAPS / "story.pcap.gz"
-DOCUMENTED = (ROOT / "docs" / "cluster.md").read_text()
 ALL = [["state"], ["timeline"], ["follow", "*"]]
 
 
@@ -37,14 +36,10 @@ def objects(*arguments: object) -> list[dict[str, Any]]:
     return [json.loads(line) for line in done.stdout.splitlines()]
 
 
-def section(title: str) -> str:
-    return DOCUMENTED.split(f"\n## {title}\n")[1].split("\n## ")[0]
-
-
 # --- JSON ---
 
 
-def test_state_has_the_names_of_the_page() -> None:
+def test_the_keys_of_state() -> None:
     (state,) = objects("state", THREE)
     assert list(state) == ["cluster_id", "time", "messages", "predicted", "nodes", "observers"]
     node = state["nodes"][0]
@@ -60,8 +55,6 @@ def test_state_has_the_names_of_the_page() -> None:
     }  # fmt: skip
     key_value = next(iter(node["key_values"].values()))
     assert list(key_value) == ["value", "version", "status", "since", "certain"]
-    for name in (*state, *node, *observer["replicas"][0], *key_value):
-        assert re.search(rf"`\.?{name}(\[\])?`", section("The JSON of state")), name
     assert any(run_of(replica) == run_of(observer) for replica in observer["replicas"]), "its own run is among them"
 
 
@@ -78,25 +71,18 @@ def test_times_are_epoch_seconds_with_the_decimals_of_the_capture() -> None:
 
 
 @pytest.mark.long
-def test_each_event_has_what_the_page_says_that_its_kind_adds() -> None:
-    adds: dict[str, set[str]] = {}
-    for line in section("Events").splitlines():
-        cells = [cell.strip() for cell in line.strip("|").split("|")]
-        if line.startswith("| `"):
-            added = set(re.findall(r"`(\w+)`", cells[2])) - {"subject", "observer"}
-            adds.update((kind, added) for kind in re.findall(r"`([\w-]+)`", cells[0]))
-    assert adds.keys() == set(KINDS) == SENTENCES.keys()
+def test_each_event_has_the_common_keys_and_those_of_its_kind() -> None:
+    assert set(KINDS) == SENTENCES.keys()
     common = {"time", "frame", "event", "cluster_id", "observer", "observer_generation_id", "node_id", "generation_id"}
-    seen = set()
+    seen: dict[str, set[str]] = {}
     for event in objects("timeline", STORY):
         assert common - {"observer_generation_id"} <= event.keys()
-        absent = {"until", "from_start"} - event.keys()  # only some splits have them
-        assert event.keys() - common == adds[event["event"]] - absent, event
-        seen.add(event["event"])
+        added = event.keys() - common - {"until", "from_start"}  # only some splits have these two
+        assert seen.setdefault(event["event"], added) == added, event
     assert len(seen) > 12
 
 
-def test_follow_has_the_names_of_the_page() -> None:
+def test_the_keys_of_follow() -> None:
     step = objects("follow", "key-*", THREE)[0]
     assert list(step) == [
         "cluster_id", "node_id", "generation_id", "gossip_advertise_addr", "key", "value", "version", "status", "time",
@@ -105,8 +91,6 @@ def test_follow_has_the_names_of_the_page() -> None:
     assert {name for observer in step["observers"] for name in observer} == {
         "node_id", "generation_id", "gossip_advertise_addr", "time", "seconds", "why",
     }  # fmt: skip
-    for name in (*step, *step["observers"][0]):
-        assert f"`{name}`" in section("The JSON of follow"), name
     for observer in step["observers"]:
         assert observer["seconds"] == pytest.approx(observer["time"] - step["time"], abs=1e-6)
 

@@ -1,35 +1,60 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The queries of docs/tables.md: DuckDB and Polars give the same answer, which is the one on the page."""
+"""The queries in examples/queries: DuckDB and Polars give the same answers for pcaps/story.pcap.gz."""
 
 from __future__ import annotations
 
-import re
+import runpy
+from pathlib import Path
+from typing import Any
 
+import duckdb
+import pyarrow as pa
 import pytest
 
-from tests.export.page import PAGE, Query, Story, queries, renewed
-from tests.support import ROOT
+from scapy_chitchat import read_messages
+from scapy_chitchat.export.exporting import export
+from tests.support import PCAPS, ROOT
 
-QUERIES = queries(PAGE.read_text())
+QUERIES = ROOT / "examples" / "queries"
+ROWS = {
+    "bad_cluster": 1,
+    "behind": 19,
+    "changes": 11,
+    "deletions": 7,
+    "generations": 11,
+    "heartbeats": 13,
+    "nodes": 13,
+    "propagation": 13,
+    "readiness": 12,
+    "restarts": 1,
+    "too_large": 1,
+}
+"""The number of rows in the answer to each query."""
 
 
 @pytest.fixture(scope="module")
-def story(tmp_path_factory: pytest.TempPathFactory) -> Story:
-    return Story(tmp_path_factory.mktemp("story"))
+def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    folder = tmp_path_factory.mktemp("story")
+    export(read_messages(PCAPS / "story.pcap.gz"), str(folder / "tables"))
+    return folder
 
 
-@pytest.mark.parametrize("query", QUERIES, ids=lambda query: query.title)
-def test_both_give_the_same_answer(query: Query, story: Story) -> None:
-    found = story.by_duckdb(query.duckdb)
-    assert found
-    assert story.by_polars(query.polars) == found
+def plain(rows: pa.Table) -> list[dict[str, Any]]:
+    """Return the rows with times as text, because DuckDB before version 2 gives them in microseconds."""
+    for place, each in enumerate(rows.schema):
+        if pa.types.is_timestamp(each.type):
+            times = rows.column(place).cast(pa.timestamp("ns", "UTC"))
+            rows = rows.set_column(place, each.name, times.cast(pa.string()))
+    found: list[dict[str, Any]] = rows.to_pylist()
+    return found
 
 
-def test_the_page_is_current(story: Story) -> None:
-    assert renewed(PAGE.read_text(), story) == PAGE.read_text(), "run python -m tests.export.page"
-
-
-def test_there_is_a_query_for_each_question() -> None:
-    questions = re.findall(r"^## (\d+\. .*)$", (ROOT / "docs" / "questions.md").read_text(), re.MULTILINE)
-    assert [query.title for query in QUERIES] == questions
-    assert len(questions) == 11
+@pytest.mark.parametrize("name", sorted(path.stem for path in QUERIES.glob("*.sql")))
+def test_both_give_the_same_answer(name: str, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(folder)
+    with duckdb.connect() as connection:
+        found = plain(pa.table(connection.sql((QUERIES / f"{name}.sql").read_text())))
+    assert len(found) == ROWS[name]
+    with_polars = runpy.run_path(str(QUERIES / "with_polars.py"))["queries"]
+    assert with_polars.keys() == ROWS.keys()
+    assert plain(with_polars[name].collect().to_arrow()) == found

@@ -22,7 +22,7 @@ from tests.metrics.alerts import ALERTS, PROMTOOL, needs_promtool, rules
 from tests.support import PCAPS, ROOT
 
 DASHBOARD: dict[str, Any] = json.loads((ROOT / "dashboards" / "chitchat.json").read_text())
-PAGE = (ROOT / "docs" / "metrics.md").read_text()
+PAGE = (ROOT / "docs" / "monitoring.md").read_text()
 
 
 def expressions() -> Iterator[tuple[str, str]]:
@@ -134,7 +134,7 @@ def test_the_alert_of_large_digests_fires_before_nodes_panic_and_while_they_are_
     large = (
         "A digest of prod takes 60000 bytes: above 65,403 nodes panic and do not gossip until they are restarted. Each "
         "restart adds an entry, so restart only a few nodes at a time; shorten the node_ids, or set all nodes to "
-        "protocol V1 if they can read it (chitchat 0.12; docs/nodes.md names Quickwit's versions)."
+        "protocol V1 if they can read it (chitchat 0.12; docs/protocol.md names Quickwit's versions)."
     )
     name = "ChitchatDigestNearLimit"
     check_alert(tmp_path, name, {size: "30000x90 58000x30", limit: "65507x120"}, {"1h": [], "2h": []})
@@ -161,28 +161,24 @@ def example() -> str:
 # --- the page ---
 
 
-def test_the_page_has_the_table() -> None:
-    rows = dict(re.findall(r"^\| `(chitchat_\w+)` (\|.*)\|$", PAGE, re.MULTILINE))
-    assert list(rows) == list(TABLE)
-    for name, row in rows.items():
-        kind, labels, meaning = (cell.strip() for cell in row.strip("|").split("|", 2))
-        assert (kind, labels, meaning) == (TABLE[name].kind, ", ".join(TABLE[name].labels), TABLE[name].meaning)
+def test_the_page_names_only_metrics_and_alerts_that_exist() -> None:
+    assert not unknown_in(PAGE)
+    current = PAGE.partition("| former alert |")[0]
+    assert set(re.findall(r"`(Chitchat\w+)`", current)) <= {rule["alert"] for rule in rules()}
 
 
 @pytest.mark.long
 def test_the_page_shows_what_the_command_prints() -> None:
     (shown,) = re.findall(r"```\n\$ python examples/metrics_of_a_capture.py.*?\n(.*?)```", PAGE, re.DOTALL)
-    printed = example().splitlines()
-    lines = shown.splitlines()
-    assert len(lines) > 20
-    assert not [line for line in lines if line not in printed]
+    lines = set(shown.splitlines()) - {"…"}
+    assert lines
+    assert lines <= set(example().splitlines())
 
 
-def test_the_yaml_on_the_page_is_yaml() -> None:
-    blocks = re.findall(r"```yaml\n(.*?)```", PAGE, re.DOTALL)
-    assert len(blocks) >= 2
-    for each in blocks:
-        assert list(yaml.safe_load_all(each))
+def test_the_example_of_a_prometheus_configuration_loads_the_alerts() -> None:
+    path = ROOT / "examples" / "deploy" / "prometheus.yml"
+    (rule_file,) = yaml.safe_load(path.read_text())["rule_files"]
+    assert (path.parent / rule_file).samefile(ALERTS)
 
 
 def test_the_folder_has_what_the_page_names() -> None:

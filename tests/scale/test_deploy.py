@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""docs/scale.md: what it says to write into files can be read by who is meant to."""
+"""The files in examples/deploy can be parsed, and their commands use options that exist."""
 
 from __future__ import annotations
 
-import re
+import configparser
 from collections.abc import Iterator
 from typing import Any
 
@@ -12,11 +12,11 @@ import yaml
 from tests.cli.test_choosing import run
 from tests.support import ROOT
 
-PAGE = (ROOT / "docs" / "scale.md").read_text()
+DEPLOY = ROOT / "examples" / "deploy"
 
 
 def _commands(what: Any) -> Iterator[list[str]]:
-    """All that stands under ``command``, at any depth."""
+    """Yield the value of each key ``command``, at any depth."""
     if isinstance(what, list):
         for each in what:
             yield from _commands(each)
@@ -28,10 +28,12 @@ def _commands(what: Any) -> Iterator[list[str]]:
                 yield from _commands(value)
 
 
-def test_the_commands_in_the_yaml_have_the_options_that_there_are() -> None:
-    blocks = re.findall(r"```yaml\n(.*?)```", PAGE, re.DOTALL)
-    commands = [each for block in blocks for document in yaml.safe_load_all(block) for each in _commands(document)]
-    assert len(commands) == 6
+def test_the_commands_use_options_that_exist() -> None:
+    commands = [each for path in DEPLOY.glob("*.yaml") for each in _commands([*yaml.safe_load_all(path.read_text())])]
+    unit = configparser.ConfigParser()
+    unit.read(DEPLOY / "chitchat-metrics.service")
+    commands.append(unit["Service"]["ExecStart"].rpartition("/")[2].split())
+    assert len(commands) == 8
     for program, *words in commands:
         if program == "scapy-chitchat":
             known = run(words[0], "-h").stdout

@@ -1,0 +1,5 @@
+# The image for the other files in this folder. Build it in the root of the repository:
+#   docker build -f examples/deploy/Dockerfile -t scapy-chitchat .
+FROM python:3.12-slim
+COPY . /src
+RUN pip install --no-cache-dir '/src[distributed,metrics]' s3fs

@@ -1,0 +1,4 @@
+-- Which nodes have a value or a digest that is too large for a datagram?
+SELECT time, event, node_id, behind
+FROM 'tables/events/**/*.parquet'
+WHERE event IN ('stuck', 'oversized-answer', 'digest-near-limit') ORDER BY time;

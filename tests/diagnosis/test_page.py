@@ -1,0 +1,13 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""docs/troubleshooting.md explains every kind of problem."""
+
+import re
+
+from scapy_chitchat.diagnosis.problem import KINDS
+from tests.support import ROOT
+
+
+def test_the_table_has_every_kind_of_problem() -> None:
+    page = (ROOT / "docs" / "troubleshooting.md").read_text()
+    table = page.partition("## Kinds of problems")[2].partition("\n## ")[0]
+    assert re.findall(r"^\| `([\w-]+)` \|", table, re.MULTILINE) == list(KINDS)
