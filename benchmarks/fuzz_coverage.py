@@ -3,7 +3,7 @@
 
     python -m benchmarks.fuzz_coverage [--seconds 60] [--seed 1] [--version 0.13] [--corpus DIR]
 
-Needs tests/peer to be built with counters, as docs/coverage.md says. The node under test has short times and a
+Needs tests/peer to be instrumented, as docs/fuzzing.md says. The node under test has short times and a
 workload of its own, so that it collects, forgets and judges while it is watched; ordinary traffic is that of three such
 nodes, one of which is killed and started again now and then.
 """
