@@ -3,7 +3,7 @@
 
 Nothing on the page may reach the network, and only its two scripts may run: its Content-Security-Policy, which has the
 hashes of the scripts, forbids all else. Text from messages is escaped by jinja2 in the HTML, and by ``embedded`` in the
-data.
+data. plotly was chosen because it draws SVG and runs without ``unsafe-eval``, which Bokeh needs.
 """
 
 from __future__ import annotations

@@ -186,7 +186,10 @@ class Watcher:
         self._wake.set()
 
     def seek(self, time: int) -> None:
-        """Go to a time of the files, forward or back, in nanoseconds since 1970."""
+        """Go to a time of the files, forward or back, in nanoseconds since 1970.
+
+        Going back reads the files again, so the time of a verdict may then differ by less than a round.
+        """
         self._goal = max(time, self._first if self.can_rewind else self._now)
         self._rewinds = self._rewinds or self._goal < self._now
         self._wake.set()
