@@ -184,7 +184,9 @@ def test_a_cluster_file_can_be_named_by_text(tmp_path: Path):
 @pytest.mark.usefixtures("namespaces")
 def test_the_example_of_the_manual_gives_a_real_node_a_key_and_then_a_panic(peer: Path):
     page = (ROOT / "docs" / "scapy.md").read_text()
-    program = "".join(re.search(rf"## {title}\n.*?```python\n(.*?)```", page, re.S)[1] for title in ("Send", "Fuzz"))
+    sections = page.partition("## Send a crafted SynAck\n")[2].partition("## Answer as a node\n")[0]
+    send, send_as_root, fuzzing = re.findall(r"```python\n(.*?)```", sections, re.S)
+    without_digest = re.sub(r" +digest=.*\n", "", send)
     large = random.Random(1).randbytes(3000).hex()  # so that the Ack has several fragments
     words = f"node --version 0.13 --node-id n --cluster-id test --listen 127.0.0.1:7280 --key k={large}"
     with namespace("manual") as inside:
@@ -193,10 +195,16 @@ def test_the_example_of_the_manual_gives_a_real_node_a_key_and_then_a_panic(peer
         )
         try:
             node.stdout.readline()
-            done = subprocess.run([*inside, sys.executable, "-c", program], capture_output=True, text=True, timeout=300)
+            ignored, done = (
+                subprocess.run([*inside, sys.executable, "-c", program], capture_output=True, text=True, timeout=300)
+                for program in (without_digest, send + send_as_root + fuzzing)
+            )
         finally:
             node.kill()
             node.communicate()
-    assert "Chitchat V0 Ack delta=1 nodes/1 keys\n" in done.stdout, done.stderr
+    ack = "Chitchat V0 Ack delta=1 nodes/1 keys\n"
+    assert ack in ignored.stdout, ignored.stderr
+    assert "made-up" not in ignored.stdout
+    assert done.stdout.count(ack) == 2, done.stderr
     assert "made-up {'colour': 'blue'}\n" in done.stdout
     assert re.search("no answer to .*(non-ascii-key|lowered-max-version)", done.stdout)
