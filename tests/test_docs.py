@@ -18,6 +18,8 @@ from tests.support import ROOT
 
 ROOMS = sorted(path.parent.name for path in (ROOT / "scapy_chitchat").glob("*/__init__.py"))
 PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
+"""The pages that are written by hand."""
+REFERENCE = sorted((ROOT / "docs" / "reference").glob("*.md"))
 
 
 def anchors(page: Path) -> set[str]:
@@ -26,7 +28,7 @@ def anchors(page: Path) -> set[str]:
     return {re.sub(r"[^\w\- ]", "", title.lower()).replace(" ", "-") for title in titles}
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+@pytest.mark.parametrize("page", PAGES + REFERENCE, ids=lambda page: page.name)
 def test_links_lead_somewhere(page: Path) -> None:
     links = re.findall(r"\]\(([^)\s]+)\)", re.sub(r"```.*?```", "", page.read_text(), flags=re.DOTALL))
     for link in links:
@@ -80,24 +82,23 @@ def test_a_printed_option_that_does_not_exist_is_seen() -> None:
         parse(arguments)
 
 
-@pytest.mark.parametrize("name", ["README.md", "docs/scapy.md", "docs/python.md"])
-def test_python_examples_print_what_the_page_shows(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def python_examples(page: Path) -> str:
+    """The blocks of a page that show a Python session."""
+    return "\n".join(re.findall(r"^```\w*\n(>>> .*?)^```$", page.read_text(), re.MULTILINE | re.DOTALL))
+
+
+def test_the_pages_that_teach_python_have_examples() -> None:
+    assert {"README.md", "scapy.md"} <= {page.name for page in PAGES if python_examples(page)}
+
+
+@pytest.mark.parametrize("page", list(filter(python_examples, PAGES)), ids=lambda page: page.name)
+def test_python_examples_print_what_the_page_shows(page: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(ROOT)
-    blocks = re.findall(r"^```python\n(>>> .*?)^```$", (ROOT / name).read_text(), re.MULTILINE | re.DOTALL)
-    examples = doctest.DocTestParser().get_doctest("\n".join(blocks), {}, name, name, 0)
-    assert len(examples.examples) > 3
+    examples = doctest.DocTestParser().get_doctest(python_examples(page), {}, page.name, page.name, 0)
     options = doctest.ELLIPSIS | doctest.NORMALIZE_WHITESPACE | doctest.IGNORE_EXCEPTION_DETAIL
     printed: list[str] = []
     result = doctest.DocTestRunner(optionflags=options).run(examples, out=printed.append)
     assert not result.failed, "".join(printed)
-
-
-def test_the_pages_name_every_finding() -> None:
-    from scapy_chitchat.records.checks import CODES
-
-    text = (ROOT / "docs" / "wire-format.md").read_text()
-    refused = {code for code, known in CODES.items() if known.severity == "error"}
-    assert not {code for code in refused if f"`{code}`" not in text}
 
 
 def test_every_filter_that_is_recommended_is_one_of_the_dissector() -> None:
@@ -144,26 +145,21 @@ def test_public_constants_are_explained(room: str) -> None:
     assert not {f"{path.name}: {name}" for path in modules for name in undocumented(path.read_text())}
 
 
-def test_the_architecture_names_every_package() -> None:
-    table = (ROOT / "docs" / "architecture.md").read_text().partition("| imports from |")[2]
+def test_the_page_for_contributors_names_every_package() -> None:
+    table = (ROOT / "docs" / "contributing.md").read_text().partition("| imports from |")[2].partition("\n\n")[0]
     assert sorted(re.findall(r"^\| `(\w+)` \|", table, re.MULTILINE)) == ROOMS
 
 
 def test_the_readme_is_short_and_names_every_page() -> None:
     readme = (ROOT / "README.md").read_text()
-    assert len(readme.splitlines()) <= 130
-    table = readme.partition("## Documentation")[2]
-    assert sorted(re.findall(r"\(docs/([\w-]+\.md)\)", table)) == [page.name for page in PAGES[1:]]
+    assert len(readme.splitlines()) <= 100
+    named = {ROOT / name for name in re.findall(r"\((docs/[\w/-]+\.md)[)#]", readme)}
+    assert named == {*PAGES[1:], *REFERENCE}
+
+
+def test_the_manual_is_short() -> None:
+    assert sum(len(page.read_text().splitlines()) for page in PAGES) <= 2400
 
 
 def test_a_constant_without_a_word_is_seen() -> None:
     assert list(undocumented('AA = 1\n"""Bytes."""\nBB = 2\n_CC = 3\nDD: int = 4\n')) == ["BB", "DD"]
-
-
-def test_the_architecture_prints_the_functions_that_it_names(capsys: pytest.CaptureFixture[str]) -> None:
-    program = (ROOT / "docs" / "architecture.md").read_text().partition("<<'END' | less\n")[2].partition("\nEND\n")[0]
-    exec(program, {})
-    printed = capsys.readouterr().out
-    names = re.findall(r"\.?(\w+)(?=[,\]])", program.partition("in {\n")[2].partition("}.items()")[0])
-    assert len(names) > 10
-    assert [name for name in names if f"def {name}(" not in printed] == []

@@ -1,10 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes the outputs of commands into the pages that show them, on the captures in pcaps/.
+"""Renews the outputs of commands in the pages that show them. ``python -m tools.regenerate`` calls it.
 
-    python -m tools.examples
-
-A block of a page that begins with ``$ scapy-chitchat … pcaps/story.pcap.gz`` holds the command, and behind it what the
-command prints. The command is run by a shell, as a reader would run it. Other blocks are left as they are.
+In a block that begins with ``$ scapy-chitchat``, each command is followed by what it prints. If all commands of the
+block only read captures in pcaps/, a shell runs them, as a reader would. Other blocks are left as they are, so nothing
+is ever sent.
 """
 
 from __future__ import annotations
@@ -19,36 +18,50 @@ from pathlib import Path
 from tests.support import PCAPS, ROOT
 
 STORY = "pcaps/story.pcap.gz"
-PAGES = (ROOT / "docs" / "questions.md", ROOT / "README.md")
-"""The pages with such blocks."""
+READING = {"read", "state", "timeline", "follow", "diagnose", "report", "export"}
+"""The commands that are run: they send nothing, and end by themselves."""
 
-_BLOCK = re.compile(r"(?ms)^```\n(\$ scapy-chitchat .*?)^```$")
+_SAME_EVERYWHERE = {"TERM": "dumb", "LC_ALL": "C.UTF-8", "PYTHONUTF8": "1", "TZ": "UTC"}
+_BLOCK = re.compile(r"(?ms)^(```\w*)\n(\$ scapy-chitchat .*?)^```$")
+_COMMAND = re.compile(r"(?m)^\$ ((?:.*\\\n)*.*)")
 
 
 def blocks(page: str) -> list[str]:
     """The blocks of a page that are written here."""
-    return [found[0] for found in _BLOCK.finditer(page) if _commands(found[1])]
+    return [found[0] for found in _BLOCK.finditer(page) if _commands(found[2])]
 
 
 def _commands(block: str) -> list[str]:
-    lines = [line.removeprefix("$ ") for line in block.splitlines() if line.startswith("$ ")]
-    return lines if all(STORY in line for line in lines) else []
+    commands = _COMMAND.findall(block)
+    return commands if all(map(_only_reads, commands)) else []
+
+
+def _only_reads(command: str) -> bool:
+    names = set(re.findall(r"scapy-chitchat +(\S+)", command))
+    return command.startswith("scapy-chitchat ") and names <= READING and re.search(r"\s'?pcaps/", command) is not None
+
+
+PAGES = [page for page in (ROOT / "README.md", *sorted(ROOT.glob("docs/*.md"))) if blocks(page.read_text("utf-8"))]
+"""The pages with such blocks."""
 
 
 def output(command: str) -> str:
     """What a command prints, on both streams, without blanks at the ends of lines; what it writes is thrown away."""
     us = f'scapy-chitchat() {{ {sys.executable} -m scapy_chitchat "$@"; }}\n'
-    environment = {**os.environ, "TERM": "dumb", "LC_ALL": "C.UTF-8", "PYTHONUTF8": "1", "PYTHONPATH": str(ROOT)}
+    environment = {**os.environ, **_SAME_EVERYWHERE, "PYTHONPATH": str(ROOT)}
+    for name in ("COLUMNS", "LINES", "FORCE_COLOR"):
+        environment.pop(name, None)
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "pcaps").symlink_to(PCAPS)
         done = subprocess.run(
             ["bash", "-c", us + command],
             cwd=folder,
             env=environment,
+            stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             check=False,
-            text=True,
+            encoding="utf-8",
         )
     return "\n".join(line.rstrip() for line in done.stdout.strip("\n").splitlines())
 
@@ -59,22 +72,8 @@ def renewed(page: str) -> str:
 
 
 def _renewed_block(found: re.Match[str]) -> str:
-    lines = _commands(found[1])
+    lines = _commands(found[2])
     if not lines:
         return found[0]
     printed = [part for line in lines for part in (f"$ {line}", output(line)) if part]
-    return "\n".join(["```", *printed, "```"])
-
-
-def main() -> None:
-    """Write the pages whose commands print something else now."""
-    for page in PAGES:
-        before = page.read_text()
-        after = renewed(before)
-        if after != before:
-            page.write_text(after)
-            print(f"{Path(page).relative_to(ROOT)}: written")
-
-
-if __name__ == "__main__":
-    main()
+    return "\n".join([found[1], *printed, "```"])

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes every file that follows from the layers, after a change in wire/.
+"""Writes every file that follows from the code: the Lua dissector, docs/reference, the outputs that the pages show, and
+the list of released names.
 
 python -m tools.regenerate
 """
@@ -9,19 +10,37 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-LUA = Path(__file__).parents[1] / "lua" / "chitchat.lua"
+ROOT = Path(__file__).parents[1]
+
+
+def write(path: Path, text: str) -> None:
+    """Write a file, and say so, if it has another text."""
+    if not path.exists() or path.read_text("utf-8") != text:
+        path.parent.mkdir(exist_ok=True)
+        path.write_text(text, "utf-8", newline="\n")
+        print(f"{path.relative_to(ROOT)} written")
 
 
 def main() -> int:
-    """The exit code is that of tests.surface."""
+    """The exit code is 1 if released names are broken, or if the reference lacks a text."""
     from scapy_chitchat.wireshark.dissector import lua
 
-    LUA.write_text(lua(), encoding="utf-8")
-    print(f"{LUA.name} written")
+    write(ROOT / "lua" / "chitchat.lua", lua())
 
     from tests.surface.__main__ import main as add_names
+    from tools import examples, reference
+    from tools.reference.markdown import OutOfStepError
 
-    return add_names()
+    code = add_names()
+    for name in reference.PAGES:
+        try:
+            write(reference.FOLDER / name, reference.text_of(name))
+        except OutOfStepError as error:
+            print(error, file=sys.stderr)
+            code = 1
+    for page in examples.PAGES:
+        write(page, examples.renewed(page.read_text("utf-8")))
+    return code
 
 
 if __name__ == "__main__":

@@ -1,0 +1,113 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The pages of docs/reference are up to date, and name all that the program offers."""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+
+import pytest
+
+from scapy_chitchat.capture.counters import Counters
+from scapy_chitchat.metrics.families import _traffic
+from scapy_chitchat.metrics.tally import Tally
+from tests.support import ROOT
+from tests.surface.released import load
+from tools import examples, reference
+from tools.reference import exit_codes, json_keys, metrics
+from tools.reference.markdown import OutOfStepError, table
+
+RELEASED = load()
+"""What the program offers, as tests/surface has seen it by running the commands."""
+
+
+def released(prefix: str) -> set[str]:
+    return {entry.removeprefix(prefix) for entry in RELEASED if entry.startswith(prefix)}
+
+
+def first_cells(name: str) -> set[str]:
+    """The names in the first column of a page's tables."""
+    return set(re.findall(r"(?m)^\| `([^`]+)` \|", (reference.FOLDER / name).read_text("utf-8")))
+
+
+@pytest.mark.parametrize("name", reference.PAGES)
+def test_a_page_is_up_to_date(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("COLUMNS", "37")
+    monkeypatch.setenv("HOME", "/nowhere")
+    text = reference.text_of(name)
+    assert (reference.FOLDER / name).read_text("utf-8") == text, "run python -m tools.regenerate"
+    assert str(ROOT) not in text
+
+
+def test_the_folder_has_no_other_pages() -> None:
+    assert {page.name for page in reference.FOLDER.iterdir()} == set(reference.PAGES)
+
+
+@pytest.mark.parametrize("command", [*json_keys.COMMANDS, "replay"])
+def test_every_printed_key_is_described(command: str) -> None:
+    keys, _ = json_keys.COMMANDS["read" if command == "replay" else command]
+    printed = {key for key in released(f"json {command} ") if not key.endswith(("[]", "*"))}
+    assert printed <= set(keys())
+
+
+@pytest.mark.parametrize("command", ["probe", "follow", "fuzz generate"])
+def test_keys_that_no_class_has_are_printed(command: str) -> None:
+    keys, _ = json_keys.COMMANDS[command]
+    assert set(keys()) <= released(f"json {command} ")
+
+
+def test_every_additional_key_of_events_belongs_to_a_kind() -> None:
+    common = {"time", "frame", "event", "cluster_id", "node_id", "generation_id", "observer", "observer_generation_id"}
+    assert {key for kind in json_keys.EVENTS.values() for key in kind.keys.split()} == set(
+        json_keys.timeline()
+    ) - common
+
+
+@pytest.mark.parametrize(("name", "prefix"), [("findings.md", "finding "), ("json.md", "event ")])
+def test_every_code_is_described(name: str, prefix: str) -> None:
+    assert set() < released(prefix) <= first_cells(name)
+
+
+def test_every_name_of_the_dissector_is_described() -> None:
+    names = released("wireshark chitchat.") | released("wireshark preference ")
+    assert first_cells("wireshark-fields.md") == {f"chitchat.{name}" for name in names}
+
+
+def test_every_exit_code_is_described() -> None:
+    described = {str(number) for codes in (exit_codes.COMMON, *exit_codes.OWN.values()) for number in codes}
+    assert described == {value for entry, value in RELEASED.items() if entry.startswith("exit code ")}
+
+
+def test_every_reason_of_the_metrics_is_described() -> None:
+    samples = [sample for family in _traffic(Tally(), Counters(), 0) for sample in family.samples]
+    served = {(sample.name, sample.labels["reason"]) for sample in samples if "reason" in sample.labels}
+    assert served == {(name, reason) for name, reasons in metrics.REASONS.items() for reason in reasons}
+
+
+class Sample(NamedTuple):
+    explained: int
+    bare: int
+
+
+def test_a_missing_text_and_a_superfluous_one_are_named() -> None:
+    with pytest.raises(OutOfStepError, match=r"add texts for \['bare'\], remove \['gone'\]"):
+        json_keys.described(Sample, explained="A number.", gone="No field.")
+
+
+def test_a_cell_keeps_the_characters_of_markdown() -> None:
+    assert table(["a"], [["`0|1*` <b> *"]]).splitlines()[-1] == r"| `0\|1*` \<b> \* |"
+
+
+@pytest.mark.parametrize(
+    ("commands", "is_run"),
+    [
+        ("scapy-chitchat read pcaps/a.pcap | head -3", True),
+        ("scapy-chitchat read \\\n  pcaps/a.pcap\n$ scapy-chitchat state pcaps/b.pcap.gz", True),
+        ("scapy-chitchat read capture.pcap", False),
+        ("scapy-chitchat replay --to NODE pcaps/a.pcap", False),
+        ("scapy-chitchat read -w - pcaps/a.pcap | scapy-chitchat replay --to NODE -", False),
+        ("scapy-chitchat read pcaps/a.pcap\n$ curl URL", False),
+    ],
+)
+def test_only_examples_that_read_the_captures_are_run(commands: str, is_run: bool) -> None:
+    assert bool(examples.blocks(f"```console\n$ {commands}\noutput\n```\n")) == is_run

@@ -1,0 +1,34 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Writes alerts.md from dashboards/alerts.yml."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from tools.reference.markdown import code, paragraph, table
+
+FILE = Path(__file__).parents[2] / "dashboards" / "alerts.yml"
+
+_PLACEHOLDER = re.compile(r"\{\{ \$(?:labels\.)?(\w+).*?\}\}")
+
+
+def page() -> Iterator[str]:
+    yield "# Alerts"
+    yield paragraph(
+        """[dashboards/alerts.yml](../../dashboards/alerts.yml) defines these Prometheus alerts on the
+        [metrics](metrics.md), and has their expressions. An alert fires when its expression has been true for the time
+        in the third column."""
+    )
+    for group in yaml.safe_load(FILE.read_text("utf-8"))["groups"]:
+        yield f"## {group['name']}"
+        yield table(("alert", "severity", "for", "summary"), map(_row, group["rules"]))
+
+
+def _row(rule: dict[str, Any]) -> tuple[str, ...]:
+    summary = _PLACEHOLDER.sub(lambda found: found[1].upper(), rule["annotations"]["summary"])
+    return code(rule["alert"]), rule["labels"]["severity"], rule.get("for", "0s"), summary

@@ -1,0 +1,87 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Writes options.md from the command line parser."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import takewhile
+from typing import Any
+
+from typer.main import get_command
+
+from scapy_chitchat.cli.framework import application
+from tools.reference.markdown import code, paragraph, table
+
+COMPLETION = {
+    "--install-completion": "Install tab completion for your shell: bash, zsh, fish or PowerShell.",
+    "--show-completion": "Print the script for tab completion.",
+}
+"""The help of the options that typer adds. Its own texts depend on its version."""
+
+
+def commands(command: Any = None, name: str = "") -> Iterator[tuple[str, Any]]:
+    """Yield the program, its commands and their subcommands, each with its name, such as ``fuzz run``."""
+    command = command or get_command(application())
+    yield name, command
+    for word, below in getattr(command, "commands", {}).items():
+        if not below.hidden:
+            yield from commands(below, f"{name} {word}".strip())
+
+
+def page() -> Iterator[str]:
+    everything = dict(commands())
+    yield "# Commands and options"
+    yield paragraph(
+        """This page lists every command with its arguments and options. `scapy-chitchat COMMAND -h` prints the same,
+        with examples. Options that take `SECONDS` also take a unit: `500ms`, `40s`, `10m` or `1h`."""
+    )
+    yield paragraph(" · ".join(f"[{name}](#{name})" for name in everything if name and " " not in name))
+    for name, command in everything.items():
+        yield f"{'###' if ' ' in name else '##'} {name or 'scapy-chitchat'}"
+        yield from map(paragraph, takewhile(lambda text: not text.startswith("Example"), command.help.split("\n\n")))
+        if visible := [each for each in command.params if not each.hidden]:
+            yield table(("argument or option", "default", "meaning"), map(_row, _by_heading(visible)))
+    yield from _former_names(everything)
+
+
+def _by_heading(parameters: list[Any]) -> list[Any]:
+    """Return the parameters in the order of ``-h``, which puts those with the same heading together."""
+    headings = [None, *(each.rich_help_panel for each in parameters)]
+    return sorted(parameters, key=lambda each: headings.index(each.rich_help_panel))
+
+
+def _row(parameter: Any) -> tuple[str, str, str]:
+    if parameter.opts[0] in COMPLETION:
+        return code(parameter.opts[0]), "", COMPLETION[parameter.opts[0]]
+    if parameter.param_type_name == "argument":
+        usage = (parameter.metavar or parameter.name.upper()).rstrip(".") + ("" if parameter.nargs == 1 else "...")
+    else:
+        usage = ", ".join([*parameter.opts, *parameter.secondary_opts])
+        usage += "" if parameter.is_flag else f" {parameter.metavar or 'VALUE'}"
+    return code(usage), _default(parameter), parameter.help or ""
+
+
+def _default(parameter: Any) -> str:
+    value = parameter.default
+    if parameter.required:
+        return "required"
+    if isinstance(parameter.show_default, str):
+        return parameter.show_default
+    if not value or not parameter.show_default:
+        return ""
+    if isinstance(value, list | tuple):
+        return code(*value)
+    return code(f"{value:g}" if isinstance(value, float) else getattr(value, "value", value))
+
+
+def _former_names(everything: dict[str, Any]) -> Iterator[str]:
+    """Yield the table of hidden options. The parameter ``former_since`` is a former name of the parameter ``since``."""
+    rows = []
+    for name, command in everything.items():
+        options = {each.name: each.opts for each in command.params}
+        for each in command.params:
+            if each.hidden:
+                rows.append((code(name), code(*each.opts), code(*options[each.name.removeprefix("former_")])))
+    yield "## Former names"
+    yield "These names still work, but the help no longer shows them."
+    yield table(("command", "former name", "current name"), rows)

@@ -1,0 +1,47 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Writes wireshark-fields.md from the tables and the source of the dissector."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from scapy_chitchat.wireshark.dissector import CHITCHAT, lua
+from scapy_chitchat.wireshark.experts import EXPERTS
+from scapy_chitchat.wireshark.tables import Tables
+from tools.reference.markdown import code, paragraph, table
+
+_TYPES = {"none": "subtree", "request": "framenum", "response": "framenum"}
+_PREFERENCE = re.compile(r'prefs\.(\w+) = Pref\.(\w+)\(\s*"([^"]+)",\s*(\w+),\s*"([^"]+)"')
+
+
+def page() -> Iterator[str]:
+    yield "# Wireshark fields"
+    yield paragraph(
+        """Use these names in display filters, in columns and with `tshark -T fields -e NAME`. The Lua dissector and the
+        C dissector have the same names."""
+    )
+    yield "## Fields"
+    yield table(("field", "label", "type", "meaning"), _fields())
+    yield "## Expert items"
+    yield "The name of an expert item is a display filter, too: it selects the messages that have this item."
+    experts = (
+        (code(f"{CHITCHAT.filter}.{name.replace('-', '_')}"), each.severity, each.summary, each.meaning)
+        for name, each in EXPERTS.items()
+    )
+    yield table(("expert item", "severity", "summary", "meaning"), experts)
+    yield "## Preferences"
+    yield "Set them in Wireshark's preferences for the protocol, or with `tshark -o NAME:VALUE`."
+    preferences = (
+        (code(f"{CHITCHAT.filter}.{name}"), label, kind, code(default.replace("DEFAULT_PORTS", CHITCHAT.ports)), text)
+        for name, kind, label, default, text in _PREFERENCE.findall(lua())
+    )
+    yield table(("preference", "label", "type", "default", "meaning"), preferences)
+
+
+def _fields() -> Iterator[tuple[str, ...]]:
+    tables = Tables(CHITCHAT.root, CHITCHAT.filter, CHITCHAT.own_fields)
+    for field in tables.shown.values():
+        values = ", ".join(f"{number} = {name}" for number, name in tables.names.get(field.names, {}).items())
+        meaning = f"{field.meaning} Values: {values}." if values else field.meaning
+        yield code(field.name), field.label, _TYPES.get(field.form, field.form), meaning
