@@ -23,6 +23,7 @@ from scapy_chitchat.node.answers import ToldMember
 from scapy_chitchat.node.members import FORMAT, KeyValue
 from scapy_chitchat.records.checks import Finding
 from scapy_chitchat.records.classes import DeltaItem, Message, NodeDigest
+from scapy_chitchat.wire.protocol import DeletionStatus
 from tools.reference.markdown import check_keys, code, paragraph, table
 
 Keys = dict[str, str]
@@ -39,7 +40,7 @@ SHARED = {
     "key": "The name of the key.",
     "value": "The value of the key.",
     "version": "The version of the key's last change.",
-    "status": "`Set`, `Delete` or `DeleteAfterTtl`.",
+    "status": f"The status of the key: {code(*(each.name for each in DeletionStatus))}.",
 }
 """The meanings of keys that many objects have, for classes without a docstring for them."""
 
@@ -217,7 +218,7 @@ def timeline() -> Keys:
         other_cluster="The cluster of the node that answered; null if it is unknown.",
         bytes="The size of the digest.",
         entries="The number of entries in the digest.",
-        why="What is wrong with the address.",
+        why="What is wrong with the address. `bad-cluster` has it only if a member had the answering address.",
         what="What cannot be true.",
         silent="Who was silent: `subject`, which is the node that was considered dead, or `observer`.",
         sides="A list of node_ids for each side of the partition, the largest side first.",
@@ -279,7 +280,7 @@ EVENTS = {
         dead.""",
         "seconds silent",
     ),
-    "bad-cluster": EventKind("A Syn was answered with BadCluster.", "to other_cluster"),
+    "bad-cluster": EventKind("A Syn was answered with BadCluster.", "to other_cluster why"),
     "digest-near-limit": EventKind("A digest fills more than 90 % of a datagram.", "bytes entries"),
     "odd-address": EventKind(
         """A node advertises an address at which it cannot be reached: port 0, an unspecified or loopback address, or
@@ -392,8 +393,8 @@ def fuzz_generate() -> Keys:
 COMMANDS = {
     "read": (
         read,
-        """`read --json` and `sniff --json` print one object per message. `replay --json` prints the same object for each
-        answer of the node. `--fields` takes these keys without the brackets, as in `time,delta.key`; there, `error` is
+        """`read --json` and `sniff --json` print one object per message. `replay --json` prints the same object for
+        each answer of the node. `--fields` takes these keys without the brackets, as in `time,delta.key`; there, `error` is
         the code of the error, and has no keys below it.""",
     ),
     "probe": (probe, "`probe --json` prints one object."),
