@@ -394,8 +394,8 @@ COMMANDS = {
     "read": (
         read,
         """`read --json` and `sniff --json` print one object per message. `replay --json` prints the same object for
-        each answer of the node. `--fields` takes these keys without the brackets, as in `time,delta.key`; there, `error` is
-        the code of the error, and has no keys below it.""",
+        each answer of the node. `--fields` takes these keys without the brackets, as in `time,delta.key`;
+        there, `error` is the code of the error, and has no keys below it.""",
     ),
     "probe": (probe, "`probe --json` prints one object."),
     "fuzz run": (fuzz_run, "`fuzz run --json` prints one object at the end of the run."),
