@@ -69,7 +69,7 @@ PARTS = {
     "tools that send": {"node", "replay", "fuzz", "testing"},
     "cluster": {"sightings", "cluster", "diagnosis", "formatting", "metrics", "report", "export", "scale", "watch"},
 }
-"""The parts of docs/architecture.md. Besides them there are ``jobs``, which knows nothing of chitchat, and ``cli``."""
+"""The parts of docs/contributing.md. Besides them there are ``jobs``, which knows nothing of chitchat, and ``cli``."""
 
 FACADES = {"__init__", "__main__", "deprecated", "layers"}
 """Modules of no room: names that users import. They may import from every room."""

@@ -21,13 +21,27 @@ def write(path: Path, text: str) -> None:
         print(f"{path.relative_to(ROOT)} written")
 
 
+def add_names() -> int:
+    """Add the new names to the released surface. Print those that are broken, and return 1 if there are any."""
+    from tests.surface.collect import surface
+    from tests.surface.released import FILE, add, broken, load
+
+    released = load()
+    now = surface(released)
+    add(released, now)
+    if new := now.keys() - released.keys():
+        print(f"{FILE.name}: {len(new):,} entries added")
+    lines = list(broken(released, now))
+    sys.stderr.writelines(f"{line}\n" for line in lines)
+    return 1 if lines else 0
+
+
 def main() -> int:
     """The exit code is 1 if released names are broken, or if the reference lacks a text."""
     from scapy_chitchat.wireshark.dissector import lua
 
     write(ROOT / "lua" / "chitchat.lua", lua())
 
-    from tests.surface.__main__ import main as add_names
     from tools import examples, reference
     from tools.reference.markdown import OutOfStepError
 

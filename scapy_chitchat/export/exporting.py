@@ -102,7 +102,7 @@ def export(
 ) -> int:
     """Write the tables of messages below a folder, and return the number of messages.
 
-    ``tables``: the names of the tables to write. ``kind``: parquet, jsonl, csv or exact.csv (docs/tables.md).
+    ``tables``: the names of the tables to write. ``kind``: parquet, jsonl, csv or exact.csv (docs/export.md).
     ``settings``: what the search for events assumes about the nodes, such as their gossip interval. Raises OSError if a
     file cannot be written.
 

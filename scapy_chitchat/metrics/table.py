@@ -44,7 +44,7 @@ _METRICS = (
         "chitchat_propagation_seconds",
         "histogram",
         _CLUSTER,
-        "Time until a change has reached all living nodes.",
+        "Time until a change has reached all live nodes.",
     ),
     # calculated when Prometheus asks
     Metric(

@@ -5,7 +5,7 @@ A message is decoded, changed as a record, and encoded as a node does, so that b
 message without changes keeps its bytes.
 
 ``fill_gaps`` is for captures that begin in the middle of a cluster's life. Their deltas start after versions that a new
-node never saw, so it would ignore them (docs/nodes.md, "What a reader does with a section"). ``Reader`` follows what
+node never saw, so it would ignore them (docs/protocol.md, "What a reader does with a section"). ``Reader`` follows what
 the node has, and lets a section that the node would ignore start there.
 """
 

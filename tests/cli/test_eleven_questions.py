@@ -34,7 +34,7 @@ BLOCKS = [block for page in questions.PAGES for block in questions.blocks(page.r
 
 @pytest.mark.parametrize("block", BLOCKS, ids=lambda block: block.splitlines()[1][2:70])
 def test_a_page_shows_what_its_commands_print(block: str) -> None:
-    assert questions.renewed(block) == block, "run python -m tools.examples"
+    assert questions.renewed(block) == block, "run python -m tools.regenerate"
 
 
 def test_the_pages_have_such_blocks() -> None:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""All failures that oracles can find, with their groups. docs/oracles.md explains each.
+"""All failures that oracles can find, with their groups. docs/fuzzing.md lists each.
 
 The groups never change, because users list them as known findings. titles.py has the sentences for reports.
 """
