@@ -15,7 +15,7 @@ from scapy.packet import Packet
 from scapy_chitchat.net.addresses import address_bytes, address_text
 from scapy_chitchat.wire import items
 from scapy_chitchat.wire.fields import utf8_text
-from scapy_chitchat.wire.packet import AS_COMPUTED, NO_PAYLOAD, blank, set_as_read, set_fields, set_payload
+from scapy_chitchat.wire.packet import blank
 
 ListReader = Callable[..., "tuple[list[Packet], int]"]
 """A function that returns the items of a list as packets, and the offset after them. Raises StuckError for an odd item.
@@ -67,16 +67,6 @@ def _entry_maker(layer: Any) -> Callable[..., Packet]:
 
 @cache
 def _operation_makers(node: Any, key_value: Any, max_version: Any) -> Any:
-    def make_key_value(
-        key: str, value: str, version: int, status: int, _node_id: str, _generation_id: int, new: Any = Packet.__new__
-    ) -> Packet:
-        # the same as blank(): without this call, a delta of key-values is dissected in 5 % less time
-        pkt: Packet = new(key_value)
-        set_fields(pkt, {"key": key, "value": value, "version": version, "status": status})
-        set_as_read(pkt, AS_COMPUTED)
-        set_payload(pkt, NO_PAYLOAD)
-        return pkt
-
     return (
         lambda node_id, generation_id, address, last_gc_version, from_version_excluded: blank(
             node,
@@ -85,7 +75,9 @@ def _operation_makers(node: Any, key_value: Any, max_version: Any) -> Any:
                 "last_gc_version": last_gc_version, "from_version_excluded": from_version_excluded,
             },
         ),
-        make_key_value,
+        lambda key, value, version, status, _node_id, _generation_id: blank(
+            key_value, {"key": key, "value": value, "version": version, "status": status}
+        ),
         lambda highest, _node_id, _generation_id: blank(max_version, {"max_version": highest}),
     )  # fmt: skip
 

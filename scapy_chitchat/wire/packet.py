@@ -16,11 +16,9 @@ from __future__ import annotations
 
 import random
 import struct
-from collections import deque
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import cache
-from itertools import repeat
 from typing import TYPE_CHECKING, Any, ClassVar, cast
 
 from scapy.fields import AnyField, Field, PacketListField, RawVal, StrField
@@ -346,7 +344,7 @@ class WirePacket(Packet):
             if isinstance(blocks, list) and Malformed in map(type, blocks[-1:]) and self.getfieldval(name) is blocks
         }
         shown = self.clone_with(None, **self.fields, **broken) if broken else self
-        set_payload(shown, self.payload)
+        object.__setattr__(shown, "payload", self.payload)
         return super(WirePacket, shown).__repr__()
 
     def show2(self, dump: bool = False, indent: int = 3, lvl: str = "", label_lvl: str = "") -> str | None:
@@ -422,24 +420,20 @@ NO_PAYLOAD = NoPayload()
 AS_COMPUTED: dict[str, tuple[Any, Any]] = {}
 """The ``as_read`` of an item whose lengths are right."""
 
-# setting a slot in this way takes a third of the time that Packet.__setattr__ takes
-set_fields, set_payload = Packet.fields.__set__, Packet.payload.__set__  # type: ignore[attr-defined]
-set_as_read = WirePacket.as_read.__set__  # type: ignore[union-attr]
-_set_parent = Packet.parent.__set__  # type: ignore[union-attr]
-
 
 def adopt(pkt: Packet, items: list[Packet]) -> list[Packet]:
     """Make ``pkt`` the parent of the items, and return them."""
-    deque(map(_set_parent, items, repeat(pkt)), maxlen=0)
+    for item in items:
+        object.__setattr__(item, "parent", pkt)
     return items
 
 
-def blank(cls: type[WirePacket], values: dict[str, Any], new: Any = Packet.__new__) -> WirePacket:
-    """Return a packet of layer ``cls`` with these values, as if dissected. Leave ``new`` out: it only saves time."""
-    pkt: WirePacket = new(cls)
-    set_fields(pkt, values)
-    set_as_read(pkt, AS_COMPUTED)
-    set_payload(pkt, NO_PAYLOAD)
+def blank(cls: type[WirePacket], values: dict[str, Any]) -> WirePacket:
+    """Return a packet of layer ``cls`` with these values, as if dissected. This skips the slow ``__init__``."""
+    pkt = cls.__new__(cls)
+    object.__setattr__(pkt, "fields", values)
+    object.__setattr__(pkt, "as_read", AS_COMPUTED)
+    object.__setattr__(pkt, "payload", NO_PAYLOAD)
     return pkt
 
 
