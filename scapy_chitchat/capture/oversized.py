@@ -9,12 +9,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from functools import partial
+from typing import Any
 
 from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.datagrams import Datagram
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.records.addresses import SOCKET_ADDRESSES
-from scapy_chitchat.records.codec import STATUSES, read_message
+from scapy_chitchat.records.codec import OPERATIONS, STATUSES, read_message
 from scapy_chitchat.wire.headers import type_of
 from scapy_chitchat.wire.items import ODD, StuckError, read_delta, read_digest
 from scapy_chitchat.wire.protocol import MAX_BLOCK_OUTPUT, STREAM_LIMIT
@@ -51,7 +52,8 @@ def _is_oversized(data: bytes) -> bool:
 def _has_more_items(data: bytes, most: int) -> bool:
     """Return True if a digest or delta in the message has more than ``most`` items."""
     digest = partial(read_digest, entry=_nothing, addresses=SOCKET_ADDRESSES, most=most)
-    delta = partial(read_delta, pos=0, makers=(_nothing,) * 3, addresses=SOCKET_ADDRESSES, statuses=STATUSES, most=most)
+    makers: Any = (_nothing,) * len(OPERATIONS)
+    delta = partial(read_delta, pos=0, makers=makers, addresses=SOCKET_ADDRESSES, statuses=STATUSES, most=most)
     try:
         read_message(data, STREAM_LIMIT, digest, delta)
     except StuckError as stuck:

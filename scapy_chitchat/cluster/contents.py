@@ -106,13 +106,9 @@ class Roster(dict[tuple[str, int, str], int]):
 
     def _contents(self, outlined: Outline) -> MessageContents:
         """Return the contents of a message, given the result of ``outline``. Raises ValueError if a node refuses it."""
-        _, kind, cluster_id, digest, delta, _, _ = outlined
-        return MessageContents(
-            kind,
-            cluster_id or "",
-            None if digest is None else self.digest(digest),
-            self._sections.of_delta(delta) if delta else (),
-        )
+        digest = None if outlined.digest is None else self.digest(outlined.digest)
+        sections = self._sections.of_delta(outlined.delta) if outlined.delta else ()
+        return MessageContents(outlined.type, outlined.cluster_id or "", digest, sections)
 
     def digest(self, outlined: DigestOutline) -> Digest:
         """Return a digest as columns of numbers. If a run has several entries, the last one counts.

@@ -23,6 +23,7 @@ from typing import NamedTuple
 import msgspec
 
 from scapy_chitchat.cluster.contents import ReadSection
+from scapy_chitchat.wire.protocol import DeletionStatus
 
 Ranges = tuple[tuple[int, int], ...]
 """Disjoint ranges (after, up to] of versions, ascending. They may have up to 2**64 versions: do not iterate them."""
@@ -78,6 +79,11 @@ class Version(msgspec.Struct, gc=False):
     gone_at: int = NEVER
     contested: bool = False
     """Whether the version was also sent with another content."""
+
+    @property
+    def is_collectable(self) -> bool:
+        """Whether garbage collection removes this version."""
+        return DeletionStatus[self.status].is_collectable
 
 
 class Gaps(NamedTuple):
@@ -198,7 +204,7 @@ class History:
             if place < 0 or numbers[place] <= gaps.lost_up_to:
                 continue
             held = self.versions[numbers[place]]
-            if held.gone_at <= max_version or (held.status != "Set" and held.version <= gc_version):
+            if held.gone_at <= max_version or (held.version <= gc_version and held.is_collectable):
                 continue
             # the max_version of the sender from which the replica has this version; 0: not above that of the replica
             sender_version = next((version for after, version in reversed(gaps.cuts) if after < held.version), 0)
@@ -243,7 +249,7 @@ class History:
     def tombstones(self, after: int, up_to: int) -> list[Version]:
         """Return the versions in (after, up_to] that delete their key, at once or after a time."""
         versions = [self.versions[number] for number in self._numbers(after, up_to)]
-        return [version for version in versions if version.status != "Set"]
+        return [version for version in versions if version.is_collectable]
 
     def tidy(self, replicas: Sequence[tuple[int, int]]) -> None:
         """Forget the versions that no replica can hold. ``replicas`` has pairs of max_version and last_gc_version.
@@ -260,7 +266,7 @@ class History:
                 number for number, (low, high) in zip(numbers, pairwise(replicas_below), strict=False) if low < high
             ]
             newest = self.versions[numbers[-1]]
-            is_collected = newest.status != "Set" and newest.version <= collected
+            is_collected = newest.version <= collected and newest.is_collectable
             if kept or not is_collected or not max_versions or max_versions[0] < newest.version:
                 kept.append(newest.version)
             for number in set(numbers).difference(kept):

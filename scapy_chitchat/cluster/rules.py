@@ -14,6 +14,7 @@ from typing import Literal, NamedTuple
 from scapy_chitchat.cluster.contents import ReadSection
 from scapy_chitchat.cluster.replicas import Numbers
 from scapy_chitchat.cluster.settings import RulesName
+from scapy_chitchat.wire.protocol import DeletionStatus
 
 Kind = Literal["apply", "reset", "old", "gap", "inapplicable"]
 """What a reader does with a section. It ignores one that has nothing new (``old``), that starts above the replica
@@ -87,5 +88,9 @@ def _highest_key(section: ReadSection, version: int, collected: int) -> int:
     """
     if not section.key_values:
         return version or section.max_version
-    taken = [op.version for op in section.key_values if op.status == "Set" or op.version > collected]
+    taken = [
+        op.version
+        for op in section.key_values
+        if op.version > collected or not DeletionStatus[op.status].is_collectable
+    ]
     return max([version, *taken])

@@ -22,7 +22,7 @@ from scapy_chitchat.cluster.propagation import Propagation, Rung, Step, Why
 from scapy_chitchat.cluster.replicas import EMPTY_DIGEST, Digest, Numbers
 from scapy_chitchat.cluster.settings import Settings
 from scapy_chitchat.cluster.troubles import SILENT_ROUNDS, Troubles
-from scapy_chitchat.wire.protocol import MAX_DATAGRAM
+from scapy_chitchat.wire.protocol import MAX_DATAGRAM, DeletionStatus
 
 MISSING = 0.01
 """The share of missing messages below which a capture counts as complete."""
@@ -328,7 +328,7 @@ class Tracker:
             if history.newest(version.key) is version:
                 earlier = history.before(version)
                 self.emit(
-                    "deleted" if version.status == "Delete" else "changed",
+                    "deleted" if DeletionStatus[version.status].is_deleted else "changed",
                     subject,
                     key=version.key,
                     value=version.value,

@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import get_args
 
 from msgspec import structs
 
@@ -19,7 +18,6 @@ from scapy_chitchat.records.classes import (
     NodeDigest,
     NodeOp,
     SetMaxVersionOp,
-    Status,
     Syn,
     SynAck,
 )
@@ -28,9 +26,6 @@ from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.records.sections import Change
 from scapy_chitchat.wire.headers import HEADER_SIZE
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
-
-STATUSES: tuple[Status, ...] = get_args(Status)
-"""All values of the status of a key-value."""
 
 
 def entry(node: ChitchatId, heartbeat: int = 1, last_gc_version: int = 0, max_version: int = 0) -> NodeDigest:
@@ -105,7 +100,7 @@ def jumping_key_values(draw: Draw, most: int, after: int = 0) -> list[Change]:
 
 def key_value(draw: Draw, version: int) -> KeyValueOp:
     """Return a key-value of this version with an ordinary key and value."""
-    status: Status = draw.weighted(((7, "Set"), (2, "Delete"), (1, "DeleteAfterTtl")))
+    status = draw.weighted(((7, "Set"), (2, "Delete"), (1, "DeleteAfterTtl")))
     return KeyValueOp(draw.word() + str(draw.below(4)), draw.word(), version, status)
 
 

@@ -7,7 +7,6 @@ from typing import TypeVar
 
 from scapy_chitchat.fuzz.draw import FAKE_NODES, LENGTHS, Draw
 from scapy_chitchat.fuzz.messages import (
-    STATUSES,
     ack,
     as_case,
     draw_version,
@@ -22,7 +21,7 @@ from scapy_chitchat.fuzz.messages import (
 )
 from scapy_chitchat.fuzz.registry import CaseMessages, strategy
 from scapy_chitchat.records.classes import DeltaItem, KeyValueOp, Message, NodeDigest, SetMaxVersionOp, Syn, SynAck
-from scapy_chitchat.records.codec import encode, item_bytes
+from scapy_chitchat.records.codec import STATUSES, encode, item_bytes
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.records.sections import Change, reached
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64

@@ -20,6 +20,7 @@ from scapy_chitchat.node.members import KeyValue, Member
 from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeDigest, NodeOp, SynAck
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import Section, reached, sections
+from scapy_chitchat.wire.protocol import DeletionStatus
 
 
 class ToldMember(Member):
@@ -105,7 +106,11 @@ class _KnownMember:
     def _collect(self, last_gc_version: int) -> None:
         if last_gc_version > self.last_gc_version:
             self.last_gc_version = last_gc_version
-            gone = [op.key for op in self.ops.values() if op.status != "Set" and op.version <= last_gc_version]
+            gone = [
+                op.key
+                for op in self.ops.values()
+                if DeletionStatus[op.status].is_collectable and op.version <= last_gc_version
+            ]
             for key in gone:
                 del self.ops[key]
 

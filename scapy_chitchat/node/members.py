@@ -28,7 +28,6 @@ from scapy_chitchat.records.classes import (
     NodeDigest,
     NodeOp,
     SetMaxVersionOp,
-    Status,
     Syn,
     SynAck,
 )
@@ -46,7 +45,7 @@ class KeyValue(msgspec.Struct):
     key: str
     value: str
     version: int = 0
-    status: Status = "Set"
+    status: str = "Set"
 
 
 class Member(msgspec.Struct, MemberIdentity):

@@ -39,9 +39,6 @@ class NodeOp(_AboutNode, frozen=True, tag_field="op", tag="Node"):
     """The section has the changes after this version; 0: all key-values."""
 
 
-Status: TypeAlias = Literal["Set", "Delete", "DeleteAfterTtl"]
-
-
 @final
 class KeyValueOp(Record, frozen=True, tag_field="op", tag="KeyValue"):
     """An operation of a delta: a changed key of the node that the last NodeOp before it names."""
@@ -50,7 +47,7 @@ class KeyValueOp(Record, frozen=True, tag_field="op", tag="KeyValue"):
     value: str
     version: int
     """The version of this change; each change of a node gets the next number."""
-    status: Status
+    status: str
     """Set, Delete (a tombstone until it is collected) or DeleteAfterTtl (visible until it is collected)."""
     node_id: str | None = None
     """The node of the section, like ``generation_id``: not on the wire here, and not written by ``encode``."""
@@ -128,7 +125,7 @@ Message: TypeAlias = Syn | SynAck | Ack | BadCluster
 def json_names() -> dict[str, set[str]]:
     """Return each JSON key of messages with the keys of its items. Only ``digest`` and ``delta`` have items."""
     return {
-        **{name: set() for name in ("version", "type", "cluster_id")},
+        **{name: set() for record in get_args(Message) for name in record.__struct_fields__},
         "digest": set(NodeDigest.__struct_fields__),
         "delta": {"op"}.union(*(record.__struct_fields__ for record in get_args(DeltaItem))),
     }

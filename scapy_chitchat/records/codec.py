@@ -9,7 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import lru_cache
-from typing import Any, NamedTuple, SupportsBytes, TypeAlias, cast, get_args
+from typing import Any, Generic, NamedTuple, SupportsBytes, TypeAlias, TypeVar, cast, get_args
+
+import msgspec
 
 from scapy_chitchat.records.addresses import SOCKET_ADDRESSES, split_socket_address
 from scapy_chitchat.records.base import JsonObject, as_in_json
@@ -73,14 +75,30 @@ _TYPES = {header: kind.name for header, kind in HEADERS.items()}
 _UNUSABLE = (*items.ODD, TypeError, AttributeError)
 """The errors for data that no node would send, whether it is read or written."""
 
+_Digest = TypeVar("_Digest")
+_Delta = TypeVar("_Delta")
+
+
+class MessageParts(msgspec.Struct, Generic[_Digest, _Delta], gc=False):
+    """The result of ``read_message``. Digest and delta have the form that the caller's functions gave them."""
+
+    version: int
+    type: str
+    cluster_id: str | None
+    digest: _Digest | None
+    delta: _Delta | tuple[()]
+    end: int
+    """The offset after the last byte of the message."""
+    streams: tuple[Stream, ...]
+
 
 def read_message(
     data: bytes,
     limit: int,
-    read_digest: Callable[[bytes, int, int | None], tuple[Any, int]],
-    read_delta: Callable[[bytes], Any],
-) -> tuple[int, str, str | None, Any, Any, int, tuple[Stream, ...]]:
-    """Return a message's protocol version, type, cluster_id, digest, delta, end (an offset) and compressed streams.
+    read_digest: Callable[[bytes, int, int | None], tuple[_Digest, int]],
+    read_delta: Callable[[bytes], _Delta],
+) -> MessageParts[_Digest, _Delta]:
+    """Return the parts of the message in ``data``.
 
     ``limit``: the most decompressed bytes of a stream. ``read_digest``: gets bytes, an offset and the number of entries
     (None: all), and returns a digest and the offset after it. ``read_delta``: makes a delta from its bytes. Raises
@@ -89,7 +107,8 @@ def read_message(
     kind = _TYPES[data[:HEADER_SIZE]]
     version = data[2]
     pos = HEADER_SIZE
-    cluster_id, digest, delta = None, None, ()
+    cluster_id = digest = None
+    delta: _Delta | tuple[()] = ()
     streams: tuple[Stream, ...] = ()
     if kind == "Syn" or kind == "SynAck":
         if version:
@@ -112,7 +131,7 @@ def read_message(
         cluster_id = data[start:pos].decode()
     elif kind != "BadCluster":  # a type that has no record yet
         pos = len(data)
-    return version, kind, cluster_id, digest, delta, pos, streams
+    return MessageParts(version, kind, cluster_id, digest, delta, pos, streams)
 
 
 def _read_digest(data: bytes, pos: int, count: int | None) -> tuple[tuple[NodeDigest, ...], int]:
@@ -196,7 +215,7 @@ def message_bytes(layer: Any) -> bytes:
 def decode_whole(data: Any, limit: int = STREAM_LIMIT) -> Decoded:
     """Return the same as ``decode``, and also the offset after the message and its compressed streams."""
     try:
-        version, kind, cluster_id, digest, delta, end, streams = read_message(data, limit, _read_digest, operations)
+        parts = read_message(data, limit, _read_digest, operations)
     except _UNUSABLE:
         from scapy_chitchat.records.errors import why_refused
 
@@ -204,17 +223,17 @@ def decode_whole(data: Any, limit: int = STREAM_LIMIT) -> Decoded:
             return decode_whole(message_bytes(message_layer(data)), limit)
         raise why_refused(data, limit) from None
     message: Message
-    if kind == "Syn":
-        message = Syn(version, "Syn", cast(str, cluster_id), digest)
-    elif kind == "SynAck":
-        message = SynAck(version, "SynAck", digest, delta)
-    elif kind == "Ack":
-        message = Ack(version, "Ack", delta)
-    elif kind == "BadCluster":
-        message = BadCluster(version)
+    if parts.type == "Syn":
+        message = Syn(parts.version, "Syn", parts.cluster_id or "", parts.digest or ())
+    elif parts.type == "SynAck":
+        message = SynAck(parts.version, "SynAck", parts.digest or (), parts.delta)
+    elif parts.type == "Ack":
+        message = Ack(parts.version, "Ack", parts.delta)
+    elif parts.type == "BadCluster":
+        message = BadCluster(parts.version)
     else:
-        message = cast(Message, OtherMessage(version, kind))
-    return Decoded(message, end, streams)
+        message = cast(Message, OtherMessage(parts.version, parts.type))
+    return Decoded(message, parts.end, parts.streams)
 
 
 def decode(data: bytes | SupportsBytes, *, limit: int = STREAM_LIMIT) -> Message:

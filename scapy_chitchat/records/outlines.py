@@ -7,12 +7,11 @@ outline has only the numbers of a digest, and the bytes of each section, by whic
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from functools import lru_cache
-from typing import NamedTuple
+from typing import TypeAlias
 
 from scapy_chitchat.records.classes import NodeOp
-from scapy_chitchat.records.codec import Stream, read_message
+from scapy_chitchat.records.codec import MessageParts, read_message
 from scapy_chitchat.records.codec import operations as operations
 from scapy_chitchat.records.columns import DIGESTS
 from scapy_chitchat.records.columns import NUMBERS as NUMBERS
@@ -20,17 +19,8 @@ from scapy_chitchat.records.columns import Digest as Digest
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.wire.items import ODD, cut_delta, head_end
 
-
-class Outline(NamedTuple):
-    """A message that is read in part. Its delta is a list with the bytes of each section, which are not checked yet."""
-
-    version: int
-    type: str
-    cluster_id: str | None
-    digest: Digest | None
-    delta: Sequence[bytes]
-    end: int
-    streams: tuple[Stream, ...]
+Outline: TypeAlias = MessageParts[Digest, list[bytes]]
+"""A message that is read in part. Its delta has the bytes of each section, which are not checked yet."""
 
 
 @lru_cache(maxsize=4)  # the engine and the tables ask for the same, and a Syn goes to several peers in a row
@@ -40,7 +30,7 @@ def outline(data: bytes, limit: int) -> Outline:
     Raises ValueError for bytes that no node would write. ``decode`` finds out whether a node accepts them.
     """
     try:
-        return Outline(*read_message(data, limit, DIGESTS, cut_delta))
+        return read_message(data, limit, DIGESTS, cut_delta)
     except ODD as error:
         raise ValueError(str(error)) from None
 

@@ -14,6 +14,7 @@ from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import Section, delta_of, digest_of, sections
 from scapy_chitchat.replay.messages import Channel, Outgoing
+from scapy_chitchat.wire.protocol import DeletionStatus
 
 
 @dataclass
@@ -86,7 +87,7 @@ def _difference(sent: KeyValueOp, held: KeyValue | None, last_gc_version: int) -
     ``last_gc_version``: the node has removed the keys that were deleted up to this version, so they are not missing.
     """
     if held is None:
-        is_collected = sent.status != "Set" and sent.version <= last_gc_version
+        is_collected = DeletionStatus[sent.status].is_collectable and sent.version <= last_gc_version
         return "" if is_collected else f"is missing, but version {sent.version} was sent"
     if held.version < sent.version:
         return f"has version {held.version}, but version {sent.version} was sent"

@@ -51,13 +51,12 @@ def figures_of(message: CapturedMessage) -> MessageFigures:
     """Return what the report counts of a message: type, protocol version, sizes, and the errors and warnings in it."""
     if not message.datagram.cut:
         with suppress(ValueError):  # a node refuses it
-            if message.outline is None:
-                message.outline = outline(message.data, message.limit)  # the engine needs it, too
-            version, kind, _, digest, *_ = message.outline
-            sections = plain_sections(message.outline, message.data)
+            parts = message.outline = message.outline or outline(message.data, message.limit)  # for the engine, too
+            sections = plain_sections(parts, message.data)
             if sections is not None:
-                entries = 0 if digest is None else len(digest[0].heads)
-                return MessageFigures(kind, version, entries, [size for each in sections for size in each.key_sizes])
+                entries = 0 if parts.digest is None else len(parts.digest[0].heads)
+                sizes = [size for each in sections for size in each.key_sizes]
+                return MessageFigures(parts.type, parts.version, entries, sizes)
     record, findings = message.message, message.findings
     if record is None:
         return MessageFigures(None, findings=findings)

@@ -23,7 +23,7 @@ from scapy_chitchat.net.text import printable, short_names, without_middle
 from scapy_chitchat.records.classes import Ack, Syn, SynAck
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.watch.log import Entry
-from scapy_chitchat.wire.protocol import MessageType
+from scapy_chitchat.wire.protocol import DeletionStatus, MessageType
 
 COLUMNS = {
     "members": (
@@ -249,7 +249,7 @@ def keys(node: NodeState, clock: Clock) -> list[Row]:
     for key, value in sorted(node.key_values.items()):
         since = "-" if value.since is None else clock.text(value.since)
         version = f"{value.version:,}{'' if value.certain else '?'}"
-        style = "dim" if value.status != "Set" else ""
+        style = "dim" if DeletionStatus[value.status].is_collectable else ""
         order = (value.version, value.since or 0, value.status, key, value.value)
         rows.append(row(("key", key), version, since, value.status, key, value.value, style=style, order=order))
     return rows

@@ -16,6 +16,7 @@ from scapy_chitchat.net.addresses import address_bytes, address_text
 from scapy_chitchat.wire import items
 from scapy_chitchat.wire.fields import utf8_text
 from scapy_chitchat.wire.packet import blank
+from scapy_chitchat.wire.protocol import DeletionStatus
 
 ListReader = Callable[..., "tuple[list[Packet], int]"]
 """A function that returns the items of a list as packets, and the offset after them. Raises StuckError for an odd item.
@@ -50,7 +51,7 @@ def read_operations(
     ``leniently``: whether to accept text that is not UTF-8, and unknown statuses. Raises StuckError if there are more
     than ``most`` operations, or for an operation that no node writes.
     """
-    text, statuses = (utf8_text, range(256)) if leniently else (bytes.decode, (0, 1, 2))
+    text, statuses = (utf8_text, range(256)) if leniently else (bytes.decode, range(len(DeletionStatus)))
     return items.read_delta(data, pos, _operation_makers(*layers), _ADDRESSES, statuses, text=text, most=most)
 
 

@@ -16,7 +16,6 @@ from scapy_chitchat.records.classes import (
     NodeDigest,
     NodeOp,
     SetMaxVersionOp,
-    Status,
     Syn,
     SynAck,
 )
@@ -48,7 +47,7 @@ class Who:
 
 
 A, B, C = Who(1), Who(2), Who(3)
-KeyValue = tuple[str, str, int, Status]
+KeyValue = tuple[str, str, int, str]
 """Key, value, version, status."""
 Said = dict[Who, tuple[int, int, int]]
 """A digest: heartbeat, last_gc_version, max_version of each."""
@@ -151,7 +150,7 @@ def delta(sections: Sequence[Section]) -> tuple[DeltaItem, ...]:
     return tuple(ops)
 
 
-def kv(key: str, version: int, value: str = "v", status: Status = "Set") -> KeyValue:
+def kv(key: str, version: int, value: str = "v", status: str = "Set") -> KeyValue:
     """A key-value."""
     return key, value, version, status
 

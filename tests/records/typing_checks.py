@@ -4,8 +4,6 @@
 An ``ignore`` stands where there must be an error: mypy reports one that ignores nothing.
 """
 
-from typing import Literal
-
 from typing_extensions import assert_type
 
 from scapy_chitchat import decode
@@ -25,5 +23,5 @@ if isinstance(message, SynAck):
         assert_type(section.node.from_version_excluded, int)
         for change in section.changes:
             if isinstance(change, KeyValueOp):
-                assert_type(change.status, Literal["Set", "Delete", "DeleteAfterTtl"])
+                assert_type(change.status, str)
 KeyValueOp("k", "v", "1", "Set")  # type: ignore[arg-type]

@@ -18,6 +18,7 @@ from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import Section, delta_of, sections
 from scapy_chitchat.replay.reach import LARGEST_DECODED, named_nodes
+from scapy_chitchat.wire.protocol import DeletionStatus
 
 FAR = 2**32
 """How far a number must be above the owner's last one, so that the owner itself cannot have reached it."""
@@ -99,7 +100,8 @@ def changed_from_outside(
         if written:
             yield failures.OWN_WRITTEN
     if now.last_gc_version > was.last_gc_version and wanted(failures.OWN_DROPPED.group):
-        real = [op for op in old.values() if op.status == "Set" and (op.key, op.value, op.version) not in planted]
+        lasting = [op for op in old.values() if not DeletionStatus[op.status].is_collectable]
+        real = [op for op in lasting if (op.key, op.value, op.version) not in planted]
         claimed = {section.node.last_gc_version for section in _sections_about(own, messages)}
         if now.last_gc_version in claimed and target.ask_about(own).lacks(own, real):
             yield failures.OWN_DROPPED
