@@ -41,6 +41,7 @@ from scapy_chitchat import (
 )
 from scapy_chitchat.wire.conditions import inner
 from scapy_chitchat.wire.lists import BlocksField, items_bytes
+from scapy_chitchat.wire.protocol import ProtocolVersion
 from tests.support import PCAPS
 
 NUMBERS = (0, 1, 2, 127, 128, 255, 256, 2**16 - 1, 2**32 - 1, 2**32, 2**53, 2**63 - 1, 2**63, 2**64 - 1)
@@ -61,7 +62,7 @@ def corpus() -> list[bytes]:
     ]
     made = [
         bytes(Chitchat(version=version) / body)
-        for version in (0, 1)
+        for version in ProtocolVersion
         for body in (
             ChitchatSyn(cluster_id="prod", digest=entries),
             ChitchatSynAck(digest=entries[:2], delta=delta),

@@ -88,9 +88,6 @@ def _highest_key(section: ReadSection, version: int, collected: int) -> int:
     """
     if not section.key_values:
         return version or section.max_version
-    taken = [
-        op.version
-        for op in section.key_values
-        if op.version > collected or not DeletionStatus[op.status].is_collectable
-    ]
-    return max([version, *taken])
+    above = [op.version for op in section.key_values if op.version > collected]
+    lasting = [op.version for op in section.key_values if not DeletionStatus[op.status].is_collectable]
+    return max([version, *above, *lasting])

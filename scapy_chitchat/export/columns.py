@@ -79,20 +79,19 @@ class Columns:
         data = datagram.data
         try:
             parts = outline(data, captured.limit)
-            version, kind, named_cluster, digest, delta, _, _ = parts
-            if named_cluster is not None:
-                cluster_id = named_cluster
+            if parts.cluster_id is not None:
+                cluster_id = parts.cluster_id
             time = datagram.nanoseconds
             part = self._part(cluster_id, time)
             # also without a table of operations: it raises ValueError if a node refuses the delta
-            sections = part.operations.find(delta) if delta else ()
+            sections = part.operations.find(parts.delta) if parts.delta else ()
         except ValueError:
             self._add_odd(number, captured, cluster_id)
             return
-        row = part.messages.add(number, datagram, time, (cluster_id, version, kind, *NO_ERROR))
+        row = part.messages.add(number, datagram, time, (cluster_id, parts.version, parts.type, *NO_ERROR))
         self._size.rows += 1
-        if digest is not None and self._has_entries:
-            part.entries.add(row, digest)
+        if parts.digest is not None and self._has_entries:
+            part.entries.add(row, parts.digest)
         if sections and self._has_operations:
             part.operations.add_rows(row, chain.from_iterable(sections))
         if self._has_findings and (data != self._last_plain or datagram.cut):

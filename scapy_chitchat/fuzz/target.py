@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from ipaddress import ip_address
+from itertools import cycle
 from typing import Protocol
 
 from scapy_chitchat.deprecated import TargetLook
@@ -158,7 +159,8 @@ class Target(TargetLook):
         self._is_cluster_given = cluster_id is not None
         self._port = NodePort(address)
         self._run_start = 0.0
-        self._version = 0
+        self._versions = cycle(asking.VERSIONS)
+        self._version = next(self._versions)
         """The protocol version of the next probe."""
         self._case_socket = connected_to(address)
         self._case_socket.setblocking(False)
@@ -379,7 +381,7 @@ class Target(TargetLook):
                 return data
             if self._is_gone():
                 return None
-            self._version = 1 - self._version
+            self._version = next(self._versions)
             pause = min(pause * 2, 1.0)
         return None
 

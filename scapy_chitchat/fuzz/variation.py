@@ -16,7 +16,7 @@ from scapy_chitchat.records.classes import Item, KeyValueOp, Message, NodeDigest
 from scapy_chitchat.records.codec import decode, encode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import delta_of, digest_of, with_ids
-from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64, STREAM_LIMIT
+from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64, STREAM_LIMIT, ProtocolVersion
 
 Variation = Callable[[Draw, list[bytes]], list[bytes]]
 """Changes one thing in a sequence of messages."""
@@ -96,9 +96,11 @@ def _change_records(
 
 
 def _change_version(draw: Draw, messages: list[bytes]) -> list[bytes]:
-    """Swap the protocol versions V0 and V1 from a random message on, as if the sender were updated."""
+    """Use the next protocol version from a random message on, as after an update. V0 follows the newest version."""
     return _change_records(
-        lambda message: structs.replace(message, version=1 - message.version), messages, draw.below(len(messages))
+        lambda message: structs.replace(message, version=(message.version + 1) % len(ProtocolVersion)),
+        messages,
+        draw.below(len(messages)),
     )
 
 

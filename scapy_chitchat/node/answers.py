@@ -106,13 +106,9 @@ class _KnownMember:
     def _collect(self, last_gc_version: int) -> None:
         if last_gc_version > self.last_gc_version:
             self.last_gc_version = last_gc_version
-            gone = [
-                op.key
-                for op in self.ops.values()
-                if DeletionStatus[op.status].is_collectable and op.version <= last_gc_version
-            ]
-            for key in gone:
-                del self.ops[key]
+            for op in list(self.ops.values()):
+                if op.version <= last_gc_version and DeletionStatus[op.status].is_collectable:
+                    del self.ops[op.key]
 
     def member(self) -> ToldMember:
         node_id, generation_id, address = self.identity

@@ -16,6 +16,10 @@ from typing import TypeVar
 from scapy_chitchat.net.udp import LARGEST_DATAGRAM, Address, Line
 from scapy_chitchat.records.classes import NodeDigest, Syn, SynAck
 from scapy_chitchat.records.codec import encode
+from scapy_chitchat.wire.protocol import ProtocolVersion
+
+VERSIONS = (ProtocolVersion.V0, ProtocolVersion.V1)
+"""The protocol versions to try on a node, the oldest first. A node may answer only one of them."""
 
 LOOK_UP = 0.005
 """How often, in seconds, ``hopeless`` is called while an answer is awaited."""
@@ -25,7 +29,7 @@ Found = TypeVar("Found")
 
 
 def syn(version: int, cluster_id: str, digest: Iterable[NodeDigest] = ()) -> bytes:
-    """Return a Syn of protocol ``version`` 0 or 1, as bytes. It asks for a node's digest and what ``digest`` lacks."""
+    """Return a Syn of this protocol version, as bytes. It asks for a node's digest and what ``digest`` lacks."""
     return encode(Syn(version, cluster_id=cluster_id, digest=tuple(digest)))
 
 
@@ -33,7 +37,7 @@ def telling_nothing(version: int, digest: Iterable[NodeDigest] = ()) -> bytes:
     """Return a SynAck without key-values, as bytes. It asks a node for the key-values that ``digest`` lacks.
 
     The answer is an Ack. An Ack has no digest, so more key-values fit, and nodes send it even if a SynAck is too large
-    for a datagram. Nodes do not check the cluster of a SynAck. ``version``: of the protocol, 0 or 1.
+    for a datagram. Nodes do not check the cluster of a SynAck. ``version``: the protocol version.
     """
     return encode(SynAck(version, digest=tuple(digest)))
 

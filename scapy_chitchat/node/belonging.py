@@ -13,9 +13,9 @@ from itertools import cycle, islice
 from scapy_chitchat.net.queues import queue_at
 from scapy_chitchat.net.targets import is_here
 from scapy_chitchat.net.udp import Address, Line
-from scapy_chitchat.node.asking import ask, syn
+from scapy_chitchat.node.asking import VERSIONS, ask, syn
 from scapy_chitchat.wire.headers import ANSWERED_BY, type_of
-from scapy_chitchat.wire.protocol import MessageType, ProtocolVersion
+from scapy_chitchat.wire.protocol import MessageType
 
 TRIES, TIMEOUT = 4, 0.5
 """How often a node is asked, and how many seconds it has for each answer."""
@@ -32,7 +32,7 @@ def belongs_to(address: Address, cluster_id: str) -> bool | None:
         return kind if kind in ANSWERED_BY[MessageType.Syn] else None
 
     with Line(address) as line:
-        for version in islice(cycle(ProtocolVersion), TRIES):
+        for version in islice(cycle(VERSIONS), TRIES):
             try:
                 if (kind := ask(line, syn(version, cluster_id), TIMEOUT, answer)) is not None:
                     return kind is MessageType.SynAck

@@ -23,7 +23,7 @@ from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.targets import NoSuchHostError, addresses_of
 from scapy_chitchat.net.udp import Address, Line
 from scapy_chitchat.node.answers import CollectedAnswers, ToldMember
-from scapy_chitchat.node.asking import ask, syn, telling_nothing
+from scapy_chitchat.node.asking import VERSIONS, ask, syn, telling_nothing
 from scapy_chitchat.node.members import Member, Membership
 from scapy_chitchat.records.classes import Ack, BadCluster, SynAck
 from scapy_chitchat.records.codec import DecodeError, decode
@@ -106,7 +106,7 @@ def probe(
 
     Raises ProbeError if the node does not answer as expected, and TargetError if the address is wrong or not allowed.
     """
-    versions = (ProtocolVersion.V1, ProtocolVersion.V0) if version is None else (ProtocolVersion(version),)
+    versions = VERSIONS[::-1] if version is None else (ProtocolVersion(version),)
     try:
         addresses = addresses_of(target, UDP_PORTS[0], allow_remote=allow_remote)
     except NoSuchHostError as error:
@@ -174,7 +174,7 @@ class _Probe:
         """Get a first answer. If the node ignores a Syn, try other kinds of questions. Raises ProbeError."""
         message = self._exchange(by_syn=True)
         if message is None and not (self.garbage or self.stranger):
-            for version in set(ProtocolVersion) - set(self.versions):
+            for version in set(VERSIONS) - set(self.versions):
                 if any(self._ask(version, by_syn=True) for _ in range(2)):
                     raise NoAnswerError(
                         f"no answer from {self.name} to {self.tries} Syn of V{self.versions[0]}, but to one of "

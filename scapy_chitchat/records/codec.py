@@ -124,11 +124,7 @@ def read_message(
         streams += (("delta", held, pos, end),)
         pos = end
     elif kind == "Syn":
-        start = pos + 2
-        pos = start + items.u16(data, pos)[0]
-        if pos > len(data):
-            raise ValueError
-        cluster_id = data[start:pos].decode()
+        cluster_id, pos = items.read_text(data, pos)
     elif kind != "BadCluster":  # a type that has no record yet
         pos = len(data)
     return MessageParts(version, kind, cluster_id, digest, delta, pos, streams)
@@ -297,8 +293,7 @@ def encode(message: Message) -> bytes:
         if isinstance(message, (SynAck, Ack)):
             parts.append(stream_bytes(_joined(_operation_bytes, message.delta)))
         if isinstance(message, Syn):
-            cluster_id = message.cluster_id.encode()
-            parts += [items.u16_bytes(len(cluster_id)), cluster_id]
+            parts.append(items.text_bytes(message.cluster_id))
         return b"".join(parts)
     except _UNUSABLE as error:
         from scapy_chitchat.records.errors import why_unencodable

@@ -59,6 +59,14 @@ _NODE, _NODE_6 = _unpackers("QB6sQQ"), _unpackers("QB18sQQ")
 _KEY, _VALUE = _unpackers("H"), _unpackers("QB")
 
 
+def read_text(data: bytes, pos: int) -> tuple[str, int]:
+    """Return the string whose length is at offset ``pos``, and the offset after it. It must be complete."""
+    end = pos + 2 + u16(data, pos)[0]
+    if end > len(data):
+        raise ValueError
+    return data[pos + 2 : end].decode(), end
+
+
 def read_digest(
     data: bytes,
     pos: int,
@@ -248,6 +256,12 @@ def read_blocks(data: bytes, pos: int, limit: int) -> tuple[bytes, int]:
 u16_bytes, two_u64_bytes, three_u64_bytes = (struct.Struct(form).pack for form in ("<H", "<QQ", "<QQQ"))
 _IDENTITY_END, _IDENTITY_6_END = struct.Struct("<QB4sH").pack, struct.Struct("<QB16sH").pack
 _KEY_START, _KEY_VALUE_END, _MAX_VERSION = (struct.Struct(form).pack for form in ("<BH", "<QB", "<BQ"))
+
+
+def text_bytes(text: str) -> bytes:
+    """Return the bytes of a string, with its length before it."""
+    data = text.encode()
+    return u16_bytes(len(data)) + data
 
 
 def identity_bytes(node_id: bytes, generation_id: int, ip: bytes, port: int) -> bytes:

@@ -73,23 +73,25 @@ CLI = "import sys; from scapy_chitchat.cli import main; sys.exit(main())"
 
 ADD_TERMS = """
 from scapy_chitchat import Chitchat, ChitchatSyn, decode
+from scapy_chitchat.replay.rewrite import Rewriter, Rewriting
 
 def changed(number, data):
     packet = Chitchat(data)
     if ChitchatSyn in packet:
         packet.version, packet.term = 2, 7
-        assert decode(bytes(packet) + b"x").version == 2
+        assert decode(bytes(packet) + b"x").term == 7
+        renamed = Rewriter(Rewriting(cluster_id="other")).bytes_of(decode(packet), bytes(packet))
+        assert (Chitchat(renamed).cluster_id, Chitchat(renamed).term) == ("other", 7)
     return [bytes(packet)]
 """
 
 ADD_LEAVES = """
-import struct
 from scapy_chitchat import Chitchat, decode
 from scapy_chitchat.wire.layers import ChitchatLeave
 
 def changed(number, data):
     leave = bytes(Chitchat() / ChitchatLeave(node_id="node-1"))
-    assert decode(leave).type == "Leave"
+    assert decode(leave).node_id == "node-1"
     return [data] if number % 10 else [data, leave]
 """
 
@@ -154,7 +156,7 @@ def changed(request: pytest.FixtureRequest, tmp_path: Path) -> tuple[Path, str]:
 
 def test_every_command_goes_on_with_something_new(changed: tuple[Path, str]) -> None:
     copy, recipe = changed
-    name = f'"{NEW[recipe][1]}"' if recipe != "field" else '"version":2'
+    name = f'"{NEW[recipe][1]}"'
     assert name in run(copy, "-c", CLI, "read", "--json", "new.pcap")
     for command in (["diagnose"], ["timeline", "--json"], ["state", "--json"]):
         before, now = (run(copy, "-c", CLI, *command, each) for each in ("pcaps/v0-three-nodes.pcap", "new.pcap"))
@@ -162,8 +164,15 @@ def test_every_command_goes_on_with_something_new(changed: tuple[Path, str]) -> 
         assert re.sub(numbers, "", now) == re.sub(numbers, "", before)
     run(copy, "-c", CLI, "report", "new.pcap", "-o", "report.html")
     run(copy, "-c", CLI, "export", "--jsonl", "new.pcap", "-o", "tables")
+    name = '"version":2' if recipe == "field" else name  # the tables have no column for the new field
     assert any(name in each.read_text(encoding="utf-8") for each in (copy / "tables").rglob("*.jsonl"))
     run(copy, "-c", CLI, "fuzz", "generate", "--strategy", "mutation", "--capture", "new.pcap", "-n", "99", "--json")
+
+
+@pytest.mark.long
+def test_something_new_is_written_again_and_refused_if_it_is_cut(changed: tuple[Path, str]) -> None:
+    copy, _ = changed
+    run(copy, "-m", "pytest", "-q", "tests/wire/test_cuts.py")
 
 
 @pytest.mark.long
@@ -173,6 +182,36 @@ def test_both_dissectors_show_something_new(changed: tuple[Path, str]) -> None:
     shown = run(copy, "-c", f"WANTED = {NEW[recipe][2]!r}\n{SHOW}")
     assert "shown True" in shown
     assert "shown False" not in shown
+
+
+REVOKE = """
+from msgspec import structs
+from scapy_chitchat import Chitchat, decode, encode
+
+def changed(number, data):
+    message = decode(data)
+    if not getattr(message, "delta", ()):
+        return [data]
+    deleted = [op for op in message.delta if getattr(op, "status", "") == "Delete"]
+    delta = [structs.replace(op, status="Revoked") if op in deleted else op for op in message.delta]
+    data = encode(structs.replace(message, delta=delta))
+    assert not Chitchat(data).payload.trouble
+    return [data]
+"""
+
+
+@pytest.mark.long
+def test_a_new_status_that_means_deleted_is_treated_so(tmp_path: Path) -> None:
+    copy = copy_of(tmp_path, *COPIED)
+    apply_recipe(copy, (Path(__file__).parent / "status.diff").read_text(encoding="utf-8"))
+    run(copy, "-c", REVOKE + WRITE_CAPTURE)
+    assert '"Revoked"' in run(copy, "-c", CLI, "read", "--json", "--status", "Revoked", "new.pcap")
+    for command in ("timeline", "state"):
+        before, now = (
+            run(copy, "-c", CLI, command, "--json", each) for each in ("pcaps/v0-three-nodes.pcap", "new.pcap")
+        )
+        assert now == before.replace('"Delete"', '"Revoked"')
+    run(copy, "-m", "pytest", "-q", "tests/wire/test_cuts.py")
 
 
 COUNT_FRAMES = """

@@ -245,8 +245,8 @@ def test_lengths_worth_knowing(message: Packet, length: int) -> None:
         ("53b0", "too-short", 0),
         ("53b000", "bad-type", 3),
         ("54b00003", "bad-magic", 0),
-        ("53b00203", "bad-version", 2),
-        ("53b00004", "bad-type", 3),
+        ("53b0ff03", "bad-version", 2),
+        ("53b000ff", "bad-type", 3),
         ("53b00000", "field-short", 4),
         ("53b000000100", "field-short", 6),
         ("53b000000000 0500 6162", "string-short", 8),
@@ -273,10 +273,10 @@ def test_a_message_that_breaks_off_says_where_and_why(data: str, code: str, offs
 @pytest.mark.parametrize(
     ("stream", "code", "offset", "read"),
     [
-        ("03", "bad-tag", 0, 0),
-        ("02 0100000000000000 09", "bad-tag", 9, 1),
+        ("ff", "bad-tag", 0, 0),
+        ("02 0100000000000000 ff", "bad-tag", 9, 1),
         ("02 0100000000000000 02 01", "field-short", 10, 2),
-        ("01 0000 0000 0100000000000000 07", "bad-status", 13, 1),
+        ("01 0000 0000 0100000000000000 ff", "bad-status", 13, 1),
         ("01 0100 ff 0000 0100000000000000 00", "bad-utf8", 3, 1),
     ],
 )
@@ -297,7 +297,7 @@ def test_values_that_a_node_refuses_are_shown_and_the_rest_read_on() -> None:
     ops = Chitchat(
         bytes(
             Chitchat()
-            / ChitchatAck(delta=[KeyValueOp(key=b"\xff"), KeyValueOp(status=9), SetMaxVersionOp(max_version=4)])
+            / ChitchatAck(delta=[KeyValueOp(key=b"\xff"), KeyValueOp(status=255), SetMaxVersionOp(max_version=4)])
         )
     ).payload.delta
     assert (ops[0].key, ops[1].status, ops[2].max_version) == ("\udcff", 9, 4)
