@@ -70,7 +70,7 @@ def notes(counters: Counters) -> Iterator[str]:
 
 def _losses(counters: Counters) -> Iterator[tuple[int, str, str]]:
     """Yield a row for each kind of loss: how many, of what, and the rest of the sentence about it."""
-    fix = "capture without a port filter, or put or (ip[6:2] & 0x1fff != 0) behind it"
+    fix = "capture without a port filter, or append this to it: or (ip[6:2] & 0x1fff != 0)"
     yield counters.first_only, "datagram", f"whose later fragments are not in the capture: {fix}"
     yield counters.incomplete - counters.first_only, "datagram", "skipped: fragments are missing"
     yield counters.overlapping, "datagram", "skipped: the fragments overlap, so nodes refuse them, too"
@@ -79,7 +79,7 @@ def _losses(counters: Counters) -> Iterator[tuple[int, str, str]]:
     else:
         why = "on the way to the capture, as by a traffic mirror: raise the packet length of the mirror session"
     yield counters.cut, "message", f"cut {why}"
-    fix = f"if Linux joined them (GRO), capture again after {TURN_OFF}"
+    fix = f"if Linux coalesced them (GRO), capture again after {TURN_OFF}"
     yield counters.several_messages, "datagram", f"with several messages, of which only the first was read: {fix}"
     yield counters.short, "frame", "skipped: the headers are cut off or damaged"
     links = ", ".join(map(link_name, sorted(counters.unreadable_links)))

@@ -85,7 +85,7 @@ def _why_no_capture(feed: Feed) -> str:
     if start.startswith(_PCAPNG.replace(b"\n", b"\r\n")):
         return THROUGH_TERMINAL
     if start.startswith((b"\xff\xfe", "\N{REPLACEMENT CHARACTER}".encode())):
-        return "this capture was saved as text, which spoilt it: > does so in PowerShell; use > in cmd, or tcpdump -w"
+        return "this capture was saved as text, which corrupted it (> in PowerShell): use > in cmd, or tcpdump -w"
     if start.startswith(_ARCHIVES) or start.startswith(_TAR, _TAR_AT):
         return f"{none}, but an archive: unpack it first"
     if _TEXT.fullmatch(start):

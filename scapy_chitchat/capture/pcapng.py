@@ -134,7 +134,7 @@ class _BlockReader:
         self._order = _ORDERS[start[:4]]
         version = struct.unpack_from(self._order + "HH", start, 4)
         if version not in _VERSIONS:
-            what = "goes on in version {}.{} of pcapng, which is not known,".format(*version)
+            what = "continues in version {}.{} of pcapng, which is not known,".format(*version)
             raise self._feed.error(self._number, what)
         self._interfaces = []
         self._processes = Processes()

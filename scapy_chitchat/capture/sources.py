@@ -34,7 +34,7 @@ class CaptureError(Exception):
     """A capture cannot be read, or not to its end. The message is one line with the name of the file."""
 
 
-THROUGH_TERMINAL = "this capture went through a terminal, which spoilt it; leave out -t (docker exec, kubectl exec)"
+THROUGH_TERMINAL = "this capture went through a terminal, which corrupted it; leave out -t (docker exec, kubectl exec)"
 """The error for a capture in which each LF was replaced by CR LF."""
 
 

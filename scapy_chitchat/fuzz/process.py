@@ -68,9 +68,11 @@ _QUOTED = re.compile(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*\"""")
 _SHELL_SYNTAX = re.compile(r"^\s*(?:[A-Za-z_]\w*=|~|cd\s|exec\s)|&&|\|\||[;&|](?:\s|$)|\s[\d&]?[<>]")
 
 
-def refuse_shell_syntax(command: str) -> None:
-    """Raise TargetDownError if only a shell understands the command: ``rm a && ./node`` would remove the node."""
-    if found := _SHELL_SYNTAX.search(_QUOTED.sub("''", command)):
+def require_startable(command: str) -> None:
+    """Raise TargetDownError if the system cannot start nodes, or if only a shell understands the command."""
+    if not hasattr(os, "killpg"):
+        raise TargetDownError("nodes can be started on Linux and macOS only: start it yourself, without --spawn")
+    if found := _SHELL_SYNTAX.search(_QUOTED.sub("''", command)):  # "rm a && ./node" would remove the node
         raise TargetDownError(
             f"the node's command is not run by a shell, so {found[0].strip()!r} does not work in it; use this command: "
             f"sh -c {printable(shlex.quote(command))}"
@@ -126,8 +128,6 @@ class Process:
 
     def __init__(self, command: str, environment: Mapping[str, str] | None = None) -> None:
         """Start the process, with additional environment variables. Raises TargetDownError if this is impossible."""
-        if not hasattr(os, "killpg"):
-            raise TargetDownError("nodes can be started on Linux and macOS only: start it yourself, without --spawn")
         try:
             words = shlex.split(command)
         except ValueError as error:

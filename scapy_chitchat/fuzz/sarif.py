@@ -22,13 +22,13 @@ SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sar
 RULES = {
     "panic": "A message makes a node panic.",
     "exit": "A message ends a node.",
-    "silence": "A message makes a node fall silent.",
+    "silence": "A message makes a node stop answering.",
     "poisoned": "A message changes what only its owner may change.",
     "immortal": "A message keeps a dead member alive.",
     "amnesia": "A message makes a node drop keys that their owner still has.",
     "stuck": "After a message a member can never be updated again.",
-    "growth": "A message takes a node's memory.",
-    "slow": "A message takes a node's time.",
+    "growth": "A message makes a node use much memory.",
+    "slow": "A message makes a node use much CPU time.",
     "amplification": "A message is answered with many times its size.",
 }
 """A sentence for each kind of finding."""

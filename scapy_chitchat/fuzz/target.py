@@ -25,7 +25,7 @@ from scapy_chitchat.fuzz.finding import RESTART, SILENCE, Kind
 from scapy_chitchat.fuzz.messages import entry, syn_ack
 from scapy_chitchat.fuzz.pause import Pause
 from scapy_chitchat.fuzz.port import RELEASE_SECONDS, NodePort
-from scapy_chitchat.fuzz.process import Process, TargetDownError, describe_exit, fill_placeholders, refuse_shell_syntax
+from scapy_chitchat.fuzz.process import Process, TargetDownError, describe_exit, fill_placeholders, require_startable
 from scapy_chitchat.fuzz.registry import CaseMessages
 from scapy_chitchat.fuzz.view import View
 from scapy_chitchat.net.addresses import join_address
@@ -196,7 +196,7 @@ class Target(TargetLook):
         self.end()
         self._discard_answers()  # a late one would be about the run before
         if self.command:
-            refuse_shell_syntax(self.command)
+            require_startable(self.command)
             self._port.require_free()
             command = fill_placeholders(self.command, self.address_text, self.name, seed)
             no_backtrace = {} if self.backtraces else {"RUST_BACKTRACE": "0"}

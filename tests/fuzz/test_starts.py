@@ -21,7 +21,7 @@ from scapy_chitchat.fuzz.campaign import Campaign, Plan
 from scapy_chitchat.fuzz.finding import read_finding, write_finding
 from scapy_chitchat.fuzz.known import Known
 from scapy_chitchat.fuzz.oracles import failures
-from scapy_chitchat.fuzz.process import TargetDownError, refuse_shell_syntax
+from scapy_chitchat.fuzz.process import TargetDownError, require_startable
 from scapy_chitchat.fuzz.target import Failure, Target
 from scapy_chitchat.fuzz.titles import TITLES
 from scapy_chitchat.testing.node import NodeUnderTest
@@ -135,12 +135,12 @@ def test_shell_syntax_is_refused_with_the_form_that_works(command: str) -> None:
             target.start()
         working = str(raised.value).partition("use this command: ")[2]
     assert shlex.split(working) == ["sh", "-c", command]
-    refuse_shell_syntax(working)
+    require_startable(working)
 
 
 @pytest.mark.parametrize("command", ["env A=b node", "node --key a=b;c", 'node "a && b"', r"node \; --url a?b&c"])
 def test_other_commands_are_no_shell_syntax(command: str) -> None:
-    refuse_shell_syntax(command)
+    require_startable(command)
 
 
 # --- nothing sent ---

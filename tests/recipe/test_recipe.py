@@ -109,11 +109,12 @@ def changed(number, data):
 """
 
 WRITE_CAPTURE = """
+import sys
 from scapy.layers.inet import IP, UDP
 from scapy.utils import rdpcap, wrpcap
 
 frames = []
-for number, frame in enumerate(rdpcap("pcaps/v0-three-nodes.pcap")):
+for number, frame in enumerate(rdpcap(sys.argv[1])):
     for data in changed(number, bytes(frame[UDP].payload)):
         ends = frame[IP].src, frame[IP].dst
         new = frame.copy()
@@ -150,7 +151,7 @@ def changed(request: pytest.FixtureRequest, tmp_path: Path) -> tuple[Path, str]:
     recipe: str = request.param
     copy = copy_of(tmp_path, *COPIED)
     assert len(apply_recipe(copy, (Path(__file__).parent / f"{recipe}.diff").read_text(encoding="utf-8"))) <= 7
-    run(copy, "-c", NEW[recipe][0] + WRITE_CAPTURE)
+    run(copy, "-c", NEW[recipe][0] + WRITE_CAPTURE, "pcaps/v0-three-nodes.pcap")
     return copy, recipe
 
 
@@ -204,12 +205,11 @@ def changed(number, data):
 def test_a_new_status_that_means_deleted_is_treated_so(tmp_path: Path) -> None:
     copy = copy_of(tmp_path, *COPIED)
     apply_recipe(copy, (Path(__file__).parent / "status.diff").read_text(encoding="utf-8"))
-    run(copy, "-c", REVOKE + WRITE_CAPTURE)
+    capture = "pcaps/v1-five-nodes.pcap"
+    run(copy, "-c", REVOKE + WRITE_CAPTURE, capture)
     assert '"Revoked"' in run(copy, "-c", CLI, "read", "--json", "--status", "Revoked", "new.pcap")
     for command in ("timeline", "state"):
-        before, now = (
-            run(copy, "-c", CLI, command, "--json", each) for each in ("pcaps/v0-three-nodes.pcap", "new.pcap")
-        )
+        before, now = (run(copy, "-c", CLI, command, "--json", each) for each in (capture, "new.pcap"))
         assert now == before.replace('"Delete"', '"Revoked"')
     run(copy, "-m", "pytest", "-q", "tests/wire/test_cuts.py")
 

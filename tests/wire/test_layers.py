@@ -300,7 +300,7 @@ def test_values_that_a_node_refuses_are_shown_and_the_rest_read_on() -> None:
             / ChitchatAck(delta=[KeyValueOp(key=b"\xff"), KeyValueOp(status=255), SetMaxVersionOp(max_version=4)])
         )
     ).payload.delta
-    assert (ops[0].key, ops[1].status, ops[2].max_version) == ("\udcff", 9, 4)
+    assert (ops[0].key, ops[1].status, ops[2].max_version) == ("\udcff", 255, 4)
 
 
 def test_the_items_before_the_broken_one_are_kept() -> None:
