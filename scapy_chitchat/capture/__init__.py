@@ -14,13 +14,7 @@ from scapy_chitchat.capture.counters import Counters, notes
 from scapy_chitchat.capture.datagrams import Datagram, DatagramReader
 from scapy_chitchat.capture.frame import Frame
 from scapy_chitchat.capture.frames import CaptureFile, in_time
-from scapy_chitchat.capture.messages import (
-    CapturedMessage,
-    MessageFilter,
-    Unwrap,
-    read_datagrams,
-    read_messages,
-)
+from scapy_chitchat.capture.messages import CapturedMessage, MessageFilter, Unwrap, read_datagrams, read_messages
 from scapy_chitchat.capture.sources import CaptureError, Source, expand
 from scapy_chitchat.capture.together import CaptureSet
 

@@ -9,12 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from functools import partial
-from typing import Any
 
 from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.datagrams import Datagram
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.records.addresses import SOCKET_ADDRESSES
+from scapy_chitchat.records.classes import NodeDigest
 from scapy_chitchat.records.codec import OPERATIONS, STATUSES, read_message
 from scapy_chitchat.wire.headers import type_of
 from scapy_chitchat.wire.items import ODD, StuckError, read_delta, read_digest
@@ -51,9 +51,8 @@ def _is_oversized(data: bytes) -> bool:
 
 def _has_more_items(data: bytes, most: int) -> bool:
     """Return True if a digest or delta in the message has more than ``most`` items."""
-    digest = partial(read_digest, entry=_nothing, addresses=SOCKET_ADDRESSES, most=most)
-    makers: Any = (_nothing,) * len(OPERATIONS)
-    delta = partial(read_delta, pos=0, makers=makers, addresses=SOCKET_ADDRESSES, statuses=STATUSES, most=most)
+    digest = partial(read_digest, entry=NodeDigest, addresses=SOCKET_ADDRESSES, most=most)
+    delta = partial(read_delta, pos=0, makers=OPERATIONS, addresses=SOCKET_ADDRESSES, statuses=STATUSES, most=most)
     try:
         read_message(data, STREAM_LIMIT, digest, delta)
     except StuckError as stuck:
@@ -61,7 +60,3 @@ def _has_more_items(data: bytes, most: int) -> bool:
     except ODD:
         pass
     return False
-
-
-def _nothing(*values: object) -> None:
-    """Do nothing. The reader of messages calls this where it would create an item: here, items are only counted."""

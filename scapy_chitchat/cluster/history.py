@@ -80,11 +80,6 @@ class Version(msgspec.Struct, gc=False):
     contested: bool = False
     """Whether the version was also sent with another content."""
 
-    @property
-    def is_collectable(self) -> bool:
-        """Whether garbage collection removes this version."""
-        return DeletionStatus[self.status].is_collectable
-
 
 class Gaps(NamedTuple):
     """The versions of a replica that are unknown, and why. Most replicas have none."""
@@ -204,7 +199,8 @@ class History:
             if place < 0 or numbers[place] <= gaps.lost_up_to:
                 continue
             held = self.versions[numbers[place]]
-            if held.gone_at <= max_version or (held.version <= gc_version and held.is_collectable):
+            is_collected = held.version <= gc_version and DeletionStatus[held.status].is_collectable
+            if is_collected or held.gone_at <= max_version:
                 continue
             # the max_version of the sender from which the replica has this version; 0: not above that of the replica
             sender_version = next((version for after, version in reversed(gaps.cuts) if after < held.version), 0)
@@ -249,7 +245,7 @@ class History:
     def tombstones(self, after: int, up_to: int) -> list[Version]:
         """Return the versions in (after, up_to] that delete their key, at once or after a time."""
         versions = [self.versions[number] for number in self._numbers(after, up_to)]
-        return [version for version in versions if version.is_collectable]
+        return [version for version in versions if DeletionStatus[version.status].is_collectable]
 
     def tidy(self, replicas: Sequence[tuple[int, int]]) -> None:
         """Forget the versions that no replica can hold. ``replicas`` has pairs of max_version and last_gc_version.
@@ -266,7 +262,7 @@ class History:
                 number for number, (low, high) in zip(numbers, pairwise(replicas_below), strict=False) if low < high
             ]
             newest = self.versions[numbers[-1]]
-            is_collected = newest.version <= collected and newest.is_collectable
+            is_collected = newest.version <= collected and DeletionStatus[newest.status].is_collectable
             if kept or not is_collected or not max_versions or max_versions[0] < newest.version:
                 kept.append(newest.version)
             for number in set(numbers).difference(kept):

@@ -97,11 +97,8 @@ def _change_records(
 
 def _change_version(draw: Draw, messages: list[bytes]) -> list[bytes]:
     """Use the next protocol version from a random message on, as after an update. V0 follows the newest version."""
-    return _change_records(
-        lambda message: structs.replace(message, version=(message.version + 1) % len(ProtocolVersion)),
-        messages,
-        draw.below(len(messages)),
-    )
+    start, versions = draw.below(len(messages)), len(ProtocolVersion)
+    return _change_records(lambda old: structs.replace(old, version=(old.version + 1) % versions), messages, start)
 
 
 def _restart_nodes(draw: Draw, messages: list[bytes]) -> list[bytes]:

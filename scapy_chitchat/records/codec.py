@@ -79,7 +79,7 @@ _Digest = TypeVar("_Digest")
 _Delta = TypeVar("_Delta")
 
 
-class MessageParts(msgspec.Struct, Generic[_Digest, _Delta], gc=False):
+class MessageParts(msgspec.Struct, Generic[_Digest, _Delta], frozen=True, gc=False):
     """The result of ``read_message``. Digest and delta have the form that the caller's functions gave them."""
 
     version: int
@@ -293,7 +293,8 @@ def encode(message: Message) -> bytes:
         if isinstance(message, (SynAck, Ack)):
             parts.append(stream_bytes(_joined(_operation_bytes, message.delta)))
         if isinstance(message, Syn):
-            parts.append(items.text_bytes(message.cluster_id))
+            cluster_id = message.cluster_id.encode()
+            parts += [items.u16_bytes(len(cluster_id)), cluster_id]
         return b"".join(parts)
     except _UNUSABLE as error:
         from scapy_chitchat.records.errors import why_unencodable

@@ -258,12 +258,6 @@ _IDENTITY_END, _IDENTITY_6_END = struct.Struct("<QB4sH").pack, struct.Struct("<Q
 _KEY_START, _KEY_VALUE_END, _MAX_VERSION = (struct.Struct(form).pack for form in ("<BH", "<QB", "<BQ"))
 
 
-def text_bytes(text: str) -> bytes:
-    """Return the bytes of a string, with its length before it."""
-    data = text.encode()
-    return u16_bytes(len(data)) + data
-
-
 def identity_bytes(node_id: bytes, generation_id: int, ip: bytes, port: int) -> bytes:
     """Return the bytes of a node's identity. Digest entries and, after their tag, Node operations begin with them."""
     end = _IDENTITY_END(generation_id, 4, ip, port) if len(ip) == 4 else _IDENTITY_6_END(generation_id, 6, ip, port)

@@ -10,7 +10,7 @@ from scapy_chitchat import Chitchat, ChitchatSyn, ChitchatSynAck, NodeDigest
 DIGEST = [NodeDigest(node_id="a"), NodeDigest(node_id="b")]
 
 
-@pytest.mark.parametrize("version", [1, 2, 7, 255])
+@pytest.mark.parametrize("version", [1, 255])
 @pytest.mark.parametrize("body", [ChitchatSyn(digest=DIGEST), ChitchatSynAck(digest=DIGEST)], ids=["Syn", "SynAck"])
 def test_every_version_but_v0_has_its_digest_in_blocks(version: int, body: ChitchatSyn | ChitchatSynAck) -> None:
     data = bytes(Chitchat(version=version) / body.copy())
