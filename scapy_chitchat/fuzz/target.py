@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from ipaddress import ip_address
+from itertools import cycle
 from typing import Protocol
 
 from scapy_chitchat.deprecated import TargetLook
@@ -24,7 +25,7 @@ from scapy_chitchat.fuzz.finding import RESTART, SILENCE, Kind
 from scapy_chitchat.fuzz.messages import entry, syn_ack
 from scapy_chitchat.fuzz.pause import Pause
 from scapy_chitchat.fuzz.port import RELEASE_SECONDS, NodePort
-from scapy_chitchat.fuzz.process import Process, TargetDownError, describe_exit, fill_placeholders, refuse_shell_syntax
+from scapy_chitchat.fuzz.process import Process, TargetDownError, describe_exit, fill_placeholders, require_startable
 from scapy_chitchat.fuzz.registry import CaseMessages
 from scapy_chitchat.fuzz.view import View
 from scapy_chitchat.net.addresses import join_address
@@ -158,7 +159,8 @@ class Target(TargetLook):
         self._is_cluster_given = cluster_id is not None
         self._port = NodePort(address)
         self._run_start = 0.0
-        self._version = 0
+        self._versions = cycle(asking.VERSIONS)
+        self._version = next(self._versions)
         """The protocol version of the next probe."""
         self._case_socket = connected_to(address)
         self._case_socket.setblocking(False)
@@ -194,7 +196,7 @@ class Target(TargetLook):
         self.end()
         self._discard_answers()  # a late one would be about the run before
         if self.command:
-            refuse_shell_syntax(self.command)
+            require_startable(self.command)
             self._port.require_free()
             command = fill_placeholders(self.command, self.address_text, self.name, seed)
             no_backtrace = {} if self.backtraces else {"RUST_BACKTRACE": "0"}
@@ -379,7 +381,7 @@ class Target(TargetLook):
                 return data
             if self._is_gone():
                 return None
-            self._version = 1 - self._version
+            self._version = next(self._versions)
             pause = min(pause * 2, 1.0)
         return None
 

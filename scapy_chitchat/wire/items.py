@@ -59,6 +59,14 @@ _NODE, _NODE_6 = _unpackers("QB6sQQ"), _unpackers("QB18sQQ")
 _KEY, _VALUE = _unpackers("H"), _unpackers("QB")
 
 
+def read_text(data: bytes, pos: int) -> tuple[str, int]:
+    """Return the string whose length is at offset ``pos``, and the offset after it. It must be complete."""
+    end = pos + 2 + u16(data, pos)[0]
+    if end > len(data):
+        raise ValueError
+    return data[pos + 2 : end].decode(), end
+
+
 def read_digest(
     data: bytes,
     pos: int,
