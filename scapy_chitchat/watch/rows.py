@@ -28,7 +28,7 @@ from scapy_chitchat.wire.protocol import DeletionStatus, MessageType
 COLUMNS = {
     "members": (
         *("node", "considered\nalive by", "versions\nbehind", "state", "phi", "max_\nversion", "keys"),
-        *("heartbeats\na second", "considered\ndead by", "who is\nbehind", "run", "address"),
+        *("heartbeats\na second", "considered\ndead by", "who is\nbehind", "generation", "address"),
     ),
     "events": ("time", "frame", "what happened", "event"),
     "all-problems": ("severity", "when", "kind", "what is wrong"),
@@ -163,7 +163,7 @@ def _member(node: NodeState, problems: list[Problem], views: ViewsInWords, names
     ``views`` has texts about how the observers see each run, such as who considers it dead.
     """
     if node.run == "earlier":
-        conditions, style = ["earlier run"], "dim"
+        conditions, style = ["earlier generation"], "dim"
     else:
         conditions = [*dict.fromkeys(problem.kind for problem in problems)]
         conditions += ["not captured"] if node.last_spoke is None else []

@@ -350,7 +350,7 @@ considered alive by   how many of the observers consider the node alive
 versions behind       what the observer that is furthest behind lacks
 state                 problems of the node, or:
                       not captured: the capture has no message of this node
-                      earlier run: the node restarted since
+                      earlier generation: the node restarted since
 keys                  8+: there may be more, not sent during the capture
 """
 

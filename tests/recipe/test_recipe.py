@@ -17,11 +17,19 @@ from scapy_chitchat import read_messages
 from tests.support import ROOT
 from tests.support.tools import want
 
-PAGE = ROOT / "docs" / "contributing.md"
-COPIED = ("scapy_chitchat", "tests", "tools", "docs", "examples", "lua", "pcaps", "README.md", "pyproject.toml")
-
-
-PROBLEM = "## To add a problem to diagnose"
+FOLDER = Path(__file__).parent
+COPIED = (
+    "scapy_chitchat",
+    "tests",
+    "tools",
+    "dashboards",
+    "docs",
+    "examples",
+    "lua",
+    "pcaps",
+    "README.md",
+    "pyproject.toml",
+)
 
 
 def hunks(recipe: str) -> Iterator[tuple[str, str, str]]:
@@ -227,8 +235,7 @@ for tshark in filter(None, (found.values[0] for found in DISSECTORS)):
 def test_both_dissectors_show_a_computed_field(tmp_path: Path) -> None:
     want("tshark")
     copy = copy_of(tmp_path, *COPIED)
-    _, _, text = PAGE.read_text(encoding="utf-8").partition("## To add a computed field")
-    assert len(apply_recipe(copy, re.findall(r"^```diff\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)[0])) == 3
+    assert len(apply_recipe(copy, (FOLDER / "computed-field.diff").read_text(encoding="utf-8"))) == 3
     run(copy, "-m", "tools.regenerate")
     deltas = [each.values().get("delta", ()) for each in read_messages(ROOT / "pcaps" / "story.pcap.gz")]
     expected = sum([item["op"] for item in delta].count("Node") == 1 for delta in deltas)
@@ -237,9 +244,7 @@ def test_both_dissectors_show_a_computed_field(tmp_path: Path) -> None:
 
 def test_a_new_problem_is_in_the_diagnosis_the_report_and_the_metrics(tmp_path: Path) -> None:
     copy = copy_of(tmp_path, "scapy_chitchat", "pcaps")
-    _, _, text = PAGE.read_text(encoding="utf-8").partition(PROBLEM)
-    (recipe, *_) = re.findall(r"^```diff\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
-    assert len(apply_recipe(copy, recipe)) == 3
+    assert len(apply_recipe(copy, (FOLDER / "problem.diff").read_text(encoding="utf-8"))) == 4
     capture, says = "pcaps/story.pcap.gz", "Others discarded their copies of "
     assert says in run(copy, "-c", CLI, "diagnose", capture, codes=(3,))
     run(copy, "-c", CLI, "report", capture, "-o", "report.html")

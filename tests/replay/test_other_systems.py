@@ -11,7 +11,6 @@ from pathlib import Path
 
 from scapy_chitchat.net.addresses import join_address
 from tests.replay.targets import THREE
-from tests.support.peers import free_port
 from tests.surface.commands import answering
 
 TAKEN_AWAY = """
@@ -50,10 +49,7 @@ def test_replay_fuzz_and_probe_say_what_is_for_linux_alone(tmp_path: Path) -> No
             ("fuzz", "generate", "-n", "20", "--json"): (0, ""),
             ("replay", "--to", node, "--type", "Syn", "--asap", "--cluster-id", "prod", str(THREE)): (0, ""),
             ("replay", "--as-captured", "-i", "lo", str(THREE)): (1, "--as-captured is for Linux only"),
-            (*nowhere[:3], f"127.0.0.1:{free_port()}", *nowhere[4:], "--spawn", "node"): (
-                3,
-                "nodes can be started on Linux and macOS only",
-            ),
+            (*nowhere, "--spawn", "node"): (3, "nodes can be started on Linux and macOS only"),
             (*nowhere, "--patience", "0.1"): (3, "nothing answers at 127.0.0.1:"),
         }
         program = [sys.executable, "-c", TAKEN_AWAY + CALLS, json.dumps(list(calls))]

@@ -52,8 +52,8 @@ def column(tshark: Tshark, capture: Path, *fields: str, options: tuple[str, ...]
                 (7280, b"something else"),
                 (10000, b"something else"),
                 (7280, b"signed: " + SYN),
-                (4444, b"\x53\xb0\x02\x00" + bytes(20)),
-                (4444, b"\x53\xb0\x00\x04" + bytes(20)),
+                (4444, b"\x53\xb0\xff\x00" + bytes(20)),
+                (4444, b"\x53\xb0\x00\xff" + bytes(20)),
                 (4444, b"\x53\xb0\x00"),
                 (5353, SYN),
             ],
@@ -81,7 +81,7 @@ def test_which_datagrams_are_taken(
 
 @every_dissector
 def test_behind_a_message_the_conversation_is_known(tshark: Tshark, tmp_path: Path) -> None:
-    capture = write_capture(tmp_path / "two.pcap", [SYN, b"\x53\xb0\x02\x00"], port=4444)
+    capture = write_capture(tmp_path / "two.pcap", [SYN, b"\x53\xb0\xff\x00"], port=4444)
     assert column(tshark, capture, "chitchat.bad_version")[1] != ("",)
 
 
