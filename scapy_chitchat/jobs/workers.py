@@ -15,7 +15,6 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
-from itertools import accumulate
 from multiprocessing import get_context, resource_tracker
 from multiprocessing.connection import Connection
 from queue import SimpleQueue
@@ -28,10 +27,6 @@ TASKS_PER_WORKER = 3
 """Tasks per worker that may be running or have results that were not fetched yet."""
 
 
-SHARED_BYTES = 1 << 23
-"""Bytes of memory that a worker shares with this process. Larger messages go through the pipe, which is slower."""
-
-
 class WorkerDied(Exception):
     """A worker ended during its work. The message is one line and says what may help."""
 
@@ -42,10 +37,8 @@ class Worker:
     def __init__(self, make: Callable[..., object], *arguments: object) -> None:
         # not fork: threads of this process, such as those of pyarrow, may hold locks, which the copy would wait for
         context: Any = get_context("spawn")
-        pipe, theirs = context.Pipe()
-        shared = context.RawArray("c", SHARED_BYTES)
-        self._line = _Line(pipe, shared)
-        self._process = context.Process(target=_serve, args=(theirs, shared, make, arguments), daemon=True)
+        self._pipe, theirs = context.Pipe()
+        self._process = context.Process(target=_serve, args=(theirs, make, arguments), daemon=True)
         with without_interrupts(), _without_main():
             self._process.start()
         theirs.close()
@@ -53,8 +46,8 @@ class Worker:
     def ask(self, method: str, *arguments: object) -> Any:
         """Call a method of the worker's object. Return its result, or raise its exception, or WorkerDied."""
         try:
-            self._line.send((method, arguments))
-            result, error = self._line.receive()
+            _send(self._pipe, (method, arguments))
+            result, error = self._pipe.recv()
         except (EOFError, OSError):
             self._process.join()
             raise WorkerDied(_how_it_ended(self._process.exitcode)) from None
@@ -104,44 +97,17 @@ def _without_main() -> Iterator[None]:
         sys.modules["__main__"] = main
 
 
-class _Line:
-    """A connection between two processes. It uses shared memory for messages that fit, otherwise a pipe."""
-
-    def __init__(self, pipe: Connection, shared: Any) -> None:
-        self._pipe = pipe
-        self._shared = memoryview(shared).cast("B")
-
-    def send(self, message: object) -> None:
-        """Send an object to the other process. A PickleBuffer in it is copied only once, and arrives as bytes."""
-        large: list[pickle.PickleBuffer] = []
-        parts = [memoryview(pickle.dumps(message, pickle.HIGHEST_PROTOCOL, buffer_callback=large.append))]
-        parts += [part.raw() for part in large]
-        sizes = [part.nbytes for part in parts]
-        if sum(sizes) > SHARED_BYTES:
-            announced: list[Any] = [bytes(part) for part in parts]
-        else:
-            announced = sizes
-            for end, size, part in zip(accumulate(sizes), sizes, parts, strict=True):
-                self._shared[end - size : end] = part
-        # the pipe's own ``send`` would print an error if the other process has ended
-        self._pipe.send_bytes(pickle.dumps(announced, pickle.HIGHEST_PROTOCOL))
-
-    def receive(self) -> Any:
-        """Return the next object from the other process. Raises EOFError if that process has ended."""
-        parts = pickle.loads(self._pipe.recv_bytes())
-        if isinstance(parts[0], int):  # the sizes of the parts in shared memory
-            parts = [bytes(self._shared[end - size : end]) for end, size in zip(accumulate(parts), parts, strict=True)]
-        pickled, *buffers = parts
-        return pickle.loads(pickled, buffers=buffers)
+def _send(pipe: Connection, message: object) -> None:
+    """Send an object to the other process. The pipe's own ``send`` would print an error if that process has ended."""
+    pipe.send_bytes(pickle.dumps(message, pickle.HIGHEST_PROTOCOL))
 
 
-def _serve(pipe: Connection, shared: object, make: Callable[..., object], arguments: tuple[object, ...]) -> None:
+def _serve(pipe: Connection, make: Callable[..., object], arguments: tuple[object, ...]) -> None:
     """Run a worker process: create its object, and call the methods that are asked for, until the pipe is closed."""
-    line = _Line(pipe, shared)
     try:
         served = make(*arguments)
         while True:
-            line.send(_answer(served, *line.receive()))
+            _send(pipe, _answer(served, *pipe.recv()))
     except (EOFError, BrokenPipeError, ConnectionResetError):
         return  # the other process has closed the pipe or ended
 
