@@ -14,9 +14,8 @@ from importlib import import_module
 from typing import Any, NamedTuple
 
 from scapy_chitchat.cli import COMMANDS, PROGRAM
-from scapy_chitchat.cli.common import INTERRUPTED, WRONG_USAGE, WrongUsage, complain
+from scapy_chitchat.cli.common import INTERRUPTED, WRONG_USAGE, WrongUsage, complain, hush_scapy
 from scapy_chitchat.cli.declaring import Command, Option, Parameter, arguments_of, parameters_of
-from scapy_chitchat.cli.scapy_loading import hush_scapy
 
 _COLLECT_AFTER = 50_000
 """How many new objects Python waits for before it looks for garbage again. With its own 700, the cluster engine, which

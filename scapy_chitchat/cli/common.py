@@ -82,6 +82,13 @@ def prepare_streams() -> None:
         sys.stdout.reconfigure(errors="backslashreplace")
 
 
+def hush_scapy() -> None:
+    """Silence Scapy's warnings, such as those about missing routes."""
+    import logging  # --version does not wait for it
+
+    logging.getLogger("scapy").setLevel(logging.CRITICAL)
+
+
 def stop_writing() -> None:
     """Discard all further output, because the program that read standard output has ended."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

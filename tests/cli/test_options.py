@@ -293,18 +293,6 @@ def test_commands_start_without_heavy_modules(command: str) -> None:
     assert not set(done.stderr.splitlines()[-1].split()) & HEAVY
 
 
-def test_commands_load_scapy_without_the_makers_of_network_cards() -> None:
-    script = (
-        "import atexit, sys; atexit.register(lambda: print(len(sys.modules['scapy.config'].conf.manufdb))); "
-        f"sys.argv[1:] = {['read', '-v', '-c', '1', THREE]!r}; from scapy_chitchat.cli import main; main()"
-    )
-    done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
-    assert "###[ Chitchat ]###" in done.stdout
-    assert done.stdout.splitlines()[-1] == "0"
-    own = "from scapy_chitchat import Chitchat; from scapy.config import conf; print(len(conf.manufdb) > 9999)"
-    assert subprocess.run([sys.executable, "-c", own], capture_output=True, text=True).stdout == "True\n"
-
-
 def test_the_version_needs_no_framework() -> None:
     script = (
         "import sys; sys.argv[1:] = ['--version']; from scapy_chitchat.cli import main; main(); print(*sys.modules)"
