@@ -58,16 +58,13 @@ class Option:
         return None if last.startswith("-") else last
 
     def checked(self, value: Any) -> Any:
-        """Check a value of the option, and convert it for the command. Raises WrongUsage if the value is wrong."""
+        """Check a value of the option, and convert it for the command. Raises ValueError or WrongUsage."""
         for number in value if isinstance(value, list) else [value]:
             if number is not None and self.min is not None and not number >= self.min:
                 raise WrongUsage(f"must be at least {self.min:,}, not {number}")
             if number is not None and self.max is not None and not number <= self.max:
                 raise WrongUsage(f"must be at most {self.max:,}, not {number}")
-        try:
-            return self.callback(value) if self.callback else value
-        except ValueError as error:
-            raise WrongUsage(str(error)) from None
+        return self.callback(value) if self.callback else value
 
 
 class Argument(NamedTuple):

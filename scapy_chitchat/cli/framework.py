@@ -1,8 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The commands as an application of typer, which prints help and errors and completes words in a shell.
-
-Typer takes a tenth of a second to import, so application.py reads ordinary command lines without it.
-"""
+"""The commands as an application of typer, which parses command lines, prints help and completes words in a shell."""
 
 from __future__ import annotations
 
@@ -121,7 +118,6 @@ def flattened(run: Callable[..., int | None]) -> Callable[..., None]:
             raise typer.BadParameter(str(error)) from None
 
     signature = inspect.Signature(sorted(map(_typer_parameter, parameters), key=_place))
-    command.__name__, command.__doc__ = run.__name__, run.__doc__
     command.__signature__ = signature  # type: ignore[attr-defined]
     command.__annotations__ = {name: parameter.annotation for name, parameter in signature.parameters.items()}
     return command
@@ -145,7 +141,7 @@ def _typer_parameter(parameter: Parameter) -> inspect.Parameter:
             help=declared.help,
             metavar=declared.metavar,
             rich_help_panel=declared.panel or parameter.panel,
-            parser=_with_typer_errors(declared.parser),
+            parser=declared.parser and _with_typer_errors(declared.parser),
             callback=_with_typer_errors(declared.checked),
             autocompletion=declared.autocompletion,
             show_default=declared.show_default and default not in (0, "", None),  # which mean "not given"
@@ -159,10 +155,8 @@ def _typer_parameter(parameter: Parameter) -> inspect.Parameter:
     )
 
 
-def _with_typer_errors(check: Callable[[Any], Any] | None) -> Callable[[Any], Any] | None:
-    """Wrap the function ``check`` of an option, if any, to raise typer's BadParameter instead of its own errors."""
-    if check is None:
-        return None
+def _with_typer_errors(check: Callable[[Any], Any]) -> Callable[[Any], Any]:
+    """Wrap the function ``check`` of an option to raise typer's BadParameter, whose text names the option."""
 
     def checked(value: Any) -> Any:
         try:

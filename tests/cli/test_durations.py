@@ -5,8 +5,6 @@ from __future__ import annotations
 
 import pytest
 
-from scapy_chitchat.cli import COMMANDS
-from scapy_chitchat.cli.application import read_call
 from scapy_chitchat.cli.declaring import Option
 from scapy_chitchat.net.text import parse_duration
 from tests.cli.test_outputs import USES, Use
@@ -25,15 +23,9 @@ def test_seconds_can_have_a_unit(use: Use) -> None:
     assert (done.returncode, "'10x' is not a duration: write" in done.stderr) == (2, True)
 
 
-def test_the_framework_takes_a_duration_and_checks_its_bounds() -> None:
+def test_the_bounds_of_a_duration_are_checked() -> None:
     done = run("fuzz", "minimize", "folder", "--time=500ms")
     assert (done.returncode, "must be at least 1.0, not 0.5" in done.stderr) == (2, True)
-
-
-def test_a_duration_needs_no_framework() -> None:
-    call = read_call("scapy_chitchat.cli", COMMANDS, ["sniff", "--seconds", "10m"])
-    assert call
-    assert call.arguments["capture"].seconds == 600
 
 
 @pytest.mark.parametrize("text", ["", "s", "ms", "1d", "1m30s", "ten"])

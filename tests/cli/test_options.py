@@ -12,12 +12,9 @@ import subprocess
 import sys
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import dataclass, fields, replace
-from functools import cache, reduce, wraps
-from importlib import import_module
-from inspect import signature
+from dataclasses import dataclass, fields
+from functools import cache, reduce
 from itertools import pairwise
-from pathlib import Path
 from typing import Annotated, Any, ClassVar
 
 import pytest
@@ -26,11 +23,9 @@ from typer.main import get_command
 from typer.testing import CliRunner
 
 from scapy_chitchat.cli import COMMANDS, options
-from scapy_chitchat.cli.application import read_call
 from scapy_chitchat.cli.common import counted
 from scapy_chitchat.cli.declaring import Argument, Option
 from scapy_chitchat.cli.framework import application, flattened
-from scapy_chitchat.cli.probe import Asking, Protocol
 from tests.support import PCAPS, ROOT, commands
 from tests.support.commands import Done
 
@@ -279,7 +274,7 @@ COMPLETE = {"_SCAPY_CHITCHAT_COMPLETE": "complete_bash"}
 """How a shell asks for the words that complete its line."""
 
 
-HEAVY = {"scapy", "typer", "pydantic", "rich", "yaml", "asyncio", "email"}
+HEAVY = {"scapy", "pydantic", "rich", "yaml", "asyncio"}
 """What takes long to import, and is not needed to read a capture."""
 
 
@@ -360,72 +355,3 @@ def test_every_command_is_listed_with_the_first_sentence_of_its_help() -> None:
     for name, first in COMMANDS.items():
         assert f"{name} {first}" in listed
         assert first in " ".join(help_of(name, width=200).split())
-
-
-# --- the two readers of arguments ---
-
-
-def every_example() -> Iterator[str]:
-    """The command lines of the help of all commands."""
-    for words in every_command():
-        module = import_module(".".join(("scapy_chitchat.cli", *words)))
-        for example in getattr(module, "COMMAND", module).examples if hasattr(module, "COMMAND") else ():
-            part = next(part for part in example.replace("\\\n", "").split("|") if "scapy-chitchat" in part)
-            yield part.partition("scapy-chitchat ")[2].partition("\n")[0]
-
-
-@pytest.mark.parametrize(
-    "line",
-    [
-        *every_example(),
-        f"read {THREE} --json",
-        "read -v --limit 3 - --port 1 --port 2 --type ack,SYN --type BadCluster",
-        "state --at +1.5 --interval 2 --rules 0.9 a b --local",
-        "export --jobs auto -o folder a",
-    ],
-)
-def test_arguments_mean_the_same_to_both_readers(line: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """Most calls are read without the framework of the command line, which takes long to import."""
-    monkeypatch.chdir(tmp_path)
-    words = shlex.split(line)
-    command = _command_of(words)
-    module = import_module(".".join(("scapy_chitchat.cli", *command)))
-    run = module.COMMAND.run
-    given: list[dict[str, object]] = []
-
-    @wraps(run)
-    def kept(**arguments: object) -> int:
-        given.append(arguments)
-        return 0
-
-    monkeypatch.setattr(module, "COMMAND", replace(module.COMMAND, run=kept))
-    assert application(words)(words, standalone_mode=False) == 0
-    call = read_call("scapy_chitchat.cli", COMMANDS, words)
-    if call is None:
-        assert not words[len(command) :] or command[0] in ("probe", "fuzz", "wireshark", "replay", "export")
-        return
-    defaults = {parameter.name: parameter.default for parameter in signature(run).parameters.values()}
-    assert call.words == tuple(command)
-    expected = given[0]
-    if isinstance(how := expected.get("how"), Asking) and how.protocol is None:
-        expected["how"] = replace(how, protocol=Protocol.auto)  # typer 0.16 loses the default with a newer click
-    assert defaults | call.arguments == expected
-
-
-@pytest.mark.parametrize(
-    "line",
-    [
-        *("", "read", "fuzz", "fuzz run", "other {}", "--version", "read -h", "read {} --rows", "read {} --json -v"),
-        *(
-            "read {} -c",
-            "read {} -c x",
-            "read {} -c -1",
-            "read {} -c1",
-            "read -- {}",
-            "read --type Sin {}",
-            "read --json",
-        ),
-    ],
-)
-def test_every_other_call_is_left_to_the_framework(line: str) -> None:
-    assert read_call("scapy_chitchat.cli", COMMANDS, line.format(THREE).split()) is None
