@@ -9,7 +9,7 @@ share options by sharing such a class. The help shows a group under the heading 
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import KW_ONLY, MISSING, dataclass, fields, is_dataclass
 from typing import TYPE_CHECKING, Annotated, Any, NamedTuple, get_args, get_origin, get_type_hints
 
@@ -171,6 +171,19 @@ def options_of(group: type, parameter: str = "") -> list[Parameter]:
         panel = declaring.__dict__.get("PANEL")
         options.append(Parameter(parameter, field.name, *_kind_and_option(hints[field.name]), default, panel))
     return options
+
+
+def words_of(group: Any, names: Iterable[str]) -> list[str]:
+    """Return the words of a command line that give the fields ``names`` of the dataclass ``group`` their values."""
+    options = {option.name: option for option in options_of(type(group))}
+    words: list[str] = []
+    for name in names:
+        option, value = options.get(name), getattr(group, name, None)
+        if option and value != option.default and isinstance(option.declared, Option):
+            usage = option.declared.names[-1]
+            for item in value if isinstance(value, list) else [value]:
+                words += [usage] if item is True else [usage, str(item)]
+    return words
 
 
 def _kind_and_option(hint: Any) -> tuple[Any, Option | Argument]:

@@ -3,8 +3,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.capture.ends import End
@@ -12,7 +13,8 @@ from scapy_chitchat.cli.options import MessageOptions, MessageSubjects, Period
 from scapy_chitchat.formatting.moments import TimeRange
 from scapy_chitchat.net.text import matches
 from scapy_chitchat.records.base import JsonObject
-from scapy_chitchat.records.sections import digest_of
+from scapy_chitchat.records.classes import KeyValueOp, NodeOp, Syn
+from scapy_chitchat.records.sections import delta_of, digest_of
 
 
 @dataclass
@@ -48,43 +50,33 @@ class Selection:
         times = options if isinstance(options, Period) else Period()
         self.period = period or TimeRange(times.since, times.until)
         self.learned = learned = learned or Learned()
-        self._sender, self._receiver = End(options.sender, learned.senders), End(options.receiver, learned.receivers)
+        self.sender, self.receiver = End(options.sender, learned.senders), End(options.receiver, learned.receivers)
         self.learns = bool(options.sender or options.receiver)
         """True if the digest of a message can decide whether later messages pass."""
         self._cluster_of = cluster_of or (cluster_finder() if options.cluster else None)
-        self._reads = bool(options.types or options.node or options.selects_key_values)
-        self.has_filters = bool(self.period or options.cluster or self.learns or self._reads or options.findings)
+        self.filters = filters_of(options)
+        self.cluster_id: str | None = None
+        """The cluster of the message that ``keeps`` is testing; only known with ``--cluster``."""
+        self._values: JsonObject | None = None
 
     def keeps(self, captured: CapturedMessage) -> bool:
         """Return True if a message passes. Call this for every message in order: filters learn addresses from them."""
-        options = self.options
-        cluster = self._cluster_of(captured) if self._cluster_of else None
+        self.cluster_id = self._cluster_of(captured) if self._cluster_of else None
+        self._values = None
         if self.learns:
             self.learn(captured)
-        return (
-            self.period.holds(captured.datagram.nanoseconds)
-            and (not options.cluster or cluster == options.cluster)
-            and (not options.sender or self._sender.is_at(captured.datagram.source, captured.source))
-            and (not options.receiver or self._receiver.is_at(captured.datagram.destination, captured.destination))
-            and (not self._reads or self._has_contents(captured.values()))
-            and (not options.findings or bool(captured.findings))
-        )
+        return all(each.passes(self, captured) for each in self.filters)
 
-    def _has_contents(self, values: JsonObject) -> bool:
-        """Return True if a message has the type, node and key-values asked for. ``values``: the message as JSON."""
-        options = self.options
-        if options.types and values.get("type") not in options.types:
-            return False
-        if options.selects_key_values:
-            return any(True for _ in selected_key_values(options, values))
-        if not options.node or matches(options.node, values.get("node_id")):  # a type of message may be about one node
-            return True
-        return any(True for name in ("digest", "delta") for _ in selected_entries(options, name, values))
+    def values(self, captured: CapturedMessage) -> JsonObject:
+        """Return the message that ``keeps`` is testing as JSON. It is converted once for all filters."""
+        if self._values is None:
+            self._values = captured.values()
+        return self._values
 
     def learn(self, captured: CapturedMessage) -> None:
         """Read the digest of a message to learn the addresses of the nodes that ``--from`` and ``--to`` name."""
         message = captured.message
-        for end in (self._sender, self._receiver):
+        for end in (self.sender, self.receiver):
             if not end.pattern:
                 continue
             if message is None:  # a message that nodes refuse may have been read in part
@@ -92,6 +84,95 @@ class Selection:
                 end.learn(entry.get("gossip_advertise_addr") for entry in entries if end.means(entry.get("node_id")))
             else:
                 end.learn(entry.gossip_advertise_addr for entry in digest_of(message) if end.means(entry.node_id))
+
+
+class Filter(NamedTuple):
+    """A filter: its options, its test, and what the hint lists if no message passes."""
+
+    fields: tuple[str, ...]
+    """The fields of the options. The filter applies if one of them is given."""
+    passes: Callable[[Selection, CapturedMessage], bool]
+    noun: str
+    """The hint's word for the ``values``."""
+    values: Callable[[MessageOptions, CapturedMessage], Iterable[object]]
+    """Returns what a message has that the options could select, such as its keys."""
+
+
+def _has_node(selection: Selection, captured: CapturedMessage) -> bool:
+    options, values = selection.options, selection.values(captured)
+    if matches(options.node, values.get("node_id")):  # a type of message may be about one node
+        return True
+    return any(True for name in ("digest", "delta") for _ in selected_entries(options, name, values))
+
+
+def _has_key_value(selection: Selection, captured: CapturedMessage) -> bool:
+    return any(True for _ in selected_key_values(selection.options, selection.values(captured)))
+
+
+def _node_ids(_: MessageOptions, captured: CapturedMessage) -> Iterator[str]:
+    yield from (entry.node_id for entry in digest_of(captured.message))
+    yield from (op.node_id for op in delta_of(captured.message) if isinstance(op, NodeOp))
+
+
+def _key_values(captured: CapturedMessage, node: str = "") -> Iterator[KeyValueOp]:
+    key_values = (op for op in delta_of(captured.message) if isinstance(op, KeyValueOp))
+    return (op for op in key_values if not node or matches(node, op.node_id))
+
+
+PERIOD = Filter(
+    ("since", "until"),
+    lambda selection, captured: selection.period.holds(captured.datagram.nanoseconds),
+    "times",
+    lambda _, captured: [captured.time],
+)
+
+FILTERS = (
+    PERIOD,  # must be first, to see every message: +10 counts from the first one
+    Filter(
+        ("cluster",),
+        lambda selection, _: selection.cluster_id == selection.options.cluster,
+        "cluster_ids",
+        lambda _, captured: [captured.message.cluster_id] if isinstance(captured.message, Syn) else [],
+    ),
+    Filter(
+        ("sender",),
+        lambda selection, captured: selection.sender.is_at(captured.datagram.source, captured.source),
+        "senders",
+        lambda _, captured: [captured.source],
+    ),
+    Filter(
+        ("receiver",),
+        lambda selection, captured: selection.receiver.is_at(captured.datagram.destination, captured.destination),
+        "receivers",
+        lambda _, captured: [captured.destination],
+    ),
+    Filter(
+        ("types",),
+        lambda selection, captured: selection.values(captured).get("type") in selection.options.types,
+        "types",
+        lambda _, captured: [captured.message.type] if captured.message else [],
+    ),
+    Filter(("node",), _has_node, "node ids", _node_ids),
+    Filter(
+        ("key",),
+        _has_key_value,
+        "keys",
+        lambda options, captured: (op.key for op in _key_values(captured, options.node)),
+    ),
+    Filter(("statuses",), _has_key_value, "statuses", lambda _, captured: (op.status for op in _key_values(captured))),
+    Filter(
+        ("findings",),
+        lambda _, captured: bool(captured.findings),
+        "findings",
+        lambda _, captured: (finding.code for finding in captured.findings),
+    ),
+)
+"""All filters, in the order in which they are tested: those that need not decode the message come first."""
+
+
+def filters_of(options: MessageOptions) -> list[Filter]:
+    """Return the filters that the options ask for. ``sniff`` lacks the fields of PERIOD."""
+    return [each for each in FILTERS if any(getattr(options, name, None) for name in each.fields)]
 
 
 def cluster_finder() -> Callable[[CapturedMessage], str | None]:

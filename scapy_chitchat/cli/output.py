@@ -58,7 +58,7 @@ class Output:
     ) -> Generator[tuple[Frame, ...]]:
         """Print the messages that pass ``selection``, and yield their frames. Call ``on_message`` with all messages."""
         totals, met, summary, stats = self.totals, self.unmatched.met, self.totals.summary, self.options.stats
-        has_filters, show = selection.has_filters, self._printer.show
+        has_filters, show = bool(selection.filters), self._printer.show
         for captured in messages:
             totals.messages += 1
             if stats:  # to know this, the message must be decoded

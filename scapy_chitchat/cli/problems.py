@@ -6,11 +6,12 @@ from __future__ import annotations
 import shlex
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from dataclasses import fields
 from textwrap import wrap
 from typing import TYPE_CHECKING, NamedTuple
 
 from scapy_chitchat.cli.common import console, counted
-from scapy_chitchat.cli.declaring import Option, options_of
+from scapy_chitchat.cli.declaring import words_of
 from scapy_chitchat.cli.options import FileOptions
 from scapy_chitchat.diagnosis import SEVERITIES, Problem
 from scapy_chitchat.formatting.events import when
@@ -45,13 +46,7 @@ class StyledLine(NamedTuple):
 
 def capture_words(files: Sequence[str], options: FileOptions) -> str:
     """Return the part of a command line that says which captures to read, and how: ``--port 7281 a.pcap``."""
-    words: list[str] = []
-    for option in options_of(FileOptions):
-        value = getattr(options, option.name)
-        if value != option.default and isinstance(option.declared, Option):
-            name = option.declared.names[-1]
-            for item in value if isinstance(value, list) else [value]:
-                words += [name] if item is True else [name, str(item)]
+    words = words_of(options, [field.name for field in fields(FileOptions)])
     return shlex.join([*words, *("FILE" if file == "-" else file for file in files)])
 
 

@@ -216,7 +216,7 @@ def test_a_key_and_a_node_are_looked_for_in_one_section() -> None:
         (["--node", "x"], "--node x: node ids here are node-0, node-1, node-2"),
         (["--type", "badcluster"], "--type BadCluster: types here are Ack, Syn, SynAck"),
         (["--cluster", "x"], "--cluster x: cluster_ids here are prod"),
-        (["--findings"], "--findings: 0 of them with findings"),
+        (["--findings"], "--findings: there are no findings here"),
         (
             ["--node", "x", "--key", "k"],
             "--node x --key k: node ids here are node-0, node-1, node-2; there are no keys of x here",
@@ -227,7 +227,7 @@ def test_a_key_and_a_node_are_looked_for_in_one_section() -> None:
         (["--since", "2100-01-01Z"], "--since 2100-01-01Z: times here are 17"),
         (
             ["--until", "0", "--node", "*"],
-            "--node * --until 0: node ids here are node-0, node-1, node-2; times here are 17",
+            "--until 0 --node *: times here are 17",
         ),
         (["--node", "*"], None),
     ],
