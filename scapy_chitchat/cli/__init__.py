@@ -18,26 +18,26 @@ PROGRAM = "scapy-chitchat"
 """The name of the program in help and errors, however it was started."""
 
 SECTIONS = {
-    "Begin here": {
+    "Read messages": {
         "read": "Print the chitchat messages in capture files, one line per message.",
-        "diagnose": "Report what is wrong with the clusters in captures, or on an interface.",
-        "report": "Write an HTML page about the clusters in captures: problems, charts, tables.",
-    },
-    "The protocol": {
-        "sniff": "Capture on an interface and print the chitchat messages, one line per message.",
         "wireshark": "Install the chitchat dissector for Wireshark and tshark, or write it to a file.",
+        "sniff": "Capture on an interface and print the chitchat messages, one line per message.",
     },
-    "The cluster": {
-        "state": "Show the clusters in captures: nodes, who considers them alive, versions, keys.",
-        "timeline": "Show what happened in the clusters in captures, one line per event.",
-        "follow": "Show how the versions of a key spread through the cluster.",
-        "watch": "Watch a cluster in the terminal, live or from captures.",
-        "export": "Write the messages and events in captures as tables: Parquet, JSON Lines or CSV.",
-    },
-    "Tools that send": {
+    "Send messages": {
         "probe": "Ask a node for its cluster's members and keys, without joining the cluster.",
         "replay": "Send the messages in captures again, rewritten and timed as you choose.",
         "fuzz": "Generate hostile messages, run them against your own node, and minimize what makes it fail.",
+    },
+    "Analyze a cluster": {
+        "diagnose": "Report what is wrong with the clusters in captures, or on an interface.",
+        "state": "Show the clusters in captures: nodes, who considers them alive, versions, keys.",
+        "timeline": "Show what happened in the clusters in captures, one line per event.",
+        "follow": "Show how the versions of a key spread through the cluster.",
+    },
+    "Analyze a cluster (each needs the extra of its name)": {
+        "watch": "Watch a cluster in the terminal, live or from captures.",
+        "report": "Write an HTML page about the clusters in captures: problems, charts, tables.",
+        "export": "Write the messages and events in captures as tables: Parquet, JSON Lines or CSV.",
     },
 }
 """The sections of ``-h``, with the first sentence of each command's help. The module of the command has the rest."""

@@ -51,7 +51,7 @@ def open_interface(
     except CaptureError as error:
         raise CommandFailed(str(error)) from None
     except PermissionError:
-        raise CommandFailed(f"capturing needs the right to (CAP_NET_RAW): {_remedy(name, command)}") from None
+        raise CommandFailed(f"capturing needs root or CAP_NET_RAW: {_remedy(name, command)}") from None
 
 
 def listening(name: str, ports: Collection[int], *, any_port: bool = False) -> str:
@@ -103,7 +103,7 @@ def give_up(user: str) -> None:
             raise CommandFailed("--user works for root only")
         _drop_capabilities()
     except OSError as error:
-        why = f"the rights of root cannot be given up ({error.strerror})"
+        why = f"cannot drop root privileges ({error.strerror})"
         raise CommandFailed(f"{why}: --user root keeps them, as in a container without CAP_SETUID") from None
 
 

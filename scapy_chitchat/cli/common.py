@@ -48,10 +48,13 @@ class WrongUsage(Exception):
     """Options or arguments are wrong. The text is one line that says what is right."""
 
 
-def want_extra(feature: str, *modules: str) -> None:
-    """Raise CommandFailed if ``feature``, such as "an export", needs Python ``modules`` that are not installed."""
+def want_extra(feature: str, extra: str, *modules: str) -> None:
+    """Raise CommandFailed if ``feature``, such as "an export", lacks the ``modules`` that the ``extra`` installs."""
     if missing := [module for module in modules if find_spec(module) is None]:
-        raise CommandFailed(f"{feature} needs {' and '.join(missing)}: pip install {' '.join(missing)}")
+        raise CommandFailed(
+            f"{feature} needs {' and '.join(missing)}, from the extra '{extra}': "
+            f"run pip install '.[{extra}]' in the clone, or pip install {' '.join(missing)}"
+        )
 
 
 @contextmanager

@@ -38,7 +38,8 @@ class Option:
     """Checks the value, and returns it as the command gets it. May raise ValueError or WrongUsage."""
     autocompletion: Callable[[], list[str]] | None = None
     show_default: bool = True
-    hidden: bool = False
+    former: str = ""
+    """An earlier name of the option. It still works, but help and completion do not show it."""
     role: Role | None = None
     """What the command does with the file or folder that the option names. Every such option must say it."""
 

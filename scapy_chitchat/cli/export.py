@@ -78,7 +78,7 @@ class ExportOptions(FileOptions, DetectorOptions):
 
 def export(files: Files, options: ExportOptions) -> int:
     """Write the messages and events in captures as tables. Return the exit code."""
-    want_extra("an export", "pyarrow")
+    want_extra("an export", "export", "pyarrow")
     if options.scheduler:
         from scapy_chitchat.cli.scheduled import export_with_dask
 
@@ -137,11 +137,11 @@ other part of a delta), findings (per refused or unusual message part), and even
 them).
 
 Large captures are read by two processes, unless --jobs is given. After Ctrl-C, the tables have what was read so far.
-The command needs the Python package pyarrow.
+The command needs the extra 'export'.
 """,
     examples=(
         "scapy-chitchat export capture.pcap -o tables",
-        "scapy-chitchat export ring*.pcap.gz -o tables --force",
+        "scapy-chitchat export gossip-*.pcap.gz -o tables --force",
         "scapy-chitchat export --scheduler tcp://10.0.0.1:8786 's3://captures/*.pcap.gz' -o s3://tables/monday",
         "scapy-chitchat export --tables operations,events --csv capture.pcap -o tables",
         "scapy-chitchat export capture.pcap -o tables\n"

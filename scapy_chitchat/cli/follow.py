@@ -101,7 +101,7 @@ def _observer_names(step: Step) -> list[str]:
 
 
 def _with_run(run: ChitchatId) -> str:
-    return f"{printable(run.node_id)} (run {run_text(run.generation_id)})"
+    return f"{printable(run.node_id)} (generation {run_text(run.generation_id)})"
 
 
 COMMAND = Command(

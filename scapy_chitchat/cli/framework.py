@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import MISSING
+from dataclasses import MISSING, replace
 from importlib import import_module
 from typing import Annotated, Any
 
@@ -13,9 +13,9 @@ import typer
 from typer.core import TyperCommand, TyperGroup
 
 from scapy_chitchat import __version__
-from scapy_chitchat.cli import PROGRAM, SECTIONS
+from scapy_chitchat.cli import COMMANDS, PROGRAM, SECTIONS
 from scapy_chitchat.cli.common import WrongUsage
-from scapy_chitchat.cli.declaring import Argument, Group, Parameter, arguments_of, parameters_of
+from scapy_chitchat.cli.declaring import Argument, Group, Option, Parameter, arguments_of, parameters_of
 
 
 class _PlainTypes:
@@ -40,12 +40,18 @@ class CommandGroup(_PlainTypes, TyperGroup):
     """A typer command with commands of its own, such as ``fuzz``."""
 
 
+class _Program(CommandGroup):
+    def list_commands(self, ctx: Any) -> list[str]:
+        """Return the commands in the order of SECTIONS. Typer would put those with commands of their own last."""
+        return list(COMMANDS)
+
+
 def application(words: Collection[str] | None = None) -> typer.Typer:
     """Return the typer application. It imports only commands that are in the command line ``words``, or all if None."""
     app = typer.Typer(
-        cls=CommandGroup,
-        help="Debug and test clusters that gossip with chitchat, the cluster protocol of Quickwit.",
-        epilog=f"Example: {PROGRAM} diagnose capture.pcap\n\nRun '{PROGRAM} COMMAND -h' to see the options.",
+        cls=_Program,
+        help="Decode, capture, replay and fuzz chitchat, the gossip protocol of Quickwit, and diagnose its clusters.",
+        epilog=f"Example: {PROGRAM} read capture.pcap\n\nRun '{PROGRAM} COMMAND -h' to see the options.",
         no_args_is_help=True,
         context_settings={"help_option_names": ["-h", "--help"]},
         rich_markup_mode="rich",
@@ -110,17 +116,31 @@ LAST_PANELS = ("Reading", "Settings of the nodes")
 def flattened(run: Callable[..., int | None]) -> Callable[..., None]:
     """Wrap a command's function for typer, which wants a parameter for each option instead of groups of options."""
     groups, parameters = parameters_of(run)
+    formers = {each: _former(each) for each in parameters}
 
     def command(**given: Any) -> None:
+        values = {each: given[each.name] for each in parameters}
+        for each, former in formers.items():
+            if former and values[each] == each.default:
+                values[each] = given[former.name]
         try:
-            raise typer.Exit(run(**arguments_of(groups, {each: given[each.name] for each in parameters})) or 0)
+            raise typer.Exit(run(**arguments_of(groups, values)) or 0)
         except WrongUsage as error:
             raise typer.BadParameter(str(error)) from None
 
-    signature = inspect.Signature(sorted(map(_typer_parameter, parameters), key=_place))
+    hidden = [_typer_parameter(former, hidden=True) for former in formers.values() if former]
+    signature = inspect.Signature(sorted(map(_typer_parameter, parameters), key=_place) + hidden)
     command.__signature__ = signature  # type: ignore[attr-defined]
     command.__annotations__ = {name: parameter.annotation for name, parameter in signature.parameters.items()}
     return command
+
+
+def _former(parameter: Parameter) -> Parameter | None:
+    """Return a copy of an option that has its former name, or None if it has no such name."""
+    declared = parameter.declared
+    if not isinstance(declared, Option) or not declared.former:
+        return None
+    return replace(parameter, name=f"former_{parameter.name}", declared=replace(declared, usage=declared.former))
 
 
 def _place(parameter: inspect.Parameter) -> int:
@@ -129,7 +149,7 @@ def _place(parameter: inspect.Parameter) -> int:
     return LAST_PANELS.index(panel) + 1 if panel in LAST_PANELS else 0
 
 
-def _typer_parameter(parameter: Parameter) -> inspect.Parameter:
+def _typer_parameter(parameter: Parameter, *, hidden: bool = False) -> inspect.Parameter:
     """Convert an option or argument to a parameter of the function that typer calls."""
     declared, default = parameter.declared, parameter.default
     shown: Any
@@ -145,7 +165,7 @@ def _typer_parameter(parameter: Parameter) -> inspect.Parameter:
             callback=_with_typer_errors(declared.checked),
             autocompletion=declared.autocompletion,
             show_default=declared.show_default and default not in (0, "", None),  # which mean "not given"
-            hidden=declared.hidden,
+            hidden=hidden,
         )
     return inspect.Parameter(
         parameter.name,

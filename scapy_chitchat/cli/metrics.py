@@ -60,7 +60,7 @@ class MetricsExporter:
 
     def __init__(self, options: Metrics, counters: Counters) -> None:
         """Open the server's socket at the address of ``--metrics``. ``counters`` has the frames read and lost."""
-        want_extra("--metrics", "prometheus_client")
+        want_extra("--metrics", "metrics", "prometheus_client")
         from scapy_chitchat.metrics.families import families
         from scapy_chitchat.metrics.server import Server
         from scapy_chitchat.metrics.tally import Tally

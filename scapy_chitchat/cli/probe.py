@@ -6,7 +6,6 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from enum import Enum
 from typing import Annotated
 
 import msgspec
@@ -22,6 +21,7 @@ from scapy_chitchat.node.answers import ToldMember
 from scapy_chitchat.node.members import FORMAT, KeyValue
 from scapy_chitchat.node.probe import Answer, ProbeError
 from scapy_chitchat.node.probe import probe as ask
+from scapy_chitchat.wire.protocol import ProtocolVersion
 
 MOST_CHARACTERS = 200
 """The length at which keys and values in tables are cut."""
@@ -30,12 +30,15 @@ MOST_NAMES = 5
 """The members that a line on standard error names."""
 
 
-class Protocol(str, Enum):
-    """The values of ``--protocol``: the version of the protocol in which the node is asked."""
+PROTOCOLS = ["auto", *(str(version.value) for version in ProtocolVersion)]
+"""The values of ``--protocol``."""
 
-    auto = "auto"
-    v0 = "0"
-    v1 = "1"
+
+def check_protocol(value: str) -> str:
+    """Return the value of ``--protocol`` unchanged. Raises ValueError if it is unknown."""
+    if value not in PROTOCOLS:
+        raise ValueError(f"{value!r} is not one of {', '.join(PROTOCOLS)}")
+    return value
 
 
 @dataclass(frozen=True)
@@ -44,14 +47,23 @@ class Asking:
 
     cluster: Annotated[str, CLUSTER_ID]
     protocol: Annotated[
-        Protocol, Option("--protocol", "Protocol version; auto tries 1, then 0 for nodes before 0.12.")
-    ] = Protocol.auto
+        str,
+        Option(
+            f"--protocol {'|'.join(PROTOCOLS)}",
+            "Protocol version; auto tries 1, then 0 for nodes before 0.12.",
+            callback=check_protocol,
+            autocompletion=PROTOCOLS.copy,
+        ),
+    ] = "auto"
     timeout: Annotated[float, Option("--timeout SECONDS", "Time to wait for each answer.", min=0.001, max=MOST)] = 0.5
-    tries: Annotated[int, Option("--tries N", "Send each question at most N times.", min=1, max=MOST)] = 4
+    tries: Annotated[int, Option("--tries N", "Send each request at most N times.", min=1, max=MOST)] = 4
     watch: Annotated[
         float,
         Option(
-            "--watch SECONDS", "Ask again after this time, to see which nodes are alive; 0: ask once.", min=0, max=MOST
+            "--watch SECONDS",
+            "Ask once more after this time: members whose heartbeat has risen are alive. 0 skips the second request.",
+            min=0,
+            max=MOST,
         ),
     ] = 1.0
     allow_remote: AllowRemote = False
@@ -59,7 +71,7 @@ class Asking:
     @property
     def version(self) -> int | None:
         """Return the version of the protocol in which the node is asked; None to try both."""
-        return None if self.protocol is Protocol.auto else int(self.protocol.value)
+        return None if self.protocol == "auto" else int(self.protocol)
 
 
 def probe(
@@ -174,7 +186,7 @@ def _member_row(member: ToldMember) -> list[str]:
     return [printable(member.node_id), member.gossip_advertise_addr, *state, *map(str, numbers)]
 
 
-_STATES = {"alive": "alive (+{})", "silent": "silent", "ghost": "ghost of another run"}
+_STATES = {"alive": "alive (+{})", "silent": "silent", "ghost": "ghost of another generation"}
 
 
 def _key_row(member: ToldMember, key_value: KeyValue, *, cut: bool) -> list[str]:

@@ -174,7 +174,7 @@ class StateTables:
             self._print_differences()
         elif options.observer:
             for observer in self.part.observers:
-                name = f"{printable(observer.node_id)} (run {run_text(observer.generation_id)})"
+                name = f"{printable(observer.node_id)} (generation {run_text(observer.generation_id)})"
                 if has_keys:
                     self._print_keys(f"Keys as seen by {name}", observer.replicas)
                 else:
@@ -201,7 +201,7 @@ class StateTables:
         name = printable(run.node_id)
         return {
             "node": f"{name}{EARLIER}" if is_earlier and not self.options.wide else name,
-            "run": run_text(run.generation_id, is_earlier=is_earlier),
+            "generation": run_text(run.generation_id, is_earlier=is_earlier),
             "address": run.gossip_advertise_addr,
             "heartbeat": f"{run.heartbeat:,}",
             "last_gc_version": f"{run.last_gc_version:,}",
@@ -212,7 +212,7 @@ class StateTables:
         title = f"Cluster {self.cluster} at {self.time}: {counted(self.part.messages, 'message')}"
         words, numbers = ["node", "address"], ["considered alive by", "versions behind", "phi", "max_version", "keys"]
         if self.options.wide:
-            words = ["node", "run", "address", "considered alive by", "considered dead by"]
+            words = ["node", "generation", "address", "considered alive by", "considered dead by"]
             numbers = ["versions behind", "phi", "heartbeat", "per second", "max_version", "last_gc_version", "keys"]
         self._print_runs(title, words, numbers, map(self._node_row, self.part.nodes))
 
@@ -233,7 +233,7 @@ class StateTables:
         """Print what one node, the observer, knows of the others: a row for each of its replicas."""
         words, numbers = ["node", "verdict"], ["phi", "heartbeats behind", "max_version", "versions behind", "keys"]
         if self.options.wide:
-            words = ["node", "run", "address", "verdict", "named"]
+            words = ["node", "generation", "address", "verdict", "named"]
             numbers = ["phi", "heartbeat", "heartbeats behind", "max_version", "versions behind"]
             numbers += ["last_gc_version", "keys"]
         rows = (self._replica_row(observer, replica) for replica in observer.replicas)
@@ -288,7 +288,12 @@ class StateTables:
         for observer in self.part.observers:
             for replica in observer.replicas:
                 row = self._replica_row(observer, replica)
-                words = [printable(replica.node_id), row["run"], printable(observer.node_id), _VERDICTS[replica.alive]]
+                words = [
+                    printable(replica.node_id),
+                    row["generation"],
+                    printable(observer.node_id),
+                    _VERDICTS[replica.alive],
+                ]
                 rows.append([*words, f"{replica.max_version:,}", row["versions behind"], row["phi"]])
         for node in () if self.options.observer else self.part.nodes:
             name, run, version = printable(node.node_id), run_text(node.generation_id), f"{node.max_version:,}"
@@ -298,7 +303,7 @@ class StateTables:
             self.out.print(f"All observers of cluster {self.cluster} agree at {self.time}.")
             return
         title = f"What observers of cluster {self.cluster} disagree on at {self.time}"
-        titles, numbers = ["node", "run", "observer", "verdict"], ["max_version", "versions behind", "phi"]
+        titles, numbers = ["node", "generation", "observer", "verdict"], ["max_version", "versions behind", "phi"]
         print_table(self.out, title, titles, numbers, sorted(rows))
 
     def _print_notes(self) -> None:
@@ -323,7 +328,7 @@ that there may be more. To see them all, run 'scapy-chitchat probe' while you ca
         "scapy-chitchat state --at +12.5 --keys --node indexer-0 capture.pcap",
         "scapy-chitchat state --key readiness capture.pcap",
         "scapy-chitchat state --observer indexer-1 capture.pcap",
-        "scapy-chitchat state --differences ring*.pcap",
+        "scapy-chitchat state --differences gossip-*.pcap",
         "scapy-chitchat state --json capture.pcap | jq '.nodes[].key_values.readiness.value'",
     ),
 )

@@ -211,7 +211,7 @@ def print_stats(
         ["frames", f"{counters.frames:,}"],
         ["bytes captured", f"{counters.bytes:,}"],
         ["UDP datagrams", f"{counters.datagrams:,}"],
-        ["of these no chitchat", f"{counters.other:,}"],
+        ["of these not chitchat", f"{counters.other:,}"],
         ["IP fragments", f"{counters.fragments:,}"],
         ["datagrams reassembled", f"{counters.reassembled:,}"],
         ["lost: fragments missing", f"{counters.incomplete:,}"],

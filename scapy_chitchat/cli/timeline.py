@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import sys
 from collections import Counter
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from math import inf
 from typing import Annotated, ClassVar, get_args
 
@@ -17,13 +17,14 @@ from scapy_chitchat.cli.declaring import Command, Option
 from scapy_chitchat.cli.options import (
     FILTERS,
     OUTPUT,
+    SINCE,
+    UNTIL,
     FileOptions,
     Files,
     Json,
     Observer,
     Period,
     Subjects,
-    check_moment,
     check_names,
     moment_of,
 )
@@ -51,14 +52,13 @@ class TimelineOptions(FileOptions, Subjects, Times, DetectorOptions, Period):
     """The options of the command ``timeline``."""
 
     PANEL: ClassVar[str] = FILTERS
+    since: Annotated[str, replace(SINCE, former="--from")] = ""
+    until: Annotated[str, replace(UNTIL, former="--to")] = ""
     kinds: Annotated[
         list[str],
         Option("--kind KIND,...", f"Only these kinds: {', '.join(KINDS)}.", callback=check_names("kind", KINDS)),
     ] = field(default_factory=list)
     observer: Observer = ""
-    former_since: Annotated[str, Option("--from", callback=check_moment, hidden=True)] = ""
-    former_until: Annotated[str, Option("--to", callback=check_moment, hidden=True)] = ""
-    """Hidden names of ``--since`` and ``--until`` for scripts that use them."""
     not_key: Annotated[str, Option("--not-key KEY", "Hide events about this key; * and ? are wildcards.")] = ""
     summary: Annotated[
         bool, Option("--summary", "Count events by kind and node instead of printing them.", panel=OUTPUT)
@@ -70,8 +70,6 @@ class TimelineOptions(FileOptions, Subjects, Times, DetectorOptions, Period):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        object.__setattr__(self, "since", self.since or self.former_since)
-        object.__setattr__(self, "until", self.until or self.former_until)
         since, until = moment_of(self.since), moment_of(self.until)
         if since and until and since.counts_from == until.counts_from != "midnight" and since > until:
             raise WrongUsage(f"--since {self.since} is after --until {self.until}")

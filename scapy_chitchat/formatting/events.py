@@ -45,14 +45,14 @@ def _phi(event: Event) -> str:
 
 def _split(event: Event) -> str:
     if event.sides is UNSET or event.since is UNSET:
-        return "is split"
+        return "is partitioned"
     sides = " and ".join(map(side, reversed(event.sides)))
     is_older = event.from_start is True
     if event.until is not UNSET:
         after = "" if is_older else f" after {duration(event.until - event.since)}"
-        return f"is whole again{after}: it was split into {sides}"
+        return f"is whole again{after}: it was partitioned into {sides}"
     length = "since before the capture" if is_older else f"for {duration(event.time - event.since)}"
-    return f"has been split {length}: messages between {sides} are lost"
+    return f"has been partitioned {length}: messages between {sides} are lost"
 
 
 def _section(event: Event) -> str:
@@ -64,8 +64,8 @@ def _section(event: Event) -> str:
 
 SENTENCES: dict[str, Callable[[Event], str]] = {
     "joined": lambda event: "is seen for the first time",
-    "restarted": lambda event: f"restarted; earlier run: {generation_text(event.earlier_generation_id or 0)}",
-    "same-name": lambda event: f"is the name of two living nodes, at {_addresses(event)}",
+    "restarted": lambda event: f"restarted; earlier generation: {generation_text(event.earlier_generation_id or 0)}",
+    "same-name": lambda event: f"is the name of two live nodes, at {_addresses(event)}",
     "address-taken": lambda event: f"now has the address {_addresses(event)} of {printable(event.earlier_node_id)}",
     "alive": lambda event: f"is alive{_phi(event)}",
     "dead": lambda event: f"is dead{_phi(event)}",

@@ -12,9 +12,11 @@ import subprocess
 import sys
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import dataclass, fields
-from functools import cache, reduce
+from dataclasses import dataclass, fields, replace
+from functools import cache, reduce, wraps
+from importlib import import_module
 from itertools import pairwise
+from pathlib import Path
 from typing import Annotated, Any, ClassVar
 
 import pytest
@@ -26,6 +28,7 @@ from scapy_chitchat.cli import COMMANDS, options
 from scapy_chitchat.cli.common import counted
 from scapy_chitchat.cli.declaring import Argument, Option
 from scapy_chitchat.cli.framework import application, flattened
+from scapy_chitchat.wire.protocol import ProtocolVersion
 from tests.support import PCAPS, ROOT, commands
 from tests.support.commands import Done
 
@@ -33,16 +36,18 @@ THREE = str(PCAPS / "v0-three-nodes.pcap")
 PROGRAM = [sys.executable, "-m", "scapy_chitchat"]
 
 TWO_MEANINGS = {
-    "--version": "of this program; of the messages that replay sends",
     "--interface": "where to capture; where to send whole packets",
     "-i": "as --interface",
     "-v": "the tree of a message; a line an answer",
     "--verbose": "as -v",
-    "-n": "how many cases; how many tries",
+    "-c": "how many messages; how many cases",
+    "--count": "as -c",
+    "--json": "a line for each item; one report of fuzz run",
+    "--timeout": "for an answer to a probe; until a fuzzed node has failed",
     "--findings": "messages with findings; the folder of the fuzzer's",
     "--cluster": "a filter; another name of --cluster-id",
-    "--from": "who sent it; a moment of timeline; who sent what is replayed",
-    "--to": "who gets it; the node to speak to; a moment of timeline",
+    "--from": "who sent it; who sent what is replayed",
+    "--to": "who gets it; the node to speak to",
     "-o": "a folder for findings; one for tables; a file for the dissector; a page",
     "--force": "a file that is none of ours; a folder with an earlier export",
     "--output": "a file for the dissector, which may be standard output; a page, or a folder, which has to be named",
@@ -51,7 +56,7 @@ TWO_MEANINGS = {
     "--summary": "tables of messages; of events",
     "--rate": "evenly so many; at most so many",
     "--limit": "items of a tree; rows of a table",
-    "--time": "of a whole run; of narrowing, which has another default and bound",
+    "--seconds": "of a capture; of a whole run; of minimizing, which has another default and bound",
 }
 """Options that are declared twice, since they mean two things."""
 
@@ -143,6 +148,44 @@ def test_what_read_and_sniff_share_is_the_same() -> None:
     for name in ("read", "sniff"):
         assert shared <= set(re.findall(r"--[a-z-]+", help_of(name)))
     assert len(fields(options.MessageOptions)) > len(shared)
+
+
+FORMER = [
+    ("fuzz run --to x", "--time", "--seconds", "2m"),
+    ("fuzz run --to x", "-n", "-c", "7"),
+    ("fuzz run --to x", "--patience", "--timeout", "500ms"),
+    ("fuzz generate", "-n", "--count", "7"),
+    ("fuzz reproduce x", "-n", "--tries", "7"),
+    ("fuzz reproduce x", "--patience", "--timeout", "2"),
+    ("fuzz minimize x", "--time", "--seconds", "2"),
+    ("fuzz corpus x --to x --spawn x", "--time", "--seconds", "0"),
+    ("replay --to x x", "--version", "--protocol", "0"),
+    ("timeline x", "--from", "--since", "+1"),
+    ("timeline x", "--to", "--until", "+1"),
+]
+
+
+@pytest.mark.parametrize(("line", "former", "name", "value"), FORMER)
+def test_a_former_name_works_and_is_hidden(
+    line: str, former: str, name: str, value: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    command = _command_of(line.split())
+    shown = re.findall(r"(?<![\w-])--?[a-z][a-z-]*", help_of(*command))
+    assert (name in shown, former in shown) == (True, False)
+    module = import_module(".".join(("scapy_chitchat.cli", *command)))
+    calls: list[dict[str, object]] = []
+    record = wraps(module.COMMAND.run)(lambda **arguments: calls.append(arguments))  # nothing is run or sent
+    monkeypatch.setattr(module, "COMMAND", replace(module.COMMAND, run=record))
+    for more in ([], [name, value], [former, value]):
+        assert run(*line.split(), *more).returncode == 0
+    assert calls[0] != calls[1] == calls[2]
+
+
+def test_replay_takes_the_versions_of_the_protocol_and_no_others(tmp_path: Path) -> None:
+    for version in (*ProtocolVersion, max(ProtocolVersion) + 1):
+        done = run("replay", "-w", str(tmp_path / "out.pcapng"), "--protocol", str(int(version)), THREE)
+        assert done.returncode == (0 if isinstance(version, ProtocolVersion) else 2)
 
 
 # --- types ---
@@ -355,3 +398,4 @@ def test_every_command_is_listed_with_the_first_sentence_of_its_help() -> None:
     for name, first in COMMANDS.items():
         assert f"{name} {first}" in listed
         assert first in " ".join(help_of(name, width=200).split())
+    assert re.findall(r"│ (\w+) ", listed) == list(COMMANDS)

@@ -23,7 +23,9 @@ def corpus(
     folder: Annotated[str, Argument("FOLDER", "Folder of cases, as 'fuzz run --corpus' writes it.", role="updated")],
     to: To,
     spawn: Spawn = None,
-    seconds: Annotated[float, Option("--time SECONDS", "Time to spend on shortening cases.", min=0.0, max=MOST)] = 60.0,
+    seconds: Annotated[
+        float, Option("--seconds SECONDS", "Time to spend on shortening cases.", min=0.0, max=MOST, former="--time")
+    ] = 60.0,
 ) -> int:
     """Remove the cases in ``folder`` that reach no new code of a node, and shorten the others. Return the exit code.
 

@@ -18,7 +18,9 @@ from scapy_chitchat.net.text import printable
 def minimize(
     folder: FindingFolder,
     options: RetryOptions,
-    seconds: Annotated[float, Option("--time SECONDS", "Stop after this time.", min=1.0, max=MOST)] = 120.0,
+    seconds: Annotated[
+        float, Option("--seconds SECONDS", "Stop after this time.", min=1.0, max=MOST, former="--time")
+    ] = 120.0,
 ) -> int:
     """Make the case of the finding in ``folder`` smaller for at most ``seconds``, and save it. Return the exit code."""
     finding, target = options.open(folder)
@@ -50,7 +52,7 @@ def minimize(
     print(f"{before} became {_size(finding)}")
     print(f"failed {finding.reproduced} of {counted(finding.tries, 'time')}")
     if finding.unfinished:
-        print("the time ran out before the case was fully reduced: run this again, or with a longer --time")
+        print("the time ran out before the case was fully reduced: run this again, or with a longer --seconds")
     return code or (BAD_INPUT if finding.reproduced else 0)
 
 
@@ -61,5 +63,5 @@ def _size(finding: CampaignFinding) -> str:
 COMMAND = Command(
     minimize,
     more=RETRY_HELP + EXIT_CODES,
-    examples=("scapy-chitchat fuzz minimize findings/20260101-120000/01-state.rs-237 --trust --time 300",),
+    examples=("scapy-chitchat fuzz minimize findings/20260101-120000/01-state.rs-237 --trust --seconds 300",),
 )

@@ -9,11 +9,11 @@ from scapy_chitchat.cli.common import BAD_INPUT, MOST, counted
 from scapy_chitchat.cli.declaring import Command, Option
 from scapy_chitchat.cli.fuzz.options import (
     EXIT_CODES,
-    PATIENCE,
     RETRY_HELP,
+    TIMEOUT,
     FindingFolder,
-    Patience,
     RetryOptions,
+    Timeout,
     with_own_exit_code,
 )
 from scapy_chitchat.fuzz.trial import Trial
@@ -25,15 +25,18 @@ def reproduce(
     folder: FindingFolder,
     options: RetryOptions,
     tries: Annotated[
-        int, Option("-n, --tries N", "Number of tries; a node without a start command is tried once.", min=1, max=MOST)
+        int,
+        Option(
+            "--tries N", "Number of tries; a node without a start command is tried once.", min=1, max=MOST, former="-n"
+        ),
     ] = 5,
-    patience: Patience = PATIENCE,
+    timeout: Timeout = TIMEOUT,
 ) -> int:
     """Send the case of the finding in ``folder`` again, ``tries`` times, and print whether the node fails.
 
-    ``patience``: how many seconds without an answer count as a failure. Return the exit code: 1 if the node failed.
+    ``timeout``: how many seconds without an answer count as a failure. Return the exit code: 1 if the node failed.
     """
-    finding, target = options.open(folder, patience)
+    finding, target = options.open(folder, timeout)
     trial = Trial(target, finding)
     failed = 0
     tries = tries if target.command else 1

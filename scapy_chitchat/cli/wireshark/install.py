@@ -34,7 +34,10 @@ def install(
     colors: Annotated[
         bool, Option("--colors", "Also write a file of colouring rules, which Wireshark can import.")
     ] = False,
-    filters: Annotated[bool, Option("--filters", "List useful display filters at the end.")] = False,
+    filters: Annotated[
+        bool,
+        Option("--filters", "After installing, print examples of display filters; --profile installs filter buttons."),
+    ] = False,
     compiled: Annotated[bool, Option("--compiled", "Also build and install the much faster dissector in C.")] = False,
 ) -> None:
     """Install the dissector in Lua for Wireshark and tshark, in the folder that ``place`` selects.
