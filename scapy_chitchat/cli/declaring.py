@@ -33,7 +33,7 @@ class Option:
     min: float | None = None
     max: float | None = None
     parser: Callable[[str], Any] | None = None
-    """Converts the word on the command line. May raise ValueError or WrongUsage. SECONDS has one by default."""
+    """Converts the word on the command line. May raise ValueError or WrongUsage. Numbers and SECONDS need none."""
     callback: Callable[[Any], Any] | None = None
     """Checks the value, and returns it as the command gets it. May raise ValueError or WrongUsage."""
     autocompletion: Callable[[], list[str]] | None = None
@@ -42,10 +42,6 @@ class Option:
     """An earlier name of the option. It still works, but help and completion do not show it."""
     role: Role | None = None
     """What the command does with the file or folder that the option names. Every such option must say it."""
-
-    def __post_init__(self) -> None:
-        if self.metavar == "SECONDS" and self.parser is None:
-            object.__setattr__(self, "parser", lambda value: parse_duration(str(value)))
 
     @property
     def names(self) -> list[str]:
@@ -58,14 +54,29 @@ class Option:
         last = self.usage.split()[-1]
         return None if last.startswith("-") else last
 
-    def checked(self, value: Any) -> Any:
-        """Check a value of the option, and convert it for the command. Raises ValueError or WrongUsage."""
-        for number in value if isinstance(value, list) else [value]:
-            if number is not None and self.min is not None and not number >= self.min:
-                raise WrongUsage(f"must be at least {self.min:,}, not {number}")
-            if number is not None and self.max is not None and not number <= self.max:
-                raise WrongUsage(f"must be at most {self.max:,}, not {number}")
+    def value_of(self, given: Any, kind: Any) -> Any:
+        """Convert what the command line or the default gives to the type ``kind``. Raises ValueError or WrongUsage."""
+        if get_origin(kind) is list:
+            value = [self._item(each, kind) for each in given or ()]
+        else:
+            value = self._item(given, kind)
         return self.callback(value) if self.callback else value
+
+    def _item(self, value: Any, kind: Any) -> Any:
+        if not isinstance(value, str):  # a default, or a flag
+            return value
+        if parser := parse_duration if self.metavar == "SECONDS" else self.parser:
+            value = parser(value)
+        elif number := next((each for each in (kind, *get_args(kind)) if each in (int, float)), None):
+            try:
+                value = number(value)
+            except ValueError:
+                raise WrongUsage(f"{value!r} is not a {'whole ' if number is int else ''}number") from None
+        if self.min is not None and not value >= self.min:
+            raise WrongUsage(f"must be at least {self.min:,}, not {value}")
+        if self.max is not None and not value <= self.max:
+            raise WrongUsage(f"must be at most {self.max:,}, not {value}")
+        return value
 
 
 class Argument(NamedTuple):

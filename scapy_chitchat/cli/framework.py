@@ -19,17 +19,26 @@ from scapy_chitchat.cli.declaring import Argument, Group, Option, Parameter, arg
 
 
 class _PlainTypes:
-    """A base class for commands of typer. It keeps the types of flags and arguments out of the help."""
+    """A base class for commands of typer. It leaves values unconverted, and keeps types out of the help."""
 
     def get_params(self, ctx: Any) -> list[Any]:
         """Return the options and arguments of the command. The help then shows no types of flags and arguments."""
         parameters = super().get_params(ctx)  # type: ignore[misc]
         for parameter in parameters:
+            parameter.get_runtime_param = _Unconverted  # a typer without this method gives the same values
             if getattr(parameter, "is_flag", False):
                 parameter.metavar = ""
             elif parameter.param_type_name == "argument":
                 parameter.display_type_rich = lambda ctx: None
         return list(parameters)
+
+
+class _Unconverted:
+    """Replaces typer's converter of values, which takes 0.1 s to import pydantic. ``Option.value_of`` converts them."""
+
+    def coerce(self, value: Any, param: Any, ctx: Any) -> Any:
+        """Return the word of an option or argument as it is; several words as a list."""
+        return list(value or ()) if param.multiple or param.nargs == -1 else value
 
 
 class _SingleCommand(_PlainTypes, TyperCommand):
@@ -140,7 +149,8 @@ def _former(parameter: Parameter) -> Parameter | None:
     declared = parameter.declared
     if not isinstance(declared, Option) or not declared.former:
         return None
-    return replace(parameter, name=f"former_{parameter.name}", declared=replace(declared, usage=declared.former))
+    usage = f"{declared.former} {declared.metavar or ''}"
+    return replace(parameter, name=f"former_{parameter.name}", declared=replace(declared, usage=usage))
 
 
 def _place(parameter: inspect.Parameter) -> int:
@@ -161,8 +171,8 @@ def _typer_parameter(parameter: Parameter, *, hidden: bool = False) -> inspect.P
             help=declared.help,
             metavar=declared.metavar,
             rich_help_panel=declared.panel or parameter.panel,
-            parser=declared.parser and _with_typer_errors(declared.parser),
-            callback=_with_typer_errors(declared.checked),
+            parser=None if parameter.kind is bool else lambda word: word,
+            callback=_converter(declared, parameter.kind),
             autocompletion=declared.autocompletion,
             show_default=declared.show_default and default not in (0, "", None),  # which mean "not given"
             hidden=hidden,
@@ -175,13 +185,13 @@ def _typer_parameter(parameter: Parameter, *, hidden: bool = False) -> inspect.P
     )
 
 
-def _with_typer_errors(check: Callable[[Any], Any]) -> Callable[[Any], Any]:
-    """Wrap the function ``check`` of an option to raise typer's BadParameter, whose text names the option."""
+def _converter(option: Option, kind: Any) -> Callable[[Any], Any]:
+    """Return the callback that converts and checks the value of an option. Typer adds the option's name to errors."""
 
-    def checked(value: Any) -> Any:
+    def convert(value: Any) -> Any:
         try:
-            return check(value)
+            return option.value_of(value, kind)
         except (ValueError, WrongUsage) as error:
             raise typer.BadParameter(str(error)) from None
 
-    return checked
+    return convert

@@ -3,6 +3,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from scapy_chitchat.cli.declaring import Option
@@ -17,8 +19,7 @@ DURATIONS = {"2.5": 2.5, "1e2": 100, "500ms": 0.5, "40s": 40, "10m": 600, "1.5h"
 def test_seconds_can_have_a_unit(use: Use) -> None:
     declared = use.parameter.declared
     assert isinstance(declared, Option)
-    assert declared.parser
-    assert {text: declared.parser(text) for text in DURATIONS} == DURATIONS
+    assert {text: replace(declared, min=0).value_of(text, float) for text in DURATIONS} == DURATIONS
     done = run(*use.command.split(), *use.option, "10x")
     assert (done.returncode, "'10x' is not a duration: write" in done.stderr) == (2, True)
 

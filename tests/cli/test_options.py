@@ -154,7 +154,7 @@ FORMER = [
     ("fuzz run --to x", "--time", "--seconds", "2m"),
     ("fuzz run --to x", "-n", "-c", "7"),
     ("fuzz run --to x", "--patience", "--timeout", "500ms"),
-    ("fuzz generate", "-n", "--count", "7"),
+    ("fuzz generate --json", "-n", "--count", "7"),
     ("fuzz reproduce x", "-n", "--tries", "7"),
     ("fuzz reproduce x", "--patience", "--timeout", "2"),
     ("fuzz minimize x", "--time", "--seconds", "2"),
@@ -197,6 +197,21 @@ def test_types_are_taken_in_any_case_and_as_a_list(given: list[str]) -> None:
     words = [word for value in given for word in ("--type", value)]
     lines = run("read", "--fields", "type", *words, THREE).stdout.splitlines()
     assert Counter(lines) == {"Ack": 188, "Syn": 188}
+
+
+@pytest.mark.parametrize(
+    ("line", "said"),
+    [
+        ("read -c 1.5", "'--count': '1.5' is not a whole number; see"),
+        ("read --port 1 --port x", "'--port': 'x' is not a whole number; see"),
+        ("read --port 1 --port=65536", "'--port': must be at most 65,535, not 65536; see"),
+        ("state --phi-threshold x", "'--phi-threshold': 'x' is not a number; see"),
+        ("probe --cluster a --protocol 255", "'--protocol': '255' is not one of auto, 0, 1"),
+    ],
+)
+def test_a_wrong_value_gets_one_sentence(line: str, said: str) -> None:
+    done = run(*line.split())
+    assert (done.returncode, done.stderr.count("\n"), said in done.stderr) == (2, 1, True)
 
 
 def test_an_unknown_type_is_told_the_known_ones() -> None:
