@@ -33,7 +33,7 @@ class Option:
     min: float | None = None
     max: float | None = None
     parser: Callable[[str], Any] | None = None
-    """Converts the word on the command line. May raise ValueError or WrongUsage. Numbers and SECONDS need none."""
+    """Converts the word on the command line. May raise ValueError or WrongUsage. By default, the type does."""
     callback: Callable[[Any], Any] | None = None
     """Checks the value, and returns it as the command gets it. May raise ValueError or WrongUsage."""
     autocompletion: Callable[[], list[str]] | None = None
@@ -67,11 +67,12 @@ class Option:
             return value
         if parser := parse_duration if self.metavar == "SECONDS" else self.parser:
             value = parser(value)
-        elif number := next((each for each in (kind, *get_args(kind)) if each in (int, float)), None):
+        else:
+            make = (*get_args(kind), kind)[0]  # int for ``int``, ``int | None`` and ``list[int]``
             try:
-                value = number(value)
+                value = make(value)
             except ValueError:
-                raise WrongUsage(f"{value!r} is not a {'whole ' if number is int else ''}number") from None
+                raise WrongUsage(f"{value!r} is not a {'whole ' if make is int else ''}number") from None
         if self.min is not None and not value >= self.min:
             raise WrongUsage(f"must be at least {self.min:,}, not {value}")
         if self.max is not None and not value <= self.max:

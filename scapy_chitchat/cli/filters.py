@@ -125,6 +125,7 @@ PERIOD = Filter(
     "times",
     lambda _, captured: [captured.time],
 )
+"""The filter by time. The hint names its first and last value, and lists the values of all other filters."""
 
 FILTERS = (
     PERIOD,  # must be first, to see every message: +10 counts from the first one

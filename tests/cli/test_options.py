@@ -29,6 +29,7 @@ from scapy_chitchat.cli.common import counted
 from scapy_chitchat.cli.declaring import Argument, Option
 from scapy_chitchat.cli.framework import application, flattened
 from scapy_chitchat.wire.protocol import ProtocolVersion
+from tests.cli.test_outputs import USES
 from tests.support import PCAPS, ROOT, commands
 from tests.support.commands import Done
 
@@ -186,6 +187,16 @@ def test_replay_takes_the_versions_of_the_protocol_and_no_others(tmp_path: Path)
     for version in (*ProtocolVersion, max(ProtocolVersion) + 1):
         done = run("replay", "-w", str(tmp_path / "out.pcapng"), "--protocol", str(int(version)), THREE)
         assert done.returncode == (0 if isinstance(version, ProtocolVersion) else 2)
+
+
+def test_every_option_has_a_type_that_can_be_made_of_a_word() -> None:
+    kinds = {kind for each in (str, int, float) for kind in (each, each | None, list[each])}  # type: ignore[valid-type]
+    assert {use.parameter.kind for use in USES if isinstance(use.parameter.declared, Option)} <= {
+        *kinds,
+        bool,
+        Path | None,
+    }
+    assert {use.parameter.kind for use in USES if isinstance(use.parameter.declared, Argument)} <= {str, list[str]}
 
 
 # --- types ---

@@ -33,7 +33,7 @@ JSON = (
     ("state", STORY),
     ("timeline", STORY),
     ("follow", "*", EMPTIED),
-    ("fuzz generate", "-n", "200"),
+    ("fuzz generate", "-c", "200"),
     ("probe", "NODE", "--cluster", "prod", "--watch", "0.01"),
     ("replay", "--to", "NODE", "--type", "Syn", "--asap", "--cluster-id", "prod", THREE),
 )
@@ -71,7 +71,7 @@ def json_keys() -> Iterator[tuple[str, str]]:
     """Each key of the JSON that commands print, with the type of its value."""
     with answering() as node, TemporaryDirectory() as folder:
         hostile = f"{folder}/hostile.pcapng"
-        run("fuzz", "generate", "-n", "50", "-w", hostile)
+        run("fuzz", "generate", "-c", "50", "-w", hostile)
         for command, *arguments in JSON:
             given = [{"NODE": node, "HOSTILE": hostile}.get(each, each) for each in arguments]
             done = run(*command.split(), *given, "--json")
