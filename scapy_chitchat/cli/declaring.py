@@ -9,7 +9,7 @@ share options by sharing such a class. The help shows a group under the heading 
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import KW_ONLY, MISSING, dataclass, fields, is_dataclass
 from typing import TYPE_CHECKING, Annotated, Any, NamedTuple, get_args, get_origin, get_type_hints
 
@@ -33,18 +33,15 @@ class Option:
     min: float | None = None
     max: float | None = None
     parser: Callable[[str], Any] | None = None
-    """Converts the word on the command line. May raise ValueError or WrongUsage. SECONDS has one by default."""
+    """Converts the word on the command line. May raise ValueError or WrongUsage. By default, the type does."""
     callback: Callable[[Any], Any] | None = None
     """Checks the value, and returns it as the command gets it. May raise ValueError or WrongUsage."""
     autocompletion: Callable[[], list[str]] | None = None
     show_default: bool = True
-    hidden: bool = False
+    former: str = ""
+    """An earlier name of the option. It still works, but help and completion do not show it."""
     role: Role | None = None
     """What the command does with the file or folder that the option names. Every such option must say it."""
-
-    def __post_init__(self) -> None:
-        if self.metavar == "SECONDS" and self.parser is None:
-            object.__setattr__(self, "parser", lambda value: parse_duration(str(value)))
 
     @property
     def names(self) -> list[str]:
@@ -57,17 +54,30 @@ class Option:
         last = self.usage.split()[-1]
         return None if last.startswith("-") else last
 
-    def checked(self, value: Any) -> Any:
-        """Check a value of the option, and convert it for the command. Raises WrongUsage if the value is wrong."""
-        for number in value if isinstance(value, list) else [value]:
-            if number is not None and self.min is not None and not number >= self.min:
-                raise WrongUsage(f"must be at least {self.min:,}, not {number}")
-            if number is not None and self.max is not None and not number <= self.max:
-                raise WrongUsage(f"must be at most {self.max:,}, not {number}")
-        try:
-            return self.callback(value) if self.callback else value
-        except ValueError as error:
-            raise WrongUsage(str(error)) from None
+    def value_of(self, given: Any, kind: Any) -> Any:
+        """Convert what the command line or the default gives to the type ``kind``. Raises ValueError or WrongUsage."""
+        if get_origin(kind) is list:
+            value = [self._item(each, kind) for each in given or ()]
+        else:
+            value = self._item(given, kind)
+        return self.callback(value) if self.callback else value
+
+    def _item(self, value: Any, kind: Any) -> Any:
+        if not isinstance(value, str):  # a default, or a flag
+            return value
+        if parser := parse_duration if self.metavar == "SECONDS" else self.parser:
+            value = parser(value)
+        else:
+            make = (*get_args(kind), kind)[0]  # int for ``int``, ``int | None`` and ``list[int]``
+            try:
+                value = make(value)
+            except ValueError:
+                raise WrongUsage(f"{value!r} is not a {'whole ' if make is int else ''}number") from None
+        if self.min is not None and not value >= self.min:
+            raise WrongUsage(f"must be at least {self.min:,}, not {value}")
+        if self.max is not None and not value <= self.max:
+            raise WrongUsage(f"must be at most {self.max:,}, not {value}")
+        return value
 
 
 class Argument(NamedTuple):
@@ -174,6 +184,19 @@ def options_of(group: type, parameter: str = "") -> list[Parameter]:
         panel = declaring.__dict__.get("PANEL")
         options.append(Parameter(parameter, field.name, *_kind_and_option(hints[field.name]), default, panel))
     return options
+
+
+def words_of(group: Any, names: Iterable[str]) -> list[str]:
+    """Return the words of a command line that give the fields ``names`` of the dataclass ``group`` their values."""
+    options = {option.name: option for option in options_of(type(group))}
+    words: list[str] = []
+    for name in names:
+        option, value = options.get(name), getattr(group, name, None)
+        if option and value != option.default and isinstance(option.declared, Option):
+            usage = option.declared.names[-1]
+            for item in value if isinstance(value, list) else [value]:
+                words += [usage] if item is True else [usage, str(item)]
+    return words
 
 
 def _kind_and_option(hint: Any) -> tuple[Any, Option | Argument]:

@@ -1,14 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The commands as an application of typer, which prints help and errors and completes words in a shell.
-
-Typer takes a tenth of a second to import, so application.py reads ordinary command lines without it.
-"""
+"""The commands as an application of typer, which parses command lines, prints help and completes words in a shell."""
 
 from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import MISSING
+from dataclasses import MISSING, replace
 from importlib import import_module
 from typing import Annotated, Any
 
@@ -16,23 +13,32 @@ import typer
 from typer.core import TyperCommand, TyperGroup
 
 from scapy_chitchat import __version__
-from scapy_chitchat.cli import PROGRAM, SECTIONS
+from scapy_chitchat.cli import COMMANDS, PROGRAM, SECTIONS
 from scapy_chitchat.cli.common import WrongUsage
-from scapy_chitchat.cli.declaring import Argument, Group, Parameter, arguments_of, parameters_of
+from scapy_chitchat.cli.declaring import Argument, Group, Option, Parameter, arguments_of, parameters_of
 
 
 class _PlainTypes:
-    """A base class for commands of typer. It keeps the types of flags and arguments out of the help."""
+    """A base class for commands of typer. It leaves values unconverted, and keeps types out of the help."""
 
     def get_params(self, ctx: Any) -> list[Any]:
         """Return the options and arguments of the command. The help then shows no types of flags and arguments."""
         parameters = super().get_params(ctx)  # type: ignore[misc]
         for parameter in parameters:
+            parameter.get_runtime_param = _Unconverted  # a typer without this method gives the same values
             if getattr(parameter, "is_flag", False):
                 parameter.metavar = ""
             elif parameter.param_type_name == "argument":
                 parameter.display_type_rich = lambda ctx: None
         return list(parameters)
+
+
+class _Unconverted:
+    """Replaces typer's converter of values, which takes 0.1 s to import pydantic. ``Option.value_of`` converts them."""
+
+    def coerce(self, value: Any, param: Any, ctx: Any) -> Any:
+        """Return the word of an option or argument as it is; several words as a list."""
+        return list(value or ()) if param.multiple or param.nargs == -1 else value
 
 
 class _SingleCommand(_PlainTypes, TyperCommand):
@@ -43,12 +49,18 @@ class CommandGroup(_PlainTypes, TyperGroup):
     """A typer command with commands of its own, such as ``fuzz``."""
 
 
+class _Program(CommandGroup):
+    def list_commands(self, ctx: Any) -> list[str]:
+        """Return the commands in the order of SECTIONS. Typer would put those with commands of their own last."""
+        return list(COMMANDS)
+
+
 def application(words: Collection[str] | None = None) -> typer.Typer:
     """Return the typer application. It imports only commands that are in the command line ``words``, or all if None."""
     app = typer.Typer(
-        cls=CommandGroup,
-        help="Debug and test clusters that gossip with chitchat, the cluster protocol of Quickwit.",
-        epilog=f"Example: {PROGRAM} diagnose capture.pcap\n\nRun '{PROGRAM} COMMAND -h' to see the options.",
+        cls=_Program,
+        help="Decode, capture, replay and fuzz chitchat, the gossip protocol of Quickwit, and diagnose its clusters.",
+        epilog=f"Example: {PROGRAM} read capture.pcap\n\nRun '{PROGRAM} COMMAND -h' to see the options.",
         no_args_is_help=True,
         context_settings={"help_option_names": ["-h", "--help"]},
         rich_markup_mode="rich",
@@ -113,18 +125,32 @@ LAST_PANELS = ("Reading", "Settings of the nodes")
 def flattened(run: Callable[..., int | None]) -> Callable[..., None]:
     """Wrap a command's function for typer, which wants a parameter for each option instead of groups of options."""
     groups, parameters = parameters_of(run)
+    formers = {each: _former(each) for each in parameters}
 
     def command(**given: Any) -> None:
+        values = {each: given[each.name] for each in parameters}
+        for each, former in formers.items():
+            if former and values[each] == each.default:
+                values[each] = given[former.name]
         try:
-            raise typer.Exit(run(**arguments_of(groups, {each: given[each.name] for each in parameters})) or 0)
+            raise typer.Exit(run(**arguments_of(groups, values)) or 0)
         except WrongUsage as error:
             raise typer.BadParameter(str(error)) from None
 
-    signature = inspect.Signature(sorted(map(_typer_parameter, parameters), key=_place))
-    command.__name__, command.__doc__ = run.__name__, run.__doc__
+    hidden = [_typer_parameter(former, hidden=True) for former in formers.values() if former]
+    signature = inspect.Signature(sorted(map(_typer_parameter, parameters), key=_place) + hidden)
     command.__signature__ = signature  # type: ignore[attr-defined]
     command.__annotations__ = {name: parameter.annotation for name, parameter in signature.parameters.items()}
     return command
+
+
+def _former(parameter: Parameter) -> Parameter | None:
+    """Return a copy of an option that has its former name, or None if it has no such name."""
+    declared = parameter.declared
+    if not isinstance(declared, Option) or not declared.former:
+        return None
+    usage = f"{declared.former} {declared.metavar or ''}"
+    return replace(parameter, name=f"former_{parameter.name}", declared=replace(declared, usage=usage))
 
 
 def _place(parameter: inspect.Parameter) -> int:
@@ -133,7 +159,7 @@ def _place(parameter: inspect.Parameter) -> int:
     return LAST_PANELS.index(panel) + 1 if panel in LAST_PANELS else 0
 
 
-def _typer_parameter(parameter: Parameter) -> inspect.Parameter:
+def _typer_parameter(parameter: Parameter, *, hidden: bool = False) -> inspect.Parameter:
     """Convert an option or argument to a parameter of the function that typer calls."""
     declared, default = parameter.declared, parameter.default
     shown: Any
@@ -145,11 +171,11 @@ def _typer_parameter(parameter: Parameter) -> inspect.Parameter:
             help=declared.help,
             metavar=declared.metavar,
             rich_help_panel=declared.panel or parameter.panel,
-            parser=_with_typer_errors(declared.parser),
-            callback=_with_typer_errors(declared.checked),
+            parser=None if parameter.kind is bool else lambda word: word,
+            callback=_converter(declared, parameter.kind),
             autocompletion=declared.autocompletion,
             show_default=declared.show_default and default not in (0, "", None),  # which mean "not given"
-            hidden=declared.hidden,
+            hidden=hidden,
         )
     return inspect.Parameter(
         parameter.name,
@@ -159,15 +185,13 @@ def _typer_parameter(parameter: Parameter) -> inspect.Parameter:
     )
 
 
-def _with_typer_errors(check: Callable[[Any], Any] | None) -> Callable[[Any], Any] | None:
-    """Wrap the function ``check`` of an option, if any, to raise typer's BadParameter instead of its own errors."""
-    if check is None:
-        return None
+def _converter(option: Option, kind: Any) -> Callable[[Any], Any]:
+    """Return the callback that converts and checks the value of an option. Typer adds the option's name to errors."""
 
-    def checked(value: Any) -> Any:
+    def convert(value: Any) -> Any:
         try:
-            return check(value)
+            return option.value_of(value, kind)
         except (ValueError, WrongUsage) as error:
             raise typer.BadParameter(str(error)) from None
 
-    return checked
+    return convert

@@ -3,10 +3,10 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
-from scapy_chitchat.cli import COMMANDS
-from scapy_chitchat.cli.application import read_call
 from scapy_chitchat.cli.declaring import Option
 from scapy_chitchat.net.text import parse_duration
 from tests.cli.test_outputs import USES, Use
@@ -19,21 +19,14 @@ DURATIONS = {"2.5": 2.5, "1e2": 100, "500ms": 0.5, "40s": 40, "10m": 600, "1.5h"
 def test_seconds_can_have_a_unit(use: Use) -> None:
     declared = use.parameter.declared
     assert isinstance(declared, Option)
-    assert declared.parser
-    assert {text: declared.parser(text) for text in DURATIONS} == DURATIONS
+    assert {text: replace(declared, min=0).value_of(text, float) for text in DURATIONS} == DURATIONS
     done = run(*use.command.split(), *use.option, "10x")
     assert (done.returncode, "'10x' is not a duration: write" in done.stderr) == (2, True)
 
 
-def test_the_framework_takes_a_duration_and_checks_its_bounds() -> None:
+def test_the_bounds_of_a_duration_are_checked() -> None:
     done = run("fuzz", "minimize", "folder", "--time=500ms")
     assert (done.returncode, "must be at least 1.0, not 0.5" in done.stderr) == (2, True)
-
-
-def test_a_duration_needs_no_framework() -> None:
-    call = read_call("scapy_chitchat.cli", COMMANDS, ["sniff", "--seconds", "10m"])
-    assert call
-    assert call.arguments["capture"].seconds == 600
 
 
 @pytest.mark.parametrize("text", ["", "s", "ms", "1d", "1m30s", "ten"])

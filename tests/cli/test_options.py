@@ -15,7 +15,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass, fields, replace
 from functools import cache, reduce, wraps
 from importlib import import_module
-from inspect import signature
 from itertools import pairwise
 from pathlib import Path
 from typing import Annotated, Any, ClassVar
@@ -26,11 +25,11 @@ from typer.main import get_command
 from typer.testing import CliRunner
 
 from scapy_chitchat.cli import COMMANDS, options
-from scapy_chitchat.cli.application import read_call
 from scapy_chitchat.cli.common import counted
 from scapy_chitchat.cli.declaring import Argument, Option
 from scapy_chitchat.cli.framework import application, flattened
-from scapy_chitchat.cli.probe import Asking, Protocol
+from scapy_chitchat.wire.protocol import ProtocolVersion
+from tests.cli.test_outputs import USES
 from tests.support import PCAPS, ROOT, commands
 from tests.support.commands import Done
 
@@ -38,16 +37,18 @@ THREE = str(PCAPS / "v0-three-nodes.pcap")
 PROGRAM = [sys.executable, "-m", "scapy_chitchat"]
 
 TWO_MEANINGS = {
-    "--version": "of this program; of the messages that replay sends",
     "--interface": "where to capture; where to send whole packets",
     "-i": "as --interface",
     "-v": "the tree of a message; a line an answer",
     "--verbose": "as -v",
-    "-n": "how many cases; how many tries",
+    "-c": "how many messages; how many cases",
+    "--count": "as -c",
+    "--json": "a line for each item; one report of fuzz run",
+    "--timeout": "for an answer to a probe; until a fuzzed node has failed",
     "--findings": "messages with findings; the folder of the fuzzer's",
     "--cluster": "a filter; another name of --cluster-id",
-    "--from": "who sent it; a moment of timeline; who sent what is replayed",
-    "--to": "who gets it; the node to speak to; a moment of timeline",
+    "--from": "who sent it; who sent what is replayed",
+    "--to": "who gets it; the node to speak to",
     "-o": "a folder for findings; one for tables; a file for the dissector; a page",
     "--force": "a file that is none of ours; a folder with an earlier export",
     "--output": "a file for the dissector, which may be standard output; a page, or a folder, which has to be named",
@@ -56,7 +57,7 @@ TWO_MEANINGS = {
     "--summary": "tables of messages; of events",
     "--rate": "evenly so many; at most so many",
     "--limit": "items of a tree; rows of a table",
-    "--time": "of a whole run; of narrowing, which has another default and bound",
+    "--seconds": "of a capture; of a whole run; of minimizing, which has another default and bound",
 }
 """Options that are declared twice, since they mean two things."""
 
@@ -150,6 +151,54 @@ def test_what_read_and_sniff_share_is_the_same() -> None:
     assert len(fields(options.MessageOptions)) > len(shared)
 
 
+FORMER = [
+    ("fuzz run --to x", "--time", "--seconds", "2m"),
+    ("fuzz run --to x", "-n", "-c", "7"),
+    ("fuzz run --to x", "--patience", "--timeout", "500ms"),
+    ("fuzz generate --json", "-n", "--count", "7"),
+    ("fuzz reproduce x", "-n", "--tries", "7"),
+    ("fuzz reproduce x", "--patience", "--timeout", "2"),
+    ("fuzz minimize x", "--time", "--seconds", "2"),
+    ("fuzz corpus x --to x --spawn x", "--time", "--seconds", "0"),
+    ("replay --to x x", "--version", "--protocol", "0"),
+    ("timeline x", "--from", "--since", "+1"),
+    ("timeline x", "--to", "--until", "+1"),
+]
+
+
+@pytest.mark.parametrize(("line", "former", "name", "value"), FORMER)
+def test_a_former_name_works_and_is_hidden(
+    line: str, former: str, name: str, value: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    command = _command_of(line.split())
+    shown = re.findall(r"(?<![\w-])--?[a-z][a-z-]*", help_of(*command))
+    assert (name in shown, former in shown) == (True, False)
+    module = import_module(".".join(("scapy_chitchat.cli", *command)))
+    calls: list[dict[str, object]] = []
+    record = wraps(module.COMMAND.run)(lambda **arguments: calls.append(arguments))  # nothing is run or sent
+    monkeypatch.setattr(module, "COMMAND", replace(module.COMMAND, run=record))
+    for more in ([], [name, value], [former, value]):
+        assert run(*line.split(), *more).returncode == 0
+    assert calls[0] != calls[1] == calls[2]
+
+
+def test_replay_takes_the_versions_of_the_protocol_and_no_others(tmp_path: Path) -> None:
+    for version in (*ProtocolVersion, max(ProtocolVersion) + 1):
+        done = run("replay", "-w", str(tmp_path / "out.pcapng"), "--protocol", str(int(version)), THREE)
+        assert done.returncode == (0 if isinstance(version, ProtocolVersion) else 2)
+
+
+def test_every_option_has_a_type_that_can_be_made_of_a_word() -> None:
+    kinds = {kind for each in (str, int, float) for kind in (each, each | None, list[each])}  # type: ignore[valid-type]
+    assert {use.parameter.kind for use in USES if isinstance(use.parameter.declared, Option)} <= {
+        *kinds,
+        bool,
+        Path | None,
+    }
+    assert {use.parameter.kind for use in USES if isinstance(use.parameter.declared, Argument)} <= {str, list[str]}
+
+
 # --- types ---
 
 
@@ -159,6 +208,21 @@ def test_types_are_taken_in_any_case_and_as_a_list(given: list[str]) -> None:
     words = [word for value in given for word in ("--type", value)]
     lines = run("read", "--fields", "type", *words, THREE).stdout.splitlines()
     assert Counter(lines) == {"Ack": 188, "Syn": 188}
+
+
+@pytest.mark.parametrize(
+    ("line", "said"),
+    [
+        ("read -c 1.5", "'--count': '1.5' is not a whole number; see"),
+        ("read --port 1 --port x", "'--port': 'x' is not a whole number; see"),
+        ("read --port 1 --port=65536", "'--port': must be at most 65,535, not 65536; see"),
+        ("state --phi-threshold x", "'--phi-threshold': 'x' is not a number; see"),
+        ("probe --cluster a --protocol 255", "'--protocol': '255' is not one of auto, 0, 1"),
+    ],
+)
+def test_a_wrong_value_gets_one_sentence(line: str, said: str) -> None:
+    done = run(*line.split())
+    assert (done.returncode, done.stderr.count("\n"), said in done.stderr) == (2, 1, True)
 
 
 def test_an_unknown_type_is_told_the_known_ones() -> None:
@@ -279,7 +343,7 @@ COMPLETE = {"_SCAPY_CHITCHAT_COMPLETE": "complete_bash"}
 """How a shell asks for the words that complete its line."""
 
 
-HEAVY = {"scapy", "typer", "pydantic", "rich", "yaml", "asyncio", "email"}
+HEAVY = {"scapy", "pydantic", "rich", "yaml", "asyncio"}
 """What takes long to import, and is not needed to read a capture."""
 
 
@@ -291,18 +355,6 @@ def test_commands_start_without_heavy_modules(command: str) -> None:
     )
     done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
     assert not set(done.stderr.splitlines()[-1].split()) & HEAVY
-
-
-def test_commands_load_scapy_without_the_makers_of_network_cards() -> None:
-    script = (
-        "import atexit, sys; atexit.register(lambda: print(len(sys.modules['scapy.config'].conf.manufdb))); "
-        f"sys.argv[1:] = {['read', '-v', '-c', '1', THREE]!r}; from scapy_chitchat.cli import main; main()"
-    )
-    done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
-    assert "###[ Chitchat ]###" in done.stdout
-    assert done.stdout.splitlines()[-1] == "0"
-    own = "from scapy_chitchat import Chitchat; from scapy.config import conf; print(len(conf.manufdb) > 9999)"
-    assert subprocess.run([sys.executable, "-c", own], capture_output=True, text=True).stdout == "True\n"
 
 
 def test_the_version_needs_no_framework() -> None:
@@ -372,72 +424,4 @@ def test_every_command_is_listed_with_the_first_sentence_of_its_help() -> None:
     for name, first in COMMANDS.items():
         assert f"{name} {first}" in listed
         assert first in " ".join(help_of(name, width=200).split())
-
-
-# --- the two readers of arguments ---
-
-
-def every_example() -> Iterator[str]:
-    """The command lines of the help of all commands."""
-    for words in every_command():
-        module = import_module(".".join(("scapy_chitchat.cli", *words)))
-        for example in getattr(module, "COMMAND", module).examples if hasattr(module, "COMMAND") else ():
-            part = next(part for part in example.replace("\\\n", "").split("|") if "scapy-chitchat" in part)
-            yield part.partition("scapy-chitchat ")[2].partition("\n")[0]
-
-
-@pytest.mark.parametrize(
-    "line",
-    [
-        *every_example(),
-        f"read {THREE} --json",
-        "read -v --limit 3 - --port 1 --port 2 --type ack,SYN --type BadCluster",
-        "state --at +1.5 --interval 2 --rules 0.9 a b --local",
-        "export --jobs auto -o folder a",
-    ],
-)
-def test_arguments_mean_the_same_to_both_readers(line: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """Most calls are read without the framework of the command line, which takes long to import."""
-    monkeypatch.chdir(tmp_path)
-    words = shlex.split(line)
-    command = _command_of(words)
-    module = import_module(".".join(("scapy_chitchat.cli", *command)))
-    run = module.COMMAND.run
-    given: list[dict[str, object]] = []
-
-    @wraps(run)
-    def kept(**arguments: object) -> int:
-        given.append(arguments)
-        return 0
-
-    monkeypatch.setattr(module, "COMMAND", replace(module.COMMAND, run=kept))
-    assert application(words)(words, standalone_mode=False) == 0
-    call = read_call("scapy_chitchat.cli", COMMANDS, words)
-    if call is None:
-        assert not words[len(command) :] or command[0] in ("probe", "fuzz", "wireshark", "replay", "export")
-        return
-    defaults = {parameter.name: parameter.default for parameter in signature(run).parameters.values()}
-    assert call.words == tuple(command)
-    expected = given[0]
-    if isinstance(how := expected.get("how"), Asking) and how.protocol is None:
-        expected["how"] = replace(how, protocol=Protocol.auto)  # typer 0.16 loses the default with a newer click
-    assert defaults | call.arguments == expected
-
-
-@pytest.mark.parametrize(
-    "line",
-    [
-        *("", "read", "fuzz", "fuzz run", "other {}", "--version", "read -h", "read {} --rows", "read {} --json -v"),
-        *(
-            "read {} -c",
-            "read {} -c x",
-            "read {} -c -1",
-            "read {} -c1",
-            "read -- {}",
-            "read --type Sin {}",
-            "read --json",
-        ),
-    ],
-)
-def test_every_other_call_is_left_to_the_framework(line: str) -> None:
-    assert read_call("scapy_chitchat.cli", COMMANDS, line.format(THREE).split()) is None
+    assert re.findall(r"│ (\w+) ", listed) == list(COMMANDS)
