@@ -190,13 +190,9 @@ def test_replay_takes_the_versions_of_the_protocol_and_no_others(tmp_path: Path)
 
 
 def test_every_option_has_a_type_that_can_be_made_of_a_word() -> None:
-    kinds = {kind for each in (str, int, float) for kind in (each, each | None, list[each])}  # type: ignore[valid-type]
-    assert {use.parameter.kind for use in USES if isinstance(use.parameter.declared, Option)} <= {
-        *kinds,
-        bool,
-        Path | None,
-    }
-    assert {use.parameter.kind for use in USES if isinstance(use.parameter.declared, Argument)} <= {str, list[str]}
+    options = {bool, str, int, float, Path, str | None, int | None, float | None, Path | None, list[str], list[int]}
+    for use in USES:
+        assert use.parameter.kind in (options if use.option else {str, list[str]}), use
 
 
 # --- types ---
