@@ -204,7 +204,7 @@ def test_no_string_off_the_wire_reaches_a_terminal_unescaped(cluster_id: str, na
         assert all(char.isprintable() or char == "\n" for char in text), command
     assert f"{printable(key)} = " in shown["timeline"]
     assert f"Cluster {printable(cluster_id)} at" in shown["state --keys"]
-    seen_by = f"as seen by {printable(name)} (run 1)"
+    seen_by = f"as seen by {printable(name)} (generation 1)"
     assert "".join(seen_by.split()) in "".join(shown["state --observer *"].split()), "a long title has several lines"
     assert f'{printable(key)} = "{printable(value)}"' in shown["follow *"]
 
