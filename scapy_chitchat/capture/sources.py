@@ -135,7 +135,7 @@ class Feed:
 
     def error(self, number: int, what: str = "") -> CaptureError:
         """Return the error for a capture that ends after frame ``number``. ``what``: why, such as "is damaged"."""
-        return CaptureError(f"{self.name}: the capture {self.trouble or what or 'is cut off'} behind frame {number}")
+        return CaptureError(f"{self.name}: the capture {self.trouble or what or 'is cut off'} after frame {number}")
 
     def position(self) -> int:
         """Return how many bytes of the capture file have been read, for a progress bar."""

@@ -12,6 +12,7 @@ from scapy_chitchat.formatting.events import NOT_READ
 from scapy_chitchat.formatting.moments import generation_text
 from scapy_chitchat.net.text import counted
 from scapy_chitchat.records.identity import id_of
+from scapy_chitchat.wire.protocol import DeletionStatus
 
 EARLIER = " (earlier)"
 """Follows the name of a run that a younger one has replaced."""
@@ -76,7 +77,7 @@ def _among(node_ids: list[str], total: int) -> str:
 
 def key_count(part: NodeState | ReplicaState) -> str:
     """Return how many keys ``part``, a node or a replica, has. Deleted keys do not count. ``8+``: maybe more than 8."""
-    keys = sum(value.status != "Delete" for value in part.key_values.values())
+    keys = sum(not DeletionStatus[value.status].is_deleted for value in part.key_values.values())
     complete = part.complete if isinstance(part, NodeState) else not part.unknown_versions
     return f"{keys:,}{'' if complete else '+'}"
 

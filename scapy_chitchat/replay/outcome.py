@@ -96,7 +96,7 @@ def _trouble_of_node(tally: Tally, guard: ClusterGuard) -> str:
         dropped = counted(tally.dropped, "datagram")
         return f"the kernel dropped {dropped}: the node was too slow; use --rate, or --asap without --no-window"
     if tally.wanted and not tally.answers:
-        return f"the node at {node} answered none of the messages: before 0.12, nodes need --version 0"
+        return f"the node at {node} answered none of the messages: before 0.12, nodes need --protocol 0"
     if tally.answers["BadCluster"] >= tally.sent["Syn"] > 0 and not tally.skipped[NOT_ITS_CLUSTER]:
         return f"the node at {node} is in another cluster: give its cluster_id with --cluster-id"
     return ""

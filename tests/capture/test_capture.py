@@ -243,7 +243,7 @@ def test_a_capture_cut_off_gives_what_came_before_and_then_says_so(keep: int) ->
     record = 16 + len(bytes(datagram()))
     found = read_messages(io.BytesIO(data[: 24 + 2 * record + keep]))
     assert [next(found).data, next(found).data] == [SYN, SYN]
-    with pytest.raises(CaptureError, match="cut off behind frame 2"):
+    with pytest.raises(CaptureError, match="cut off after frame 2"):
         next(found)
 
 
@@ -264,7 +264,7 @@ def test_a_cut_pcapng_says_so(tmp_path: Path) -> None:
     path.write_bytes(path.read_bytes()[:-10])
     found = read_messages(path)
     assert [next(found).data, next(found).data] == [SYN, SYN]
-    with pytest.raises(CaptureError, match="behind frame 2"):
+    with pytest.raises(CaptureError, match="after frame 2"):
         next(found)
 
 

@@ -59,7 +59,7 @@ def test_a_packet_that_is_longer_than_its_block_is_damage(tmp_path: Path) -> Non
     interface = struct.pack("<IIHHII", 1, 20, 1, 0, 0, 20)
     packet = struct.pack("<IIIIIII4xI", 6, 36, 0, 0, 0, 5, 5, 36)
     path.write_bytes(section + interface + packet)
-    with pytest.raises(CaptureError, match="is damaged behind frame 0"):
+    with pytest.raises(CaptureError, match="is damaged after frame 0"):
         list(CaptureFile(path))
 
 
@@ -67,5 +67,5 @@ def test_a_journal_entry_without_room_for_its_time_is_damage(tmp_path: Path) -> 
     path = tmp_path / "damaged.pcapng"
     section = struct.pack("<IIIHHqI", 0x0A0D0D0A, 28, 0x1A2B3C4D, 1, 0, -1, 28)
     path.write_bytes(section + struct.pack("<II8xI", 9, 20, 20))
-    with pytest.raises(CaptureError, match="is damaged behind frame 0"):
+    with pytest.raises(CaptureError, match="is damaged after frame 0"):
         list(CaptureFile(path))

@@ -140,10 +140,10 @@ def test_times_are_those_of_the_interface_in_its_section(name: str, first: str, 
 @pytest.mark.parametrize(
     ("name", "before", "said"),
     [
-        ("ng-badif.pcapng", 1, "a packet of interface 5, which its section does not describe, behind frame 1"),
-        ("ng-huge-block.pcapng", 1, "is damaged behind frame 1"),
+        ("ng-badif.pcapng", 1, "a packet of interface 5, which its section does not describe, after frame 1"),
+        ("ng-huge-block.pcapng", 1, "is damaged after frame 1"),
         ("gzip-memory.cap", 0, "interface 99"),
-        ("replay-short-frame.cap", 0, "is cut off behind frame 15"),
+        ("replay-short-frame.cap", 0, "is cut off after frame 15"),
     ],
 )
 def test_damage_is_said_in_one_line_behind_what_came_before(name: str, before: int, said: str) -> None:

@@ -247,7 +247,7 @@ def test_what_is_unpacked_is_bounded_by_what_is_asked_for(pack: Callable[[bytes]
     bomb = pack(capture([(0, IP4)]) + struct.pack("<IIII", 0, 0, 120 << 20, 120 << 20) + bytes(100 << 20))
     tracemalloc.start()
     try:
-        with pytest.raises(CaptureError, match="behind frame 1"):
+        with pytest.raises(CaptureError, match="after frame 1"):
             read(bomb)
         _, most = tracemalloc.get_traced_memory()
     finally:

@@ -91,7 +91,7 @@ PACKINGS: list[Callable[[bytes], bytes]] = [
 def test_zeros_are_refused_before_they_are_unpacked(pack: Callable[[bytes], bytes], start: bytes) -> None:
     packed = io.BytesIO(pack(start + bytes(8 << 20)))
     found: list[Frame] = []
-    with pytest.raises(CaptureError, match=r"no pcap or pcapng capture|holds only zeros behind frame"):
+    with pytest.raises(CaptureError, match=r"no pcap or pcapng capture|holds only zeros after frame"):
         found.extend(CaptureFile(packed))
     assert len(found) == (2 if b"one" in start else 0)
 

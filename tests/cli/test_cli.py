@@ -181,7 +181,7 @@ def test_a_capture_cut_in_the_middle_prints_what_came_before() -> None:
     done = run("read", "-", given=THREE.read_bytes()[:50_000])
     assert done.returncode == 1
     assert len(done.stdout.splitlines()) == 276
-    assert done.stderr == "scapy-chitchat: standard input: the capture is cut off behind frame 276\n"
+    assert done.stderr == "scapy-chitchat: standard input: the capture is cut off after frame 276\n"
 
 
 def test_one_bad_file_does_not_keep_the_others_from_being_read() -> None:

@@ -327,7 +327,7 @@ def test_a_capture_that_is_cut_off_shows_what_came_before(command: list[str]) ->
     done = run(*command, "-", given=THREE.read_bytes()[:50_000])
     assert done.returncode == 1
     assert done.stdout
-    assert done.stderr.startswith("scapy-chitchat: standard input: the capture is cut off behind frame 276\n")
+    assert done.stderr.startswith("scapy-chitchat: standard input: the capture is cut off after frame 276\n")
 
 
 @pytest.mark.long

@@ -131,11 +131,11 @@ FORMS: dict[str, Callable[[Path, ExitStack], Given]] = {
         [written(at / "a", ODD), written(at / "b", EVEN)], MESSAGES[1::2] + MESSAGES[::2], flags=("--as-given",)
     ),
     "cut": lambda at, _: Given(
-        [changed(written(at / "a", WHOLE), lambda data: data[:-9])], MESSAGES[:-1], "is cut off behind frame"
+        [changed(written(at / "a", WHOLE), lambda data: data[:-9])], MESSAGES[:-1], "is cut off after frame"
     ),
     "cut, then whole": lambda at, _: Given(
         [changed(written(at / "a", WHOLE[:WITHIN]), lambda data: data + b"\6\0"), written(at / "b", WHOLE[WITHIN:])],
-        note="is cut off behind frame",
+        note="is cut off after frame",
     ),
     "one is missing": lambda at, _: Given([at / "typo", written(at / "a", WHOLE)], note="typo: No such file"),
     "fragment lost": lambda at, _: Given(

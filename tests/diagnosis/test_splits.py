@@ -63,7 +63,7 @@ def test_a_node_that_nobody_hears_is_a_side_of_its_own() -> None:
 def test_the_timeline_names_a_split() -> None:
     capture = CAPTURES / "one-dead-and-a-split.pcap.xz"
     begun, ended = run("timeline", "--kind", "split", capture).stdout.splitlines()
-    assert "the cluster has been split for 11.5 s: messages between 2 nodes (quickwit-indexer-0 and " in begun
+    assert "the cluster has been partitioned for 11.5 s: messages between 2 nodes (quickwit-indexer-0 and " in begun
     assert "is whole again after 30.5 s" in ended
     first, second = map(json.loads, run("timeline", "--kind", "split", "--json", capture).stdout.splitlines())
     assert "until" not in first

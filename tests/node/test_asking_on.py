@@ -310,7 +310,7 @@ def test_who_is_alive_who_is_silent_and_who_a_ghost() -> None:
     assert [(each.node_id, each.state) for each in answer.members] == [
         *(("asked", "alive"), ("gone", "silent"), ("restarted", "ghost"), ("restarted", "alive"))
     ]
-    assert "ghost of another run" in shown.stdout
+    assert "ghost of another generation" in shown.stdout
     runs = [(each["generation_id"], each["key_values"][0]["value"]) for each in json.loads(told.stdout)["members"]]
     assert runs == [(1, "first"), (2, "second")]
 

@@ -132,7 +132,7 @@ def test_captures_that_change_meanwhile_are_not_exported_in_silence(tmp_path: Pa
     with pytest.raises(KeyboardInterrupt):
         run(work, Here(1))
     ring[0].write_bytes(ring[0].read_bytes()[:-1000])
-    with pytest.raises(ReadOtherwise, match="the capture is cut off behind frame"):
+    with pytest.raises(ReadOtherwise, match="the capture is cut off after frame"):
         run(work, Here())
     assert not list((tmp_path / "tables").rglob("*.parquet"))
 
