@@ -19,26 +19,17 @@ from scapy_chitchat.cli.declaring import Argument, Group, Option, Parameter, arg
 
 
 class _PlainTypes:
-    """A base class for commands of typer. It leaves values unconverted, and keeps types out of the help."""
+    """A base class for commands of typer. It keeps the types of flags and arguments out of the help."""
 
     def get_params(self, ctx: Any) -> list[Any]:
         """Return the options and arguments of the command. The help then shows no types of flags and arguments."""
         parameters = super().get_params(ctx)  # type: ignore[misc]
         for parameter in parameters:
-            parameter.get_runtime_param = _Unconverted  # a typer without this method gives the same values
             if getattr(parameter, "is_flag", False):
                 parameter.metavar = ""
             elif parameter.param_type_name == "argument":
                 parameter.display_type_rich = lambda ctx: None
         return list(parameters)
-
-
-class _Unconverted:
-    """Replaces typer's converter of values, which takes 0.1 s to import pydantic. ``Option.value_of`` converts them."""
-
-    def coerce(self, value: Any, param: Any, ctx: Any) -> Any:
-        """Return the word of an option or argument as it is; several words as a list."""
-        return list(value or ()) if param.multiple or param.nargs == -1 else value
 
 
 class _SingleCommand(_PlainTypes, TyperCommand):

@@ -339,7 +339,7 @@ COMPLETE = {"_SCAPY_CHITCHAT_COMPLETE": "complete_bash"}
 """How a shell asks for the words that complete its line."""
 
 
-HEAVY = {"scapy", "pydantic", "rich", "yaml", "asyncio"}
+HEAVY = {"scapy", "rich", "yaml", "asyncio"}
 """What takes long to import, and is not needed to read a capture."""
 
 
