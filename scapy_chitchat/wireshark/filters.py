@@ -32,25 +32,25 @@ FILTERS = (
     DisplayFilter(
         "Selected//Its cluster",
         'chitchat.cluster_id == "prod"',
-        "Syn messages of one cluster",
+        "the Syn messages of the cluster `prod`",
         "chitchat.cluster_id == ${chitchat.cluster_id}",
     ),
     DisplayFilter(
         "BadCluster",
         'chitchat.type == "BadCluster"',
-        "answers from a node of another cluster: two clusters share addresses",
+        "answers that reject a Syn because it was sent to a node of a different cluster",
     ),
     DisplayFilter(
         "Refused",
         _REFUSED,
-        "messages that a node refuses; `chitchat.bad_utf8`, `chitchat.version_order` and so on select one reason",
+        "messages that a node rejects; a filter such as `chitchat.bad_utf8` selects one reason for rejection",
     ),
-    DisplayFilter("Findings", "chitchat.finding", "messages with findings"),
-    DisplayFilter("Resets", "chitchat.reset", "the receiver drops its copy of a node and starts again"),
+    DisplayFilter("Findings", "chitchat.finding", "messages with at least one finding"),
+    DisplayFilter("Resets", "chitchat.reset", "messages that make the receiver discard its copy of one node's keys"),
     DisplayFilter(
         "More//Nodes may panic",
         "chitchat.non_ascii_key || chitchat.lowered_max_version",
-        "messages that make nodes up to 0.13 panic",
+        "messages that cause a panic in nodes with chitchat 0.13 or older",
     ),
     DisplayFilter(
         "More//Digests near the limit", "chitchat.digest_near_limit", "digests that are nearly too large for a datagram"
@@ -58,39 +58,39 @@ FILTERS = (
     DisplayFilter(
         "Selected//About its sender",
         'chitchat.node_id == "indexer-0"',
-        "messages that name this node in any position",
+        "messages that have the node `indexer-0` as sender or receiver, or in their digest or delta",
         "chitchat.node_id == ${chitchat.src_node}",
     ),
     DisplayFilter(
         "Selected//Its keys",
         'chitchat.key_value_op.key == "leader"',
-        "every change of this key, also in compressed deltas",
+        "messages that update the key `leader`, even if their delta is compressed",
         "chitchat.key_value_op.key == ${chitchat.key_value_op.key}",
     ),
     DisplayFilter(
         "Selected//Its keys of the same nodes",
         'chitchat.key_value_op.node_id == "indexer-0" && chitchat.key_value_op.key == "leader"',
-        "changes of this node's key",
+        "messages with updates of the node `indexer-0` and of the key `leader`",
         "chitchat.key_value_op.node_id == ${chitchat.key_value_op.node_id}"
         " && chitchat.key_value_op.key == ${chitchat.key_value_op.key}",
     ),
-    DisplayFilter("More//Deleted keys", 'chitchat.key_value_op.status == "Delete"', "deleted keys"),
-    DisplayFilter("More//Emptied nodes", "chitchat.set_max_version_op", "nodes without any keys left"),
+    DisplayFilter("More//Deleted keys", 'chitchat.key_value_op.status == "Delete"', "messages that delete a key"),
+    DisplayFilter("More//Emptied nodes", "chitchat.set_max_version_op", "deltas that send a version instead of keys"),
     DisplayFilter(
         "Selected//Findings on its sender",
         'chitchat.finding.detail contains "indexer-0"',
-        "findings that name this node",
+        "messages with a finding that mentions the node `indexer-0`",
         "chitchat.finding.detail contains ${chitchat.src_node}",
     ),
     DisplayFilter(
         "Selected//Its sender and receiver",
         'chitchat.src_node == "indexer-0" && chitchat.dst_node == "searcher-1"',
-        "messages from one node to another",
+        "messages from the node `indexer-0` to the node `searcher-1`",
         "chitchat.src == ${chitchat.src} && chitchat.dst == ${chitchat.dst}",
     ),
-    DisplayFilter("Slow answers", "chitchat.response_time > 0.1", "slow answers"),
-    DisplayFilter("Unanswered", "chitchat.no_response", "unanswered Syns and SynAcks (tshark: with `-2`)"),
-    DisplayFilter("More//Compressed blocks", "chitchat.block.type == 1", "messages with compressed blocks"),
+    DisplayFilter("Slow answers", "chitchat.response_time > 0.1", "answers that took more than 0.1 s"),
+    DisplayFilter("Unanswered", "chitchat.no_response", "Syns and SynAcks that got no answer (tshark needs `-2`)"),
+    DisplayFilter("More//Compressed blocks", "chitchat.block.type == 1", "messages with compressed data"),
 )
 """The table in docs/wireshark.md."""
 
