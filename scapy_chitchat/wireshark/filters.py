@@ -50,7 +50,7 @@ FILTERS = (
     DisplayFilter(
         "More//Nodes may panic",
         "chitchat.non_ascii_key || chitchat.lowered_max_version",
-        "messages that cause a panic in nodes with chitchat 0.13 or older",
+        "messages that can cause a panic in the receiving node",
     ),
     DisplayFilter(
         "More//Digests near the limit", "chitchat.digest_near_limit", "digests that are nearly too large for a datagram"
@@ -70,7 +70,7 @@ FILTERS = (
     DisplayFilter(
         "Selected//Its keys of the same nodes",
         'chitchat.key_value_op.node_id == "indexer-0" && chitchat.key_value_op.key == "leader"',
-        "messages with updates of the node `indexer-0` and of the key `leader`",
+        "messages that update any key of `indexer-0`, and the key `leader` of any node",
         "chitchat.key_value_op.node_id == ${chitchat.key_value_op.node_id}"
         " && chitchat.key_value_op.key == ${chitchat.key_value_op.key}",
     ),
