@@ -90,7 +90,9 @@ def check(path: Path) -> None:
         ] or (shown, lasting) == ("", [])
         members = rows.members(state, lasting, {})
         ill = [
-            each.plain[0] for each in members if set(each.plain[3].split(", ")) - {"", "earlier run", "not captured"}
+            each.plain[0]
+            for each in members
+            if set(each.plain[3].split(", ")) - {"", "earlier generation", "not captured"}
         ]
         assert ill == [each.plain[0] for each in members[: len(ill)]], "the members with problems come first"
         assert set(ill) == {name for each in lasting for name in each.affected} & {each.plain[0] for each in members}
