@@ -20,6 +20,8 @@ from tests.cli.test_choosing import run
 from tests.support import PCAPS
 from tests.support.rotated import rotated
 
+pytestmark = pytest.mark.long
+
 STORY = PCAPS / "story.pcap.gz"
 MIXED = PCAPS / "v0-v1-mixed-fragmented.pcap.gz"
 THREE = PCAPS / "v0-three-nodes.pcap"
@@ -121,7 +123,6 @@ def _are_gone(processes: list[int]) -> bool:
     return True
 
 
-@pytest.mark.long
 def test_ctrl_c_ends_all(reading: subprocess.Popen[bytes]) -> None:
     workers = _children(reading)
     assert len(workers) == 2
@@ -133,7 +134,6 @@ def test_ctrl_c_ends_all(reading: subprocess.Popen[bytes]) -> None:
     assert _are_gone(workers)
 
 
-@pytest.mark.long
 def test_a_reader_that_has_seen_enough_ends_all(reading: subprocess.Popen[bytes]) -> None:
     workers = _children(reading)
     assert reading.stdout
@@ -144,7 +144,6 @@ def test_a_reader_that_has_seen_enough_ends_all(reading: subprocess.Popen[bytes]
     assert _are_gone(workers)
 
 
-@pytest.mark.long
 def test_a_worker_that_is_killed_is_told_in_a_line(reading: subprocess.Popen[bytes]) -> None:
     workers = _children(reading)
     os.kill(workers[0], signal.SIGKILL)
@@ -157,7 +156,6 @@ def test_a_worker_that_is_killed_is_told_in_a_line(reading: subprocess.Popen[byt
     assert _are_gone(workers)
 
 
-@pytest.mark.long
 def test_no_worker_outlives_who_is_killed(reading: subprocess.Popen[bytes]) -> None:
     workers = _children(reading)
     reading.kill()

@@ -16,6 +16,8 @@ from tests.support import PCAPS
 from tests.support.peers import PATIENCE
 from tools.live import PROGRAM
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize(("command", "way"), [("report", signal.SIGTERM), ("export", signal.SIGHUP)])
 def test_what_was_read_so_far_is_written(command: str, way: signal.Signals, tmp_path: Path) -> None:

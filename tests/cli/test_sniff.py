@@ -35,6 +35,8 @@ from tests.support.tools import needs
 from tools import live
 from tools.live import PROGRAM, SNIFF, sniffing, tcpdump
 
+pytestmark = pytest.mark.long
+
 NO_PEER = why_no_peer()
 
 
@@ -151,7 +153,6 @@ def test_a_reader_that_has_seen_enough_is_no_error() -> None:
         process.stdout = None
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     ("arguments", "code", "says"),
     [
@@ -210,7 +211,6 @@ def in_namespace(within: list[str], text: str) -> None:
     subprocess.run([*within, sys.executable, "-c", text], check=True)
 
 
-@pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
 @pytest.mark.parametrize(("addresses", "target"), [
     ((["10.77.0.1/24"], ["10.77.0.2/24"]), "10.77.0.2"),
@@ -323,7 +323,6 @@ def test_a_file_that_cannot_grow_is_named_and_what_was_seen_is_shown(tmp_path: P
     assert said.splitlines()[1:] == [f"scapy-chitchat: {path}: File too large"]
 
 
-@pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
 @needs("tcpdump")
 @pytest.mark.skipif(bool(NO_PEER), reason=NO_PEER)

@@ -20,6 +20,8 @@ from tests.support.commands import run
 from tests.support.peers import PATIENCE, eventually, free_port, running, why_no_peer
 from tools.live import PROGRAM, sniffing
 
+pytestmark = pytest.mark.long
+
 NO_PEER = why_no_peer()
 
 WITHOUT = f"import sys; sys.modules['prometheus_client'] = None; {PROGRAM}"
@@ -84,7 +86,6 @@ def test_filters_and_lines_are_for_what_is_shown() -> None:
     assert out.split() == ["Ack"]
 
 
-@pytest.mark.long
 @needs_root
 def test_an_address_that_others_reach_is_said() -> None:
     port, served = free_port(), free_port()
@@ -99,7 +100,6 @@ def test_an_address_that_others_reach_is_said() -> None:
     )
 
 
-@pytest.mark.long
 @needs_root
 def test_more_clusters_than_labels_are_said_once() -> None:
     port, served = free_port(), free_port()
@@ -117,7 +117,6 @@ def test_more_clusters_than_labels_are_said_once() -> None:
     ]
 
 
-@pytest.mark.long
 def test_a_port_that_is_taken_is_said() -> None:
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
@@ -126,7 +125,6 @@ def test_a_port_that_is_taken_is_said() -> None:
     assert "Address already in use" in said
 
 
-@pytest.mark.long
 def test_without_the_extra_a_line_says_how_to_get_it() -> None:
     said = failing("--metrics", "9117", program=WITHOUT)
     assert said == (
@@ -152,7 +150,6 @@ def test_nothing_is_imported_for_metrics_unless_they_are_asked_for() -> None:
     )
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("wrong", ["localhost", "[::1]", ":9117", "127.0.0.1:99999", "1.2.3.4:x", "70000"])
 def test_what_is_no_address_is_wrong_usage(wrong: str) -> None:
     assert "--metrics" in failing("--metrics", wrong)
@@ -170,7 +167,6 @@ def test_the_help_says_where_and_what() -> None:
 
 @needs_root
 @pytest.mark.skipif(bool(NO_PEER), reason=NO_PEER)
-@pytest.mark.long
 def test_a_real_cluster_is_counted_and_a_node_that_ends_is_missed() -> None:
     ports, served = [free_port() for _ in range(5)], free_port()
     nodes: list[dict[str, Any]] = [

@@ -17,6 +17,8 @@ from scapy_chitchat import read_messages
 from tests.support import ROOT
 from tests.support.tools import want
 
+pytestmark = pytest.mark.long
+
 FOLDER = Path(__file__).parent
 COPIED = (
     "scapy_chitchat",
@@ -178,13 +180,11 @@ def test_every_command_goes_on_with_something_new(changed: tuple[Path, str]) -> 
     run(copy, "-c", CLI, "fuzz", "generate", "--strategy", "mutation", "--capture", "new.pcap", "-n", "99", "--json")
 
 
-@pytest.mark.long
 def test_something_new_is_written_again_and_refused_if_it_is_cut(changed: tuple[Path, str]) -> None:
     copy, _ = changed
     run(copy, "-m", "pytest", "-q", "tests/wire/test_cuts.py")
 
 
-@pytest.mark.long
 def test_both_dissectors_show_something_new(changed: tuple[Path, str]) -> None:
     copy, recipe = changed
     run(copy, "-m", "tools.regenerate")
@@ -209,7 +209,6 @@ def changed(number, data):
 """
 
 
-@pytest.mark.long
 def test_a_new_status_that_means_deleted_is_treated_so(tmp_path: Path) -> None:
     copy = copy_of(tmp_path, *COPIED)
     apply_recipe(copy, (Path(__file__).parent / "status.diff").read_text(encoding="utf-8"))
@@ -231,7 +230,6 @@ for tshark in filter(None, (found.values[0] for found in DISSECTORS)):
 """
 
 
-@pytest.mark.long
 def test_both_dissectors_show_a_computed_field(tmp_path: Path) -> None:
     want("tshark")
     copy = copy_of(tmp_path, *COPIED)

@@ -56,6 +56,8 @@ from tests.support.readings import differences, forms_of, scapy_readings, shown
 from tests.support.toys import PORT, toy
 from tests.support.tsharks import Tshark, every_tshark, write_capture
 
+pytestmark = pytest.mark.long
+
 GENERATE = [sys.executable, "-m", "scapy_chitchat", "wireshark", "generate"]
 
 
@@ -284,7 +286,6 @@ def test_what_stands_before_an_unknown_field_is_shown(tshark: Tshark, tmp_path: 
     ]
 
 
-@pytest.mark.long
 def test_what_other_modules_have_is_named() -> None:
     made = StockDissector(UDP, "sample")
     made.write_layers()

@@ -11,6 +11,8 @@ import pytest
 from tests.trust.judge import judge, kept
 from tests.trust.ways import WAYS
 
+pytestmark = pytest.mark.long
+
 QUICK = {
     "whole",
     "-s 128",
@@ -40,7 +42,6 @@ def test_a_fault_is_named_once_and_nobody_else_accused(fault):
     assert not verdict.repeated
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("fault", ["split", "killed", "paused", "slow"])
 @pytest.mark.parametrize("way", ["the faulty host", "another host"])
 def test_nothing_false_is_said_of_what_one_host_shows(fault, way):

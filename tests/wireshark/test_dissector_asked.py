@@ -24,6 +24,8 @@ from scapy_chitchat import (
 from tests.support.tsharks import DISSECTOR, Tshark, every_tshark, last_tshark, write_capture
 from tools.mutations import Mutator
 
+pytestmark = pytest.mark.long
+
 FIELDS = re.findall(r'ProtoField\.\w+\("(chitchat\.[\w.]+)"', DISSECTOR.read_text(encoding="utf-8"))
 LEARNT = {f"chitchat.{name}" for name in ("src_node", "dst_node", "src", "dst", "node_id", "finding.meaning")}
 """What a second look may know of a frame and the first did not."""
@@ -87,14 +89,12 @@ def check(tshark: Tshark, capture: Path, fields: Sequence[str]) -> dict[str, lis
     return shown
 
 
-@pytest.mark.long
 @every_tshark
 def test_what_is_asked_for_is_what_a_visible_tree_has(tshark: Tshark, tmp_path: Path) -> None:
     shown = check(tshark, write_capture(tmp_path / "all.pcap", messages(20)), ASKED)
     assert all(any(column) for column in shown.values())
 
 
-@pytest.mark.long
 @last_tshark
 def test_every_field_is_there_when_asked_for(tshark: Tshark, tmp_path: Path) -> None:
     assert len(FIELDS) > 50

@@ -27,6 +27,8 @@ from scapy_chitchat import (
 from tests.support import PCAPS
 from tests.support.tsharks import EVERY_DATAGRAM, Tshark, every_dissector, write_capture
 
+pytestmark = pytest.mark.long
+
 SYN = bytes(Chitchat() / ChitchatSyn(cluster_id="prod", digest=[NodeDigest(node_id="a")]))
 
 
@@ -40,7 +42,6 @@ def column(tshark: Tshark, capture: Path, *fields: str, options: tuple[str, ...]
 # --- which datagrams ---
 
 
-@pytest.mark.long
 @every_dissector
 @pytest.mark.parametrize(
     ("options", "taken", "others"),
@@ -274,7 +275,6 @@ def test_pairing_recovers_behind_what_was_lost(tshark: Tshark, tmp_path: Path) -
 # --- broken and expensive input ---
 
 
-@pytest.mark.long
 @every_dissector
 def test_a_stream_that_grows_without_end_is_read_to_the_limit(tshark: Tshark, tmp_path: Path) -> None:
     import zstandard

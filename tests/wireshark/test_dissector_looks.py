@@ -19,6 +19,8 @@ from scapy_chitchat.wireshark.experts import EXPERTS
 from tests.support import PCAPS
 from tests.support.tsharks import Tshark, every_compiled, every_dissector, write_capture
 
+pytestmark = pytest.mark.long
+
 ADDRESSES = ["10.0.0.1", "::1", "::", "fd00::", "fd00:0:0:1::2", "1:0:2:3:4:5:6:7"]
 SYN_ACK = Chitchat(version=1) / ChitchatSynAck(
     digest=[Entry(node_id=f"n{n}", ip=ip, heartbeat=7, max_version=2**64 - 1) for n, ip in enumerate(ADDRESSES)],
@@ -114,7 +116,6 @@ def test_computed_fields_are_there_when_lists_would_be_skipped(tshark: Tshark, p
     ]
 
 
-@pytest.mark.long
 @every_dissector
 def test_a_snap_length_loses_neither_names_nor_responses(tshark: Tshark, tmp_path: Path) -> None:
     subprocess.run(["editcap", "-s", "200", STORY, cut := tmp_path / "cut.pcapng"], check=True)

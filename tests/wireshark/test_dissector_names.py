@@ -18,6 +18,8 @@ from scapy_chitchat.cluster import Cluster
 from tests.support import PCAPS
 from tests.support.tsharks import DISSECTOR, Tshark, every_dissector, open_folder
 
+pytestmark = pytest.mark.long
+
 NAMES = ("-T", "fields", "-e", "frame.number", "-e", "chitchat.src_node", "-e", "chitchat.dst_node")
 
 

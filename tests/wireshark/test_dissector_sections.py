@@ -14,6 +14,8 @@ from scapy_chitchat.capture import read_messages
 from tests.support import PCAPS
 from tests.support.tsharks import Tshark, dissected, every_dissector, write_capture
 
+pytestmark = pytest.mark.long
+
 JSON = ("-T", "json", "-J", "frame chitchat")
 NOBODY = (None, None)
 

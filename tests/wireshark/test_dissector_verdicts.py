@@ -29,6 +29,8 @@ from tests.support.legacy import legacy_frame
 from tests.support.tsharks import EVERY_DATAGRAM, Tshark, both_dissectors, every_dissector, write_capture
 from tools.mutations import Mutator
 
+pytestmark = pytest.mark.long
+
 LIMIT = 1024 * 1024
 """The dissector's default bound on a stream."""
 SEEN = [code for code in CODES if code not in UNSEEN]
@@ -83,7 +85,6 @@ def test_some_malformed_messages_in_one_run(tshark: Tshark, tmp_path: Path) -> N
     check_malformed(tshark, tmp_path, 300)
 
 
-@pytest.mark.long
 @both_dissectors
 def test_many_malformed_messages_in_one_run(tshark: Tshark, tmp_path: Path) -> None:
     check_malformed(tshark, tmp_path, 6000)
@@ -213,7 +214,6 @@ def test_texts_and_severities_are_those_of_the_table_and_details_stand_in_a_fiel
     assert details >= 20
 
 
-@pytest.mark.long
 @every_dissector
 def test_a_capture_that_cuts_messages_gives_no_verdict_about_the_rest(tshark: Tshark, tmp_path: Path) -> None:
     entries = [NodeDigest(node_id=f"n{index}") for index in range(9)]

@@ -29,6 +29,8 @@ from tests.support.tsharks import (
     open_folder,
 )
 
+pytestmark = pytest.mark.long
+
 PCAP = ROOT / "pcaps" / "v1-five-nodes.pcap"
 
 
@@ -69,7 +71,6 @@ def test_a_second_copy_is_silent(tshark: Tshark, tmp_path: Path) -> None:
     assert "Syn V1, cluster prod, 1 node" in shown
 
 
-@pytest.mark.long
 def test_install_and_uninstall(home: Path) -> None:
     said = run("install", "--colors", "--filters")
     installed = next(home.rglob("chitchat.lua"))
@@ -83,7 +84,6 @@ def test_install_and_uninstall(home: Path) -> None:
     assert "nothing to remove" in run("uninstall")
 
 
-@pytest.mark.long
 def test_a_file_of_somebody_else_stays(tmp_path: Path) -> None:
     target = tmp_path / "chitchat.lua"
     target.write_text("-- mine")
@@ -262,7 +262,6 @@ def ordinary_home(tshark: Tshark, monkeypatch: pytest.MonkeyPatch) -> Iterator[P
         os.seteuid(0)
 
 
-@pytest.mark.long
 @every_tshark
 def test_an_ordinary_user_installs_and_uninstalls(ordinary_home: Path) -> None:
     assert "tshark loads it" in run("install", "--profile")
@@ -274,7 +273,6 @@ def test_an_ordinary_user_installs_and_uninstalls(ordinary_home: Path) -> None:
     assert setup.is_loaded() is False
 
 
-@pytest.mark.long
 @every_tshark
 def test_only_the_copy_that_decodes_counts_as_loaded(ordinary_home: Path) -> None:
     run("install")

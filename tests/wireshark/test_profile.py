@@ -21,6 +21,8 @@ from scapy_chitchat.wireshark.filters import COLOURS, FILTERS
 from tests.support.tsharks import DISSECTOR, Tshark, every_compiled, every_tshark, open_folder
 from tests.wireshark.test_install import run
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def settings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
@@ -39,7 +41,6 @@ def texts(settings: Path) -> dict[str, str]:
     return {str(path.relative_to(settings)): path.read_text() for path in settings.rglob("*") if path.is_file()}
 
 
-@pytest.mark.long
 def test_it_comes_and_goes_and_leaves_the_rest_alone(settings: Path) -> None:
     before = texts(settings)
     said = run("install", "--profile")
@@ -60,7 +61,6 @@ def test_one_of_another_version_is_replaced(settings: Path) -> None:
     assert buttons.read_text() == profile.files()["dfilter_buttons"]
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("name", ["preferences", "dfilters", "coloring_rules.jsonc"])
 def test_what_the_user_changed_stays(settings: Path, name: str) -> None:
     run("install", "--profile")
@@ -75,7 +75,6 @@ def test_what_the_user_changed_stays(settings: Path, name: str) -> None:
     assert not changed.exists()
 
 
-@pytest.mark.long
 def test_a_file_that_is_not_utf_8_is_replaced_where_that_is_wanted(settings: Path) -> None:
     run("install", "--profile")
     buttons = settings / "profiles" / "chitchat" / "dfilter_buttons"
@@ -122,7 +121,6 @@ def test_wireshark_reads_it(tshark: Tshark, tmp_path: Path) -> None:
     assert all("Ack" in line and "indexer-0" in line and "a,b" in line for line in lines), lines
 
 
-@pytest.mark.long
 @every_tshark
 def test_every_row_has_its_ends_and_the_right_colour(tshark: Tshark, tmp_path: Path) -> None:
     ends: Packet = IP(src="10.0.0.1", dst="10.0.0.2")
@@ -135,7 +133,6 @@ def test_every_row_has_its_ends_and_the_right_colour(tshark: Tshark, tmp_path: P
     assert [colours[0], *colours[2:]] == ["chitchat: chitchat", "ICMP errors", "UDP"]
 
 
-@pytest.mark.long
 @every_tshark
 def test_filters_select_what_their_buttons_say(tshark: Tshark, tmp_path: Path) -> None:
     datagram: Packet = IP(src="10.0.0.1", dst="10.0.0.2") / UDP(sport=7280, dport=7280, chksum=1) / Chitchat()

@@ -18,6 +18,8 @@ from tests.support import PCAPS
 from tests.support.tsharks import DISSECTOR, Tshark, every_tshark
 from tests.wireshark.test_dissector_names import capture_of, syn
 
+pytestmark = pytest.mark.long
+
 Row = dict[str, str]
 
 
