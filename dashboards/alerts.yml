@@ -111,7 +111,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Messages between living nodes of {{ $labels.cluster }} are lost, or the receivers are too busy to read them. Find the nodes with scapy-chitchat diagnose, or with timeline --kind not-read if they are many: check the firewalls and the MTU between them, and the CPU of the receivers."
+          summary: "Messages between live nodes of {{ $labels.cluster }} are lost, or the receivers are too busy to read them. Find the nodes with scapy-chitchat diagnose, or with timeline --kind not-read if they are many: check the firewalls and the MTU between them, and the CPU of the receivers."
       - alert: ChitchatIgnored
         expr: max by (cluster) (chitchat_problems{kind="ignored"}) > 0
         for: 10m

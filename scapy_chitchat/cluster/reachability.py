@@ -34,7 +34,7 @@ _YEAR = 365 * 86400 * SECOND
 
 
 class Link(NamedTuple):
-    """The requests from one living node to another: one direction of the link between them."""
+    """The requests from one live node to another: one direction of the link between them."""
 
     source: str
     """The node_id of the node that asks."""
