@@ -13,14 +13,34 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from tests.replay.targets import mock_node
 from tests.support import PCAPS, ROOT
 
 COMMANDS = ["read --json", "replay -w OUT", "replay -w OUT --cluster-id x", "diagnose"]
+"""OUT stands for a file, and NODE for a socket that answers like a node. ``dissect`` and ``build`` use the layers."""
+
+LAYERS = """
+import sys
+from itertools import islice
+from scapy_chitchat import Chitchat, layers, read_messages
+messages = [each.data for each in islice(read_messages(sys.argv[2]), 20_000)]
+if sys.argv[1] == "dissect":
+    for data in messages:
+        Chitchat(data)
+else:
+    packets = [Chitchat(data) for data in messages[:200]]
+    for packet in [*packets, *(eval(each.command(), vars(layers)) for each in packets)] * 50:
+        bytes(packet)
+"""
 
 
 def cost(checkout: Path, words: list[str]) -> tuple[float, float]:
     """Return the CPU seconds and the peak megabytes of a command."""
-    command = [sys.executable, "-m", "scapy_chitchat", *words]
+    command = [
+        sys.executable,
+        *(("-c", LAYERS) if words[0] in ("dissect", "build") else ("-m", "scapy_chitchat")),
+        *words,
+    ]
     environment = {**os.environ, "PYTHONPATH": str(checkout)}
     quiet = subprocess.DEVNULL
     process = subprocess.Popen(command, cwd=checkout, env=environment, stdout=quiet, stderr=quiet)
@@ -38,12 +58,12 @@ def main() -> None:
     parser.add_argument("--times", type=int, default=10, help="how often the capture is repeated")
     parser.add_argument("--runs", type=int, default=5)
     options = parser.parse_intermixed_args()
-    with TemporaryDirectory() as folder:
+    with TemporaryDirectory() as folder, mock_node("x") as (node, _):
         capture = f"{folder}/long.pcapng"
         repeat = ["--loop", str(options.times), "--heartbeat-offset", "1000", str(PCAPS / "story.pcap.gz")]
         cost(ROOT, ["replay", "-w", capture, *repeat])
         for command in options.commands:
-            words = [*command.replace("OUT", f"{folder}/out").split(), capture]
+            words = [*command.replace("OUT", f"{folder}/out").replace("NODE", node).split(), capture]
             pairs = [(cost(ROOT, words), cost(options.other, words)) for _ in range(options.runs)]
             (seconds, megabytes), (other_seconds, other_megabytes) = map(min, zip(*pairs, strict=True))
             print(

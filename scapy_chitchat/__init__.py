@@ -10,7 +10,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from scapy_chitchat.wire.late_binding import bind_with_scapy
+from scapy_chitchat.wire.late_binding import bind_now, bind_with_scapy
 
 if TYPE_CHECKING:
     from scapy.config import ScapyExt
@@ -117,7 +117,7 @@ if not TYPE_CHECKING:  # a type checker would accept every name
     def __getattr__(name: str) -> object:
         for home, names in _HOMES.items():
             if name in names:
-                import_module(f"{__name__}.wire.binding")
+                bind_now()
                 return getattr(import_module(f"{__name__}.{home}"), name)
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 

@@ -3,6 +3,9 @@
 
 from scapy_chitchat.wire import layers
 from scapy_chitchat.wire.binding import bind as bind
+from scapy_chitchat.wire.late_binding import bind_now
 from scapy_chitchat.wire.layers import *  # noqa: F403
 
 __all__ = [*layers.__all__, "bind"]
+
+bind_now()

@@ -6,19 +6,19 @@ from __future__ import annotations
 from collections.abc import Iterable
 from functools import lru_cache, partial
 
-from scapy_chitchat.net.text import matches
+from scapy_chitchat.net.text import Patterns, each_of, matches
 
 
 class End:
     """A sender or receiver that a user named: by address, by address and port, or by node_id."""
 
-    def __init__(self, pattern: str, addresses: set[str] | None = None) -> None:
-        """Take a pattern, maybe with wildcards. If it is empty, it matches every address.
+    def __init__(self, patterns: Patterns, addresses: set[str] | None = None) -> None:
+        """Take one or more patterns, maybe with wildcards. Without any, every address matches.
 
         ``addresses``: addresses with ports that match as well. ``learn`` adds more to this set of the caller.
         """
-        self.pattern = pattern
-        self.means = lru_cache(maxsize=4096)(partial(matches, pattern))
+        self.patterns = each_of(patterns)
+        self.means = lru_cache(maxsize=4096)(partial(matches, self.patterns))
         """Returns True if a node_id or an address matches the pattern. The results are cached."""
         self._addresses = set() if addresses is None else addresses
 
@@ -29,7 +29,7 @@ class End:
     def is_at(self, address: str, address_and_port: str) -> bool:
         """Return True if this address belongs to the sender or receiver that the user named."""
         return (
-            not self.pattern
+            not self.patterns
             or self.means(address)
             or self.means(address_and_port)
             or address_and_port in self._addresses

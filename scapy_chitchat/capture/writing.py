@@ -4,16 +4,15 @@
 from __future__ import annotations
 
 import os
-import stat
 import struct
 import sys
 from collections.abc import Callable
-from os import PathLike
 from types import TracebackType
 from typing import BinaryIO
 
 from scapy_chitchat.capture.frame import RAW_IP, Frame, Processes, RemarkedFrame, Remarks
 from scapy_chitchat.net.packets import Endpoints, ip_packets
+from scapy_chitchat.net.writing import FilePath, is_same, is_stream, open_output
 
 _RESOLUTION = struct.Struct("<HHBxxx")
 _NANOSECONDS = 9
@@ -43,8 +42,10 @@ STANDARD_OUTPUT = "-"
 """The path that stands for standard output."""
 
 
-def _standard_output() -> BinaryIO:
-    """Return standard output for writing a capture. After this, ``print`` writes to standard error instead."""
+def _open(path: FilePath) -> BinaryIO:
+    """Open a capture without changing it. If it is standard output, ``print`` writes to standard error from now on."""
+    if path != STANDARD_OUTPUT and not is_same(path, sys.stdout):
+        return open_output(path, "ab")
     sys.stdout.flush()
     capture = os.dup(sys.stdout.fileno())
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())
@@ -61,18 +62,24 @@ class WriteError(OSError):
 class CaptureWriter:
     """Writes packets to a pcapng file. A context manager.
 
-    ``path``: ``-`` for standard output; what is printed afterwards goes to standard error. ``linktype``: what the
-    packets begin with. Raises WriteError while writing, but BrokenPipeError if the reader of a pipe is gone.
+    ``path``: ``-`` for standard output; what is printed afterwards goes to standard error. It may also be an open
+    file, which stays open. ``linktype``: what the packets begin with. Raises WriteError while writing, but
+    BrokenPipeError if the reader of a pipe is gone.
 
     An existing file is replaced when the first packet is written, or by ``begin``. Otherwise it stays as it is.
     """
 
-    def __init__(self, path: str | PathLike[str], linktype: int = RAW_IP) -> None:
-        self._name = "standard output" if path == STANDARD_OUTPUT else os.fspath(path)
-        self._file = _standard_output() if path == STANDARD_OUTPUT else open(path, "ab")  # noqa: SIM115
-        status = os.fstat(self._file.fileno())
-        self._is_unchanged = path != STANDARD_OUTPUT and stat.S_ISREG(status.st_mode) and status.st_size > 0
+    def __init__(self, path: FilePath | BinaryIO, linktype: int = RAW_IP) -> None:
+        self._name: str | None = None
+        self._is_unchanged = False
         """True as long as the file has the contents that it had before."""
+        if isinstance(path, (str, os.PathLike)):
+            self._name = "standard output" if path == STANDARD_OUTPUT else os.fspath(path)
+            is_file = not is_stream(path)
+            self._file = _open(path)
+            self._is_unchanged = is_file and self._file.tell() > 0
+        else:
+            self._file = path
         self._failed = False
         self._begun = False
         self._linktype = linktype
@@ -174,7 +181,7 @@ class CaptureWriter:
         try:
             if not self._is_unchanged:
                 self.begin()
-            self._do(self._file.close)
+            self._do(self._file.close if self._name else self._file.flush)
         except OSError:
             if not has_failed:
                 raise

@@ -9,7 +9,7 @@ share options by sharing such a class. The help shows a group under the heading 
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import KW_ONLY, MISSING, dataclass, fields, is_dataclass
 from typing import TYPE_CHECKING, Annotated, Any, NamedTuple, get_args, get_origin, get_type_hints
 
@@ -56,10 +56,7 @@ class Option:
 
     def value_of(self, given: Any, kind: Any) -> Any:
         """Convert what the command line or the default gives to the type ``kind``. Raises ValueError or WrongUsage."""
-        if get_origin(kind) is list:
-            value = [self._item(each, kind) for each in given or ()]
-        else:
-            value = self._item(given, kind)
+        value = [self._item(each, kind) for each in given or ()] if is_repeatable(kind) else self._item(given, kind)
         return self.callback(value) if self.callback else value
 
     def _item(self, value: Any, kind: Any) -> Any:
@@ -78,6 +75,11 @@ class Option:
         if self.max is not None and not value <= self.max:
             raise WrongUsage(f"must be at most {self.max:,}, not {value}")
         return value
+
+
+def is_repeatable(kind: Any) -> bool:
+    """Return True if an option of this type collects its values. Of any other option, the last value wins."""
+    return get_origin(kind) in (list, Sequence)
 
 
 class Argument(NamedTuple):
@@ -192,7 +194,7 @@ def words_of(group: Any, names: Iterable[str]) -> list[str]:
     words: list[str] = []
     for name in names:
         option, value = options.get(name), getattr(group, name, None)
-        if option and value != option.default and isinstance(option.declared, Option):
+        if option and value not in (option.default, []) and isinstance(option.declared, Option):
             usage = option.declared.names[-1]
             for item in value if isinstance(value, list) else [value]:
                 words += [usage] if item is True else [usage, str(item)]

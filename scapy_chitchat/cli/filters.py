@@ -11,7 +11,7 @@ from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.capture.ends import End
 from scapy_chitchat.cli.options import MessageOptions, MessageSubjects, Period
 from scapy_chitchat.formatting.moments import TimeRange
-from scapy_chitchat.net.text import matches
+from scapy_chitchat.net.text import Patterns, matches
 from scapy_chitchat.records.base import JsonObject
 from scapy_chitchat.records.classes import KeyValueOp, NodeOp, Syn
 from scapy_chitchat.records.sections import delta_of, digest_of
@@ -77,7 +77,7 @@ class Selection:
         """Read the digest of a message to learn the addresses of the nodes that ``--from`` and ``--to`` name."""
         message = captured.message
         for end in (self.sender, self.receiver):
-            if not end.pattern:
+            if not end.patterns:
                 continue
             if message is None:  # a message that nodes refuse may have been read in part
                 entries = captured.values().get("digest", ())
@@ -114,7 +114,7 @@ def _node_ids(_: MessageOptions, captured: CapturedMessage) -> Iterator[str]:
     yield from (op.node_id for op in delta_of(captured.message) if isinstance(op, NodeOp))
 
 
-def _key_values(captured: CapturedMessage, node: str = "") -> Iterator[KeyValueOp]:
+def _key_values(captured: CapturedMessage, node: Patterns = "") -> Iterator[KeyValueOp]:
     key_values = (op for op in delta_of(captured.message) if isinstance(op, KeyValueOp))
     return (op for op in key_values if not node or matches(node, op.node_id))
 
@@ -131,7 +131,7 @@ FILTERS = (
     PERIOD,  # must be first, to see every message: +10 counts from the first one
     Filter(
         ("cluster",),
-        lambda selection, _: selection.cluster_id == selection.options.cluster,
+        lambda selection, _: selection.cluster_id in selection.options.cluster,
         "cluster_ids",
         lambda _, captured: [captured.message.cluster_id] if isinstance(captured.message, Syn) else [],
     ),

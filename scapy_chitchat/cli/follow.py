@@ -30,22 +30,23 @@ class FollowOptions(FileOptions, Times, DetectorOptions):
     """The options of the command ``follow``."""
 
     PANEL: ClassVar[str] = FILTERS
-    node: Node = ""
-    cluster: ClusterId = ""
+    node: Node = ()
+    cluster: ClusterId = ()
     last: Annotated[int, Option("--last N", "Only the last N versions.", min=1, panel=OUTPUT)] = 1000
     json: Json = False
 
 
 def follow(key: Key, files: Files, options: FollowOptions) -> int:
     """Read the files and print when each node had each version of the key. Return the exit code."""
-    settings = options.settings(follow=(literal(key), literal(options.node or "*")), follow_limit=options.last + 1)
+    nodes = tuple(map(literal, options.node or ["*"]))
+    settings = options.settings(follow=(literal(key), nodes), follow_limit=options.last + 1)
     reader = EngineReader(files, options, settings)
     try:
         for _ in reader.events():
             pass
     except KeyboardInterrupt:
         complain("interrupted: this is the state at the last message that was read")
-    steps = [step for step in reader.cluster.followed() if not options.cluster or step.cluster_id == options.cluster]
+    steps = [step for step in reader.cluster.followed() if not options.cluster or step.cluster_id in options.cluster]
     for step in steps[-options.last :]:
         if options.json:
             sys.stdout.buffer.write(step.as_json() + b"\n")

@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import MISSING, replace
 from importlib import import_module
 from typing import Annotated, Any
@@ -172,7 +172,7 @@ def _typer_parameter(parameter: Parameter, *, hidden: bool = False) -> inspect.P
         parameter.name,
         inspect.Parameter.KEYWORD_ONLY,
         default=inspect.Parameter.empty if default is MISSING else default,
-        annotation=Annotated[parameter.kind, shown],
+        annotation=Annotated[list[str] if parameter.kind == Sequence[str] else parameter.kind, shown],
     )
 
 

@@ -78,8 +78,8 @@ def probe(
     target: Annotated[str, Argument("HOST:PORT", "Gossip address of the node; the default port is 7280.")],
     how: Asking,
     json: Json = False,
-    node: Node = "",
-    key: Key = "",
+    node: Node = (),
+    key: Key = (),
     limit: Annotated[
         int,
         Option(
@@ -119,7 +119,7 @@ def probe(
     return _report_missing(answer, [member for member in chosen if not member.complete])
 
 
-def _with_key(members: Sequence[ToldMember], pattern: str) -> list[ToldMember]:
+def _with_key(members: Sequence[ToldMember], pattern: Sequence[str]) -> list[ToldMember]:
     """Return the cluster members with keys that match ``pattern``, each with only these keys."""
     found = []
     for member in members:

@@ -20,7 +20,7 @@ from scapy_chitchat.cluster import ClusterState, Estimates, KeyValueState, NodeS
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.formatting.moments import Clock, TimeRange
 from scapy_chitchat.formatting.nodes import EARLIER, ViewsInWords, confidence, doubts, guesses, key_count, run_text
-from scapy_chitchat.net.text import matches, printable
+from scapy_chitchat.net.text import either, matches, printable
 from scapy_chitchat.records.identity import id_of
 
 _MOST_CLUSTERS = 20
@@ -42,7 +42,7 @@ class StateOptions(FileOptions, Subjects, Times, DetectorOptions):
             callback=check_moment,
         ),
     ] = ""
-    observer: Observer = ""
+    observer: Observer = ()
     keys: Annotated[bool, Option("--keys", "Also print keys and values.")] = False
     differences: Annotated[bool, Option("--differences", "Only what nodes disagree on.")] = False
     wide: Annotated[bool, Option("--wide", "Print all columns.")] = False
@@ -107,7 +107,7 @@ def _print_clusters(
 
 def _why_nothing(options: StateOptions) -> str:
     filters = {"cluster": options.cluster, "node": options.node, "key": options.key, "observer": options.observer}
-    given = [f"{name} {value!r}" for name, value in filters.items() if value]
+    given = [f"{name} {either(value)}" for name, value in filters.items() if value]
     return f"no match for {', '.join(given)}" if given else "these messages name no node"
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import sys
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from math import inf
 from typing import Annotated, ClassVar, get_args
@@ -26,6 +27,7 @@ from scapy_chitchat.cli.options import (
     Period,
     Subjects,
     check_names,
+    filter_option,
     moment_of,
 )
 from scapy_chitchat.cli.tables import table
@@ -58,8 +60,8 @@ class TimelineOptions(FileOptions, Subjects, Times, DetectorOptions, Period):
         list[str],
         Option("--kind KIND,...", f"Only these kinds: {', '.join(KINDS)}.", callback=check_names("kind", KINDS)),
     ] = field(default_factory=list)
-    observer: Observer = ""
-    not_key: Annotated[str, Option("--not-key KEY", "Hide events about this key; * and ? are wildcards.")] = ""
+    observer: Observer = ()
+    not_key: Annotated[Sequence[str], filter_option("--not-key KEY", "Hide events about this key")] = ()
     summary: Annotated[
         bool, Option("--summary", "Count events by kind and node instead of printing them.", panel=OUTPUT)
     ] = False
@@ -108,7 +110,7 @@ def _is_selected(event: Event, options: TimelineOptions) -> bool:
     observer = event.observer.node_id if event.observer else None
     return (
         (not options.kinds or event.event in options.kinds)
-        and (not options.cluster or event.cluster_id == options.cluster)
+        and (not options.cluster or event.cluster_id in options.cluster)
         and (not options.not_key or not matches(options.not_key, key))
         and (not options.node or matches(options.node, event.node_id))
         and (not options.observer or matches(options.observer, observer))

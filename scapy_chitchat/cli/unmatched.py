@@ -78,7 +78,7 @@ class Unmatched:
     def _hint(self, of: Filter) -> str:
         noun, values = of.noun, sorted(self.met.values.get(of.noun, ()))
         if "key" in of.fields and self._options.node:
-            noun = f"keys of {printable(self._options.node)}"
+            noun = f"keys of {printable(' or '.join(self._options.node))}"
         if not values:
             return f"there are no {noun} here"
         if of is PERIOD:

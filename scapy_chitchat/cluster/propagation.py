@@ -18,6 +18,7 @@ from scapy_chitchat.cluster.events import Json, Result, seconds
 from scapy_chitchat.cluster.history import Version
 from scapy_chitchat.cluster.liveness import SECOND
 from scapy_chitchat.cluster.settings import Settings
+from scapy_chitchat.net.text import each_of
 from scapy_chitchat.records.identity import ChitchatId
 
 if TYPE_CHECKING:
@@ -224,8 +225,9 @@ class Propagation:
         """
         if self._follow is None:
             return
-        key, node = self._follow
-        if not (fnmatchcase(version.key, key) and fnmatchcase(self._ids[subject].node_id, node)):
+        key, nodes = self._follow
+        node_id = self._ids[subject].node_id
+        if not (fnmatchcase(version.key, key) and any(fnmatchcase(node_id, node) for node in each_of(nodes))):
             return
         step = Step(
             cluster_id=self._cluster_id,

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Literal
 
 import msgspec
@@ -29,7 +30,7 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     """The ``dead_node_grace_period`` in seconds; None: estimated when a dead node leaves the digests."""
     rules: RulesName | None = None
     """How nodes treat a section; None: like 0.11.2 to 0.13, until a node shows that it has other rules."""
-    follow: tuple[str, str] | None = None
-    """The versions to follow: a pattern for their key and one for their node_id, as in ``fnmatch``."""
+    follow: tuple[str, str | Sequence[str]] | None = None
+    """The versions to follow: a pattern for their key, and one or several for their node_id, as in ``fnmatch``."""
     follow_limit: int = 1000
     """The number of followed versions that are remembered. If there are more, the oldest are dropped."""

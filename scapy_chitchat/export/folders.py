@@ -13,7 +13,7 @@ from pathlib import Path
 from urllib.parse import quote
 
 from scapy_chitchat.export.tables import TABLES
-from scapy_chitchat.net.files import UNFINISHED
+from scapy_chitchat.net.writing import UNFINISHED
 
 NULL = "__HIVE_DEFAULT_PARTITION__"
 """Stands for null in the name of a folder. Every reader of such folders knows it."""
@@ -74,6 +74,8 @@ def clear(folder: str) -> None:
     """Delete the tables below a folder, including unfinished files, and nothing else."""
     for table in TABLES:
         for hour in Path(folder, table).glob("cluster=*/hour=*"):
+            if not hour.is_dir():
+                continue
             for file in hour.iterdir():
                 if is_export_file(file.name):
                     file.unlink()

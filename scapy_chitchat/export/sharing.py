@@ -19,9 +19,10 @@ from scapy_chitchat.capture.datagrams import bundled, unbundled
 from scapy_chitchat.cluster import Cluster, Settings
 from scapy_chitchat.export.columns import Columns
 from scapy_chitchat.export.exporting import TableExporter
+from scapy_chitchat.export.folders import is_export_file
 from scapy_chitchat.export.writing import Writer
 from scapy_chitchat.jobs.workers import Worker, Workers
-from scapy_chitchat.net.files import UNFINISHED
+from scapy_chitchat.net.writing import UNFINISHED
 
 MOST_DATAGRAMS, MOST_BYTES = 2000, 1 << 20
 """The most datagrams that a worker is given at once, and the most bytes."""
@@ -122,7 +123,8 @@ class SharingExporter(TableExporter):
         self._event_workers.__exit__(kind, error, at)
         if error is not None:
             for path in Path(self._folder).glob(f"*/cluster=*/hour=*/_part-*{UNFINISHED}"):
-                path.unlink(missing_ok=True)
+                if is_export_file(path.name):
+                    path.unlink(missing_ok=True)
 
     def _add(self, message: CapturedMessage, cluster_id: str | None) -> None:
         self._datagrams.append(message.datagram)

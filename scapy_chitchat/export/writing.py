@@ -16,7 +16,7 @@ from scapy_chitchat.export.arrays import SCHEMAS
 from scapy_chitchat.export.columns import Columns, TableBatch
 from scapy_chitchat.export.folders import NOWHERE
 from scapy_chitchat.export.formats import FORMATS, TableFile
-from scapy_chitchat.net.files import UNFINISHED, naming
+from scapy_chitchat.net.writing import UNFINISHED, naming
 
 MOST_WAITING = 1 << 24
 """The most bytes of rows that wait in memory, so that a few large pieces are written instead of many small ones."""
@@ -55,6 +55,8 @@ class _File:
         if self._file is not None:
             with naming(self.path):
                 self._file.close()
+                with self._unfinished.open("r+b") as file:
+                    os.fsync(file.fileno())
             os.replace(self._unfinished, self.path)
 
     def abandon(self) -> None:

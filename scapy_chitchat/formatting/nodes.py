@@ -3,7 +3,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 
 from scapy_chitchat.cluster import ClusterState, Coverage, Estimates, NodeState, ObserverState, ReplicaState
 from scapy_chitchat.diagnosis.problem import names
@@ -85,11 +85,11 @@ def key_count(part: NodeState | ReplicaState) -> str:
 # --- what a capture does not show ---
 
 
-def lacks(coverage: Iterable[Coverage], cluster_id: str = "") -> Iterator[str]:
-    """Yield lines about the traffic that a capture lacks: of all clusters, or only of the one with ``cluster_id``."""
+def lacks(coverage: Iterable[Coverage], only: Container[str] = ()) -> Iterator[str]:
+    """Yield lines about the traffic that a capture lacks: of all clusters, or of the cluster_ids in ``only``."""
     clusters: dict[str, list[str]] = {}
     for part in coverage:
-        if cluster_id in ("", part.cluster_id):
+        if not only or part.cluster_id in only:
             clusters.setdefault(part.text, []).append(part.cluster_id)
     several = sum(map(len, clusters.values())) > 1
     for text, cluster_ids in clusters.items():

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from xml.etree import ElementTree
 
+from scapy_chitchat.fuzz.finding import minimize_command, repetitions
 from scapy_chitchat.fuzz.report import Report, ReportedFinding
 from scapy_chitchat.net.text import printable
 
@@ -33,7 +34,7 @@ def as_junit(report: Report) -> bytes:
     for name in passed:
         _case(suite, name, "no finding")
     for finding in report.findings:
-        _add_finding(suite, finding)
+        _add_finding(suite, finding, has_command=bool(report.spawn))
     if report.trouble:
         case = _case(suite, "target", "answers")
         ElementTree.SubElement(case, "error", {"message": printable(report.trouble)})
@@ -46,7 +47,7 @@ def _case(suite: ElementTree.Element, strategy: str, name: str) -> ElementTree.E
     return ElementTree.SubElement(suite, "testcase", {"classname": f"fuzz.{strategy}", "name": name})
 
 
-def _add_finding(suite: ElementTree.Element, finding: ReportedFinding) -> None:
+def _add_finding(suite: ElementTree.Element, finding: ReportedFinding, *, has_command: bool) -> None:
     case = _case(suite, finding.strategy, printable(finding.group))
     symptom = printable(finding.symptom)
     if not finding.fails:
@@ -54,9 +55,10 @@ def _add_finding(suite: ElementTree.Element, finding: ReportedFinding) -> None:
         ElementTree.SubElement(case, "skipped", {"message": f"{why}: {symptom}"})
         return
     failure = ElementTree.SubElement(case, "failure", {"type": finding.kind, "message": symptom})
-    failure.text = (
-        f"reproduced {finding.reproduced} of {finding.tries}, {finding.messages} messages of {finding.bytes} bytes\n"
-        f"scapy-chitchat fuzz reproduce --trust {printable(finding.folder)}"
-    )
+    tried = repetitions(finding.reproduced, finding.tries, has_command=has_command)
+    command = f"scapy-chitchat fuzz reproduce --trust {printable(finding.folder)}"
+    if finding.unconfirmed:
+        command = printable(minimize_command(finding.folder, has_command=has_command))
+    failure.text = f"{tried}, {finding.messages} messages of {finding.bytes} bytes\n{command}"
     if finding.stderr:
         ElementTree.SubElement(case, "system-err").text = "\n".join(map(printable, finding.stderr.splitlines()))

@@ -60,6 +60,8 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
     stderr: str = ""
     unfinished: bool = False
     """True if the time for reducing the case ran out."""
+    unconfirmed: bool = False
+    """True if the case was not tried on a fresh node. The finding counts all the same."""
 
     @classmethod
     def of(cls, finding: CampaignFinding) -> ReportedFinding:
@@ -87,6 +89,7 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
             line=source.line,
             stderr=finding.stderr[-MOST_STDERR:],
             unfinished=finding.unfinished,
+            unconfirmed=not finding.tries,
         )
 
 

@@ -60,6 +60,8 @@ def _result(finding: ReportedFinding, rule: int) -> JsonObject:
     where = f"{finding.crate} {finding.crate_version}".strip()
     what = f"{printable(finding.symptom)}{f', in {where}' if where else ''}"
     how = f"Found by strategy {finding.strategy}; the case is in {printable(finding.folder)}."
+    if finding.unconfirmed:
+        how += " It is unconfirmed: fuzz minimize tries it on a fresh node."
     result: JsonObject = {
         "ruleId": finding.kind,
         "ruleIndex": rule,

@@ -6,12 +6,16 @@ from __future__ import annotations
 import os
 import socket
 import struct
+from contextlib import suppress
 
-_SIOCGIFHWADDR, _SIOCGIFMTU = 0x8927, 0x8921
+_SIOCGIFFLAGS, _SIOCGIFHWADDR, _SIOCGIFMTU = 0x8913, 0x8927, 0x8921
+_IFF_RUNNING = 0x40
 _REQUEST = struct.Struct("@16s24x")
 
 ETHERNET_HARDWARE, LOOPBACK_HARDWARE = 1, 772
 """Results of ``hardware``."""
+BARE_HARDWARE = (512, 519, 65534)
+"""The results for interfaces whose frames begin with the IP header: PPP, raw IP, and tun or WireGuard."""
 
 
 def hardware(name: str) -> int:
@@ -24,6 +28,23 @@ def mtu(name: str) -> int:
     """Return the size in bytes of the largest packet on a network interface. Raises OSError if it does not exist."""
     size: int = struct.unpack_from("@i", _ask_kernel(name, _SIOCGIFMTU), 16)[0]
     return size
+
+
+def mac(name: str) -> bytes:
+    """Return the address of an Ethernet interface. Raises OSError if it does not exist."""
+    return _ask_kernel(name, _SIOCGIFHWADDR)[18:24]
+
+
+def is_running(name: str) -> bool:
+    """Return True if a network interface is up and has a carrier. Raises OSError if it does not exist."""
+    return bool(struct.unpack_from("@H", _ask_kernel(name, _SIOCGIFFLAGS), 16)[0] & _IFF_RUNNING)
+
+
+def neighbours() -> set[bytes]:
+    """Return the Ethernet addresses in the kernel's ARP table."""
+    with suppress(OSError), open("/proc/net/arp", errors="replace") as table:
+        return {bytes.fromhex(line.split()[3].replace(":", "")) for line in list(table)[1:]} - {bytes(6)}
+    return set()
 
 
 def _ask_kernel(name: str, request: int) -> bytes:

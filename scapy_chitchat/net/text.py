@@ -5,8 +5,9 @@ from __future__ import annotations
 
 import codecs
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from fnmatch import fnmatchcase
+from typing import TypeAlias
 
 _escape = codecs.lookup("unicode_escape").encode
 """Looked up at import: a codec is a module, which the process may not be allowed to read after it gave up root."""
@@ -100,6 +101,24 @@ def literal(pattern: str) -> str:
     return pattern.replace("[", "[[]")
 
 
-def matches(pattern: str, value: str | None) -> bool:
+Patterns: TypeAlias = str | Sequence[str]
+"""One pattern, or several of which any may match."""
+
+
+def each_of(patterns: Patterns) -> Sequence[str]:
+    """Return patterns as a sequence. An empty text stands for no pattern."""
+    return ((patterns,) if patterns else ()) if isinstance(patterns, str) else patterns
+
+
+def matches(patterns: Patterns, value: str | None) -> bool:
     """Return True if a value is not None and matches a pattern, in which only ``*`` and ``?`` are wildcards."""
-    return value is not None and fnmatchcase(value, literal(pattern))
+    if value is not None:
+        for pattern in (patterns,) if isinstance(patterns, str) else patterns:
+            if fnmatchcase(value, literal(pattern)):
+                return True
+    return False
+
+
+def either(values: Iterable[str]) -> str:
+    """Return the values of an option that was given once or more, as in ``'a' or 'b'``."""
+    return " or ".join(map(repr, values))

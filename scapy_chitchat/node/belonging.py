@@ -21,21 +21,20 @@ TRIES, TIMEOUT = 4, 0.5
 """How often a node is asked, and how many seconds it has for each answer."""
 
 
-def belongs_to(address: Address, cluster_id: str) -> bool | None:
-    """Return whether the node at ``address`` is in this cluster, or None if it does not answer.
+def answer_to(address: Address, cluster_id: str, tries: int = TRIES) -> bytes | None:
+    """Return the SynAck or BadCluster with which a node answers a Syn of this cluster; None if it does not answer.
 
     The Syn names no member, so nothing changes on the node except its own heartbeat.
     """
 
-    def answer(data: bytes, sender: Address) -> MessageType | None:
-        kind = type_of(data)
-        return kind if kind in ANSWERED_BY[MessageType.Syn] else None
+    def answer(data: bytes, sender: Address) -> bytes | None:
+        return data if type_of(data) in ANSWERED_BY[MessageType.Syn] else None
 
     with Line(address) as line:
-        for version in islice(cycle(VERSIONS), TRIES):
+        for version in islice(cycle(VERSIONS), tries):
             try:
-                if (kind := ask(line, syn(version, cluster_id), TIMEOUT, answer)) is not None:
-                    return kind is MessageType.SynAck
+                if data := ask(line, syn(version, cluster_id), TIMEOUT, answer):
+                    return data
             except ConnectionRefusedError:  # the node may be starting
                 time.sleep(TIMEOUT)
     return None
@@ -53,6 +52,8 @@ class ClusterGuard:
         """The clusters to which the node has answered BadCluster."""
         self.is_silent = False
         """True if the node did not answer."""
+        self.last_answer: bytes | None = None
+        """The answer to the Syn that ``has_stopped`` has sent."""
         self._stated = stated
         self._is_no_node = False
 
@@ -65,18 +66,27 @@ class ClusterGuard:
         return cluster_id is not None and cluster_id == self.cluster_id
 
     def _ask(self, cluster_id: str) -> None:
-        belongs = belongs_to(self.address, cluster_id)
-        if belongs:
-            self.cluster_id = cluster_id
-        elif belongs is False:
-            self.others.add(cluster_id)
-        else:
+        answer = answer_to(self.address, cluster_id)
+        if answer is None and answer_to(self.address, _other_than(cluster_id), len(VERSIONS)) is None:
             self.is_silent = True
             # A node of another cluster answers each Syn that it reads. A stalled one has not read them.
             queue = queue_at(self.address) if is_here(str(self.address[0])) else None
-            self._is_no_node = queue is not None and not queue.waiting
+            self._is_no_node = queue is not None and not queue.waiting and not self.others
+            return
+        # A node that refuses another cluster but is silent to this one has a SynAck that fits no datagram (chitchat
+        # 0.9, lib.rs:140). It is asked again, because it may have just started or woken up.
+        answer = answer or answer_to(self.address, cluster_id)
+        if answer and type_of(answer) is MessageType.BadCluster:
+            self.others.add(cluster_id)
+        else:
+            self.cluster_id = cluster_id
 
     def has_stopped(self) -> bool:
         """Return True if the node does not answer now. It may leave a large SynAck out, but never a BadCluster."""
         own = self.cluster_id or ""
-        return all(belongs_to(self.address, cluster_id) is None for cluster_id in (own, f"not {own}"[:100]))
+        self.last_answer = answer_to(self.address, own)
+        return not (self.last_answer or answer_to(self.address, _other_than(own)))
+
+
+def _other_than(cluster_id: str) -> str:
+    return f"not {cluster_id}"[:100]

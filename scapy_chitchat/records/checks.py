@@ -15,13 +15,14 @@ from typing import Any, NamedTuple, SupportsBytes
 
 from scapy_chitchat.records.addresses import sort_key
 from scapy_chitchat.records.base import JsonObject
-from scapy_chitchat.records.classes import DeltaItem, Item, KeyValueOp, NodeDigest, NodeOp, SetMaxVersionOp
+from scapy_chitchat.records.classes import DeltaItem, Item, KeyValueOp, Message, NodeDigest, NodeOp, SetMaxVersionOp
 from scapy_chitchat.records.codec import (
     SHORT,
     Decoded,
     DecodeError,
     Stream,
     decode_whole,
+    encode,
     item_bytes,
     message_bytes,
     message_layer,
@@ -119,9 +120,12 @@ def finding(code: str, offset: int, detail: str = "", stream: str | None = None)
     return Finding(code, known.severity, offset, known.text, stream, detail)
 
 
-def findings(data: bytes | SupportsBytes, *, limit: int = STREAM_LIMIT) -> list[Finding]:
-    """Return the error for which a node refuses a message, or all warnings and notes. Arguments: as for ``decode``."""
-    layer = message_layer(data)
+def findings(data: bytes | SupportsBytes | Message, *, limit: int = STREAM_LIMIT) -> list[Finding]:
+    """Return the error for which a node refuses a message, or all warnings and notes.
+
+    ``data``: bytes, a Scapy packet or a record. ``limit``: as for ``decode``.
+    """
+    layer = encode(data) if isinstance(data, Message) else message_layer(data)
     data = message_bytes(layer)
     trouble = getattr(layer, "trouble", None) or getattr(getattr(layer, "payload", None), "trouble", None)
     if trouble and trouble.code in INCOMPLETE:

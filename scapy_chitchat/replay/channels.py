@@ -11,8 +11,7 @@ from functools import lru_cache
 
 from scapy_chitchat.capture import CapturedMessage, Datagram
 from scapy_chitchat.capture.writing import CaptureWriter
-from scapy_chitchat.net.addresses import join_address, split_address
-from scapy_chitchat.net.interfaces import LOOPBACK_HARDWARE, hardware, mtu
+from scapy_chitchat.net import interfaces
 from scapy_chitchat.net.packets import Endpoints, ip_packets
 from scapy_chitchat.net.queues import Queue, queue_at
 from scapy_chitchat.net.targets import is_here
@@ -188,23 +187,43 @@ class ToFile:
         self._writer.close()
 
 
-class ToInterface:
-    """Sends whole packets to an interface, in fragments if they are too large for its MTU.
+_BROADCAST = b"\xff" * 6
 
-    A packet gets the link layer's header that was captured. Only IPv4 packets on the loopback interface are sent
-    without this header, by a raw IP socket. Otherwise Linux would drop packets to 127.0.0.0/8, as if they came from
-    another machine (``route_localnet``).
+LINK_SECONDS = 1.5
+"""Seconds to wait for a link: Linux notes that one is up at most a second later (net/core/link_watch.c)."""
+
+
+class ToInterface:
+    """Sends whole packets to an interface, with its link layer, and in fragments if they are too large for its MTU.
+
+    On Ethernet, a packet keeps its captured header if that is addressed to a known neighbour of this machine. Any other
+    header may be for nobody, so the packet is broadcast. IPv4 packets on the loopback interface go through a raw IP
+    socket. Otherwise Linux would drop those to 127.0.0.0/8, as if they came from another machine (``route_localnet``).
     """
 
     def __init__(self, interface: str, wish: Rewriting) -> None:
         """``wish``: how to rewrite the packets' addresses. Raises OSError if the interface cannot send packets."""
         if not hasattr(socket, "AF_PACKET"):
             raise OSError("whole packets can be sent on Linux only")
-        self._mtu = mtu(interface)
+        self._name, self._mtu = interface, interfaces.mtu(interface)
+        kind = interfaces.hardware(interface)
+        self._neighbours: set[bytes] = set()
+        self._addresses = b""
+        """The start of a new Ethernet header; empty if the interface has no link layer."""
+        if kind == interfaces.ETHERNET_HARDWARE:
+            self._neighbours, self._addresses = interfaces.neighbours(), _BROADCAST + interfaces.mac(interface)
+        elif kind == interfaces.LOOPBACK_HARDWARE:
+            self._addresses = bytes(12)
+        elif kind not in interfaces.BARE_HARDWARE:
+            raise OSError(f"its link layer (ARP type {kind}) is neither Ethernet nor plain IP: use --to")
+        until = time.monotonic() + LINK_SECONDS
+        while not interfaces.is_running(interface):
+            if time.monotonic() > until:
+                raise OSError("the link is down, so nobody would receive the packets")
+            time.sleep(0.05)
         self._frames = socket.socket(socket.AF_PACKET, socket.SOCK_RAW)
-        self._frames.bind((interface, 0))
         self._packets: socket.socket | None = None
-        if is_loopback(interface):
+        if kind == interfaces.LOOPBACK_HARDWARE:
             self._packets = socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW)
             self._packets.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.encode())
         self._rewriting = wish
@@ -213,13 +232,17 @@ class ToInterface:
     def send(self, message: Outgoing) -> None:
         """Send one message to the interface, in one packet or in fragments."""
         ends = endpoints(message.datagram, self._rewriting)
+        ether_type = 0x86DD if ":" in ends.source else 0x0800
+        is_known = message.link[:6] in self._neighbours and ends.destination == message.datagram.destination
+        header = self._addresses and (message.link[:-2] if is_known else self._addresses) + ether_type.to_bytes(
+            2, "big"
+        )
         self._ident += 1
         for packet in ip_packets(ends, message.data, self._ident, self._mtu):
             if self._packets and ":" not in ends.source:
                 self._packets.sendto(packet, (ends.destination, 0))
             else:
-                ether_type = b"\x86\xdd" if ":" in ends.source else b"\x08\x00"
-                self._frames.send((message.link[:-2] or bytes(12)) + ether_type + packet)
+                self._frames.sendto(header + packet, (self._name, 0 if header else ether_type))
 
     def wait(self, seconds: float) -> None:
         """Sleep for ``seconds``."""
@@ -239,19 +262,19 @@ def guard_of_listeners(rewriting: Rewriting) -> Callable[[Datagram, str | None],
 
     @lru_cache(maxsize=4096)
     def guard_at(ip: str, port: int) -> ClusterGuard | None:
-        address = _mapped(ip, port, rewriting)
-        return ClusterGuard(address) if is_here(address[0]) and queue_at(address) else None
+        address = rewriting.endpoint(ip, port)
+        return ClusterGuard(address, rewriting.cluster_id) if is_here(address[0]) and queue_at(address) else None
 
     def allows(datagram: Datagram, cluster_id: str | None) -> bool:
         guard = guard_at(datagram.destination, datagram.destination_port)
-        return guard is None or guard.allows(cluster_id) or guard.is_silent
+        return guard is None or guard.allows(cluster_id)
 
     return allows
 
 
 def is_loopback(interface: str) -> bool:
     """Return True if packets on the interface stay on this machine. Raises OSError if there is no such interface."""
-    return hardware(interface) == LOOPBACK_HARDWARE
+    return interfaces.hardware(interface) == interfaces.LOOPBACK_HARDWARE
 
 
 def endpoints(datagram: Datagram, rewriting: Rewriting, target: Address | None = None) -> Endpoints:
@@ -259,15 +282,10 @@ def endpoints(datagram: Datagram, rewriting: Rewriting, target: Address | None =
 
     ``target``: the destination to use instead of the captured one.
     """
-    source = _mapped(datagram.source, datagram.source_port, rewriting)
-    destination = _mapped(datagram.destination, datagram.destination_port, rewriting)
+    source = rewriting.endpoint(datagram.source, datagram.source_port)
+    destination = rewriting.endpoint(datagram.destination, datagram.destination_port)
     if target is not None:
         destination = target[0], target[1]
     if (":" in source[0]) != (":" in destination[0]):
         source = ("::1" if ":" in destination[0] else "127.0.0.1", source[1])
     return Endpoints(*source, *destination)
-
-
-def _mapped(ip: str, port: int, rewriting: Rewriting) -> tuple[str, int]:
-    new_ip, new_port = split_address(rewriting.address(join_address(ip, port)))
-    return new_ip, port if new_port is None else new_port

@@ -9,6 +9,9 @@ from collections.abc import Iterator
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.text import counted, printable
 from scapy_chitchat.node.belonging import ClusterGuard
+from scapy_chitchat.records.codec import DecodeError, decode
+from scapy_chitchat.records.sections import digest_of
+from scapy_chitchat.replay.gaps import GapFinder
 from scapy_chitchat.replay.messages import NAMES_ELSEWHERE, NOT_ITS_CLUSTER, REFUSED, Messages, Tally
 
 _LOOPBACK_ADVICE = "the node would send gossip there; change the addresses with --to-loopback, or add --allow-remote"
@@ -48,6 +51,21 @@ def remarks(messages: Messages) -> Iterator[str]:
         yield f"skipped {counted(skipped, 'message')} {NAMES_ELSEWHERE}: {_LOOPBACK_ADVICE}"
 
 
+def ignored_deltas(gaps: GapFinder, guard: ClusterGuard) -> str:
+    """Return a line about the deltas that the node has ignored; empty if there are none. Call ``failures`` first."""
+    try:
+        digest = digest_of(decode(guard.last_answer)) if guard.last_answer else ()
+    except DecodeError:
+        digest = ()
+    if not (members := gaps.ignored(digest)):
+        return ""
+    names = ", ".join(map(printable, members[:3])) + (" …" if len(members) > 3 else "")
+    what = f"key updates of {counted(len(members), 'member')} ({names}), because earlier versions were not sent"
+    if digest:
+        return f"the node ignored {what}: add --fill-gaps"
+    return f"a node ignores {what}, unless it has them already: add --fill-gaps"
+
+
 def failures(messages: Messages, guard: ClusterGuard | None) -> Iterator[str]:
     """Yield why the replay has failed, and what to do. ``guard``: that of the node, which is asked once more."""
     tally = messages.tally
@@ -57,9 +75,11 @@ def failures(messages: Messages, guard: ClusterGuard | None) -> Iterator[str]:
         yield trouble
     if skipped := tally.skipped[NOT_ITS_CLUSTER]:
         why = "the captures do not show that they are of the node's cluster"
-        if guard and guard.is_silent:
+        if guard is None:
+            why = "the node that listens at their destination has not confirmed their cluster"
+        elif guard.is_silent:
             why = "the node did not say whether it is in their cluster"
-        elif guard and guard.others:
+        elif guard.others:
             why = f"the node is not in cluster {' or '.join(map(repr, sorted(guard.others)[:5]))}"
         yield (
             f"left out {counted(skipped, 'SynAck or Ack message')}: {why}. To send them, name the node's cluster "
@@ -75,7 +95,7 @@ def _why_nothing_was_sent(messages: Messages) -> str:
         return f"nothing to send, all messages were skipped: {_counts(skipped)}{advice}"
     if messages.senders and not any(map(messages.sender.means, messages.senders)):
         senders = ", ".join(printable(name) for name in sorted(messages.senders)[:20])
-        return f"{printable(messages.sender.pattern)} sent nothing in {names}; there are {senders}"
+        return f"{printable(', '.join(messages.sender.patterns))} sent nothing in {names}; there are {senders}"
     if captures.counters.datagrams > captures.counters.other:
         return f"nothing to send: no message in {names} passes the filters"
     return "" if captures.failed else captures.nothing_found(messages.filter.ports or ())

@@ -23,11 +23,9 @@ LARGEST_DECODED = 1024 * 1024
 """Bytes of a stream above which a hostile message is not decoded: that would take longer than the node needs."""
 
 
-def named_nodes(message: Message | None) -> set[ChitchatId]:
-    """Return the nodes in the digest and the delta of a message; an empty set for None."""
-    nodes = {id_of(entry) for entry in digest_of(message)}
-    nodes.update(id_of(item) for item in delta_of(message) if type(item) is NodeOp)
-    return nodes
+def named_nodes(message: Message | None) -> list[ChitchatId]:
+    """Return the nodes in the digest and the delta of a message, in their order there; an empty list for None."""
+    return [*map(id_of, digest_of(message)), *(id_of(item) for item in delta_of(message) if type(item) is NodeOp)]
 
 
 def any_elsewhere(nodes: Iterable[ChitchatId], reader_address: str = "") -> bool:

@@ -24,7 +24,7 @@ from scapy_chitchat.net.addresses import address_bytes, address_text, join_addre
 from scapy_chitchat.records.addresses import sort_key
 from scapy_chitchat.records.classes import DeltaItem, Message, NodeDigest, NodeOp
 from scapy_chitchat.records.codec import encode
-from scapy_chitchat.records.identity import ChitchatId, id_of
+from scapy_chitchat.records.identity import ChitchatId, Identified, id_of
 from scapy_chitchat.records.sections import identified, joined, sections
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
 
@@ -83,6 +83,11 @@ class Rewriting:
         _, port = split_address(old)
         new_ip, new_port = split_address(new)
         return join_address(new_ip, port or 0 if new_port is None else new_port)
+
+    def endpoint(self, ip: str, port: int) -> tuple[str, int]:
+        """Return the IP address and port that replace those of a packet's sender or receiver."""
+        new_ip, new_port = split_address(self.address(join_address(ip, port)))
+        return new_ip, port if new_port is None else new_port
 
     @property
     def differs_by_pass(self) -> bool:
@@ -146,7 +151,7 @@ class Reader:
     def __init__(self) -> None:
         self._held: dict[ChitchatId, tuple[int, int]] = {}
 
-    def read_digest(self, digest: Iterable[NodeDigest]) -> None:
+    def read_digest(self, digest: Iterable[Identified]) -> None:
         """Remember that the receiver now knows the nodes in this digest. It ignores sections about other nodes."""
         for entry in digest:
             self._held.setdefault(id_of(entry), (0, 0))

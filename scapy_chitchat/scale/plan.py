@@ -8,6 +8,7 @@ goes from part to part.
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait
@@ -19,6 +20,7 @@ from typing import NamedTuple, TypeAlias
 import msgspec
 
 from scapy_chitchat.net.files import Format
+from scapy_chitchat.net.writing import UNFINISHED
 from scapy_chitchat.scale.parts import CapturePlace
 from scapy_chitchat.scale.steps import (
     CORRECTIONS,
@@ -39,6 +41,8 @@ ACTIONS = (export_events, walk, export_messages)
 _EVENTS, _WALK, _MESSAGES = range(3)
 _NOTES = ("events", "walk", "rows")
 """The names of the notes that these functions leave."""
+_ANY_NOTE = rf"(work|{CORRECTIONS}|({'|'.join(_NOTES)}|place|engine)-\d{{6,}})"
+_NOTE_NAME = re.compile(rf"{_ANY_NOTE}|_{_ANY_NOTE}-\w+{re.escape(UNFINISHED)}")
 
 Step: TypeAlias = "tuple[int, int]"
 """The number of one of ACTIONS, and the number of the part."""
@@ -99,12 +103,10 @@ class ExportPlan:
         """True if an earlier version began this export, and nothing of it can be kept."""
         if anew or self.is_started_over:
             self._store.clear()
-            self._store.remove(NOTES)
+            self._remove_notes()
         elif self.is_carried_over:
             self._store.clear(["events"])
-            for name in self._store.names(NOTES):
-                if not name.startswith("rows-"):
-                    self._store.remove(f"{NOTES}/{name}")
+            self._remove_notes(keep_rows=True)
         elif noted and noted != own:
             raise NotOurs("an export of other captures, or with other options, is unfinished there")
         elif not noted and self._store.names(""):
@@ -157,7 +159,7 @@ class ExportPlan:
         files: Counter[str] = Counter()
         rows: Counter[str] = Counter()
         for name in self._store.names(NOTES):
-            if name.startswith(("events-", "rows-")):
+            if name.startswith(("events-", "rows-")) and _NOTE_NAME.fullmatch(name):
                 sizes = msgspec.json.decode(self._store.read(f"{NOTES}/{name}"), type=TableSizes)
                 for table, (file_count, row_count) in sizes.items():
                     files[table] += file_count
@@ -170,5 +172,12 @@ class ExportPlan:
             with local_writer(self._store, self._work.kind) as writer:
                 writer.fill([table for table in self._work.tables if not files[table]])
             files += writer.files
-        self._store.remove(NOTES)
+        self._remove_notes()
         return ExportOutcome(place, files, rows, corrections)
+
+    def _remove_notes(self, *, keep_rows: bool = False) -> None:
+        """Delete the notes, and no other file in their folder. ``keep_rows``: keep those about tables of messages."""
+        for name in filter(_NOTE_NAME.fullmatch, self._store.names(NOTES)):
+            if not (keep_rows and name.startswith("rows-")):
+                self._store.remove(f"{NOTES}/{name}")
+        self._store.remove_if_empty(NOTES)

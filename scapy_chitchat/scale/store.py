@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import tempfile
 from collections.abc import Iterable
 from contextlib import suppress
@@ -14,7 +15,7 @@ from fsspec.core import url_to_fs
 
 from scapy_chitchat.export.folders import is_export_file
 from scapy_chitchat.export.tables import TABLES
-from scapy_chitchat.net.files import whole_file
+from scapy_chitchat.net.writing import whole_file
 
 
 class Store:
@@ -47,8 +48,8 @@ class Store:
             self._files.put_file(os.fspath(path), self._path(name))
             return
         target.parent.mkdir(parents=True, exist_ok=True)
-        with whole_file(target) as unfinished:
-            self._files.put_file(os.fspath(path), unfinished)
+        with open(path, "rb") as source, whole_file(target) as file:
+            shutil.copyfileobj(source, file)
 
     def names(self, folder: str) -> set[str]:
         """Return the names of the files in a folder below the shared one; an empty set if there is no such folder."""
@@ -67,6 +68,12 @@ class Store:
                     self._files.rm_file(path)
 
     def remove(self, name: str) -> None:
-        """Delete a file or a folder of the shared folder, if it exists."""
+        """Delete a file of the shared folder, if it exists."""
         with suppress(FileNotFoundError):
-            self._files.rm(self._path(name), recursive=True)
+            self._files.rm_file(self._path(name))
+
+    def remove_if_empty(self, folder: str) -> None:
+        """Delete a folder below the shared one if it has no files. A bucket has no empty folders."""
+        if self._is_local:
+            with suppress(OSError):
+                os.rmdir(self._path(folder))

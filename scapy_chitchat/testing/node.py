@@ -105,8 +105,7 @@ class NodeUnderTest:
 
 def _describe(finding: CampaignFinding) -> str:
     what = f"{finding.symptom}, at {finding.group}" if finding.group != finding.symptom else finding.title
-    tried = f"reproduced {finding.reproduced} of {finding.tries}"
-    return printable(f"{what}: {tried}, {len(finding.messages)} messages in {finding.folder}")
+    return printable(f"{what}: {finding.repetitions}, {len(finding.messages)} messages in {finding.folder}")
 
 
 def _as_case(messages: CaseMessages | bytes) -> Case:

@@ -1,54 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The pytest plugin with the fixture ``chitchat_node``.
+"""The pytest plugin under its name in the package, for ``pytest -p`` where plugins are not loaded automatically."""
 
-Every pytest loads it if this package is installed, so everything else is only imported when the fixture is used.
-"""
+from pytest_scapy_chitchat import pytest_addoption, pytest_configure
 
-from __future__ import annotations
-
-from collections.abc import Iterator
-from pathlib import Path
-from typing import TYPE_CHECKING
-
-import pytest
-
-if TYPE_CHECKING:
-    from scapy_chitchat.testing.node import NodeUnderTest
-
-NAME = "chitchat_node"
-"""The name of the fixture, the marker and the ini option."""
-
-
-def pytest_addoption(parser: pytest.Parser) -> None:
-    """Add the options that start the node and name the folder for findings."""
-    group = parser.getgroup("chitchat", "nodes of chitchat under test")
-    command_help = "Command that starts the node of the fixture chitchat_node; {listen} stands for the node's address."
-    group.addoption("--chitchat-node", metavar="COMMAND", help=command_help)
-    group.addoption("--chitchat-findings", metavar="FOLDER", default="findings", help="Folder to write findings to.")
-    parser.addini(NAME, command_help)
-
-
-def pytest_configure(config: pytest.Config) -> None:
-    """Register the marker ``chitchat_node``, which names the command that starts the node of a test."""
-    config.addinivalue_line("markers", f"{NAME}(command): the command that starts the node of the fixture {NAME}")
-
-
-@pytest.fixture
-def chitchat_node(request: pytest.FixtureRequest) -> Iterator[NodeUnderTest]:
-    """Start a fresh node for a test: by the command of the marker, of --chitchat-node, or of the ini file."""
-    from scapy_chitchat.fuzz.process import TargetDownError
-    from scapy_chitchat.testing.node import NodeUnderTest
-
-    marker = request.node.get_closest_marker(NAME)
-    config = request.config
-    command = marker.args[0] if marker else config.getoption("--chitchat-node") or config.getini(NAME)
-    if not command:
-        pytest.fail(
-            "no node to test: give the command that starts it with --chitchat-node or in the ini file", pytrace=False
-        )
-    try:
-        node = NodeUnderTest(command, findings=Path(config.getoption("--chitchat-findings")))
-    except (TargetDownError, ValueError) as error:
-        pytest.fail(str(error), pytrace=False)
-    with node:
-        yield node
+__all__ = ["pytest_addoption", "pytest_configure"]

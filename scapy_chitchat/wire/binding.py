@@ -1,15 +1,15 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Make the layers known to Scapy: by UDP port, in ``explore()``, and as an extension. An import binds the usual ports.
+"""Make the layers known to Scapy: by UDP port, in ``explore()``, and as an extension.
 
-This is not in layers.py, because Scapy's UDP loads most of Scapy, which takes time.
+This module must not import Scapy's UDP layer when it is imported itself: see late_binding.py.
 """
 
 from __future__ import annotations
 
+from functools import cache
 from pathlib import Path
 
 from scapy.config import ScapyExt, conf
-from scapy.layers.inet import UDP
 from scapy.packet import Packet, bind_bottom_up, bind_layers
 
 from scapy_chitchat.wire.layers import Chitchat
@@ -18,11 +18,25 @@ from scapy_chitchat.wire.protocol import UDP_PORTS
 
 def bind(*ports: int) -> None:
     """Dissect UDP datagrams from or to the port numbers ``ports`` as chitchat. Raises ValueError for an invalid one."""
+    from scapy.layers.inet import UDP
+
     for port in ports:
         if port not in range(1, 65536):
             raise ValueError(f"{port!r} is no UDP port")
-        bind_bottom_up(UDP, Chitchat, sport=port)
-        bind_bottom_up(UDP, Chitchat, dport=port)
+        _bind_port(UDP, port)
+
+
+def _bind_port(udp: type[Packet], port: int) -> None:
+    bind_bottom_up(udp, Chitchat, sport=port)
+    bind_bottom_up(udp, Chitchat, dport=port)
+
+
+@cache
+def bind_usual_ports(udp: type[Packet]) -> None:
+    """Bind the layers to ``udp``, Scapy's UDP layer, on the usual ports. Further calls do nothing."""
+    for port in UDP_PORTS:
+        _bind_port(udp, port)
+    bind_layers(udp, Chitchat, sport=UDP_PORTS[0], dport=UDP_PORTS[0])
 
 
 def register(ext: ScapyExt) -> None:
@@ -47,7 +61,5 @@ def _make_known() -> list[type[Packet]]:
     return [layer for layers in own for layer in layers if "_name" in vars(layer)]  # the others are bases
 
 
-bind(*UDP_PORTS)
-bind_layers(UDP, Chitchat, sport=UDP_PORTS[0], dport=UDP_PORTS[0])
 LAYERS = _make_known()
 """The layers that ``explore("chitchat")`` lists."""

@@ -25,6 +25,9 @@ _EDGES = (2**16, 2**32, 2**63 - 1, 2**63, MAX_U64 - 1, MAX_U64)
 _DISCARD_PORT = 9
 _IDENTITY = ("node_id", "generation_id", "ip", "port")
 
+LIST_EDITS = ("append", "clear", "extend", "insert", "pop", "remove", "reverse", "sort")
+"""The named methods that change a list."""
+
 
 class Unset(list[Any]):
     """The empty list of a field that the user has not set. ``fuzz()`` replaces it, unless items were appended."""
@@ -42,6 +45,14 @@ class RandItems(VolatileValue[list[Packet]]):
 
     def __iter__(self) -> Iterator[Packet]:
         return iter(())  # a second fuzz() looks for items to change
+
+    def __getattr__(self, attr: str) -> Any:
+        if attr in LIST_EDITS:  # Scapy would edit one random list, and throw that away
+            raise AttributeError(
+                f"cannot {attr}: fuzz() makes this list anew for each message. Assign a list, fill it before fuzz(), "
+                "or edit one message: next(iter(packet))"
+            )
+        return super().__getattr__(attr)
 
     def _command_args(self) -> str:
         layers = ", ".join(layer.__name__ for layer in self.layers)

@@ -2,53 +2,69 @@
 """Binds the layers as soon as Scapy has its UDP layer, without importing Scapy.
 
 An import of this package must bind them, as that of any Scapy module does. But loading Scapy takes longer than reading
-most captures, and pytest imports the package in every run. So if Scapy comes later, a finder waits for it.
+most captures. So if Scapy comes later, a finder waits for it.
+
+The finder runs while its thread holds the import lock of Scapy's UDP module. It must therefore import nothing that
+imports that module, or it would deadlock with another thread.
 """
 
 from __future__ import annotations
 
 import sys
-from collections.abc import Sequence
+import threading
 from importlib import import_module
 from importlib.machinery import ModuleSpec
-from types import ModuleType
-from typing import TYPE_CHECKING, Any, cast
-
-if TYPE_CHECKING:
-    from importlib.abc import Loader
+from importlib.util import find_spec
+from typing import Any
 
 _UDP_MODULE, _BINDING = "scapy.layers.inet", "scapy_chitchat.wire.binding"
 
 
+def bind_now() -> None:
+    """Import Scapy's UDP layer and bind the layers to the usual ports, unless that has been done."""
+    udp = import_module(_UDP_MODULE).UDP
+    import_module(_BINDING).bind_usual_ports(udp)
+
+
 def bind_with_scapy() -> None:
     """Bind the layers now if Scapy's UDP layer is loaded, and otherwise right after it has been loaded."""
-    if hasattr(sys.modules.get(_UDP_MODULE), "UDP"):
-        import_module(_BINDING)
-    else:
-        sys.meta_path.insert(0, _AfterImport())
+    if _UDP_MODULE in sys.modules:
+        bind_now()
+    else:  # it stays there: removing a finder makes an import in another thread skip the next one
+        sys.meta_path.insert(0, _Finder())
 
 
-class _AfterImport:
-    """A finder and loader that lets Scapy's own loader do the work, and then binds the layers."""
+class _Finder(threading.local):
+    """Lets the other finders find Scapy's UDP module, and wraps its loader."""
 
-    _loader: Any = None
+    _is_searching = False
+    """True while this thread asks the other finders, which may ask this one again."""
 
-    def find_spec(self, name: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
-        """Return the spec of Scapy's UDP module with this object as its loader; None for all other modules."""
-        if name != _UDP_MODULE:
+    def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
+        """Return the spec of Scapy's UDP module with a loader that binds; None for all other modules."""
+        if name != _UDP_MODULE or self._is_searching or name in sys.modules:
             return None
-        others = (finder for finder in sys.meta_path if not isinstance(finder, _AfterImport))
-        spec = next(filter(None, (finder.find_spec(name, path, target) for finder in others)), None)
+        self._is_searching = True
+        try:
+            spec: Any = find_spec(name)
+        finally:
+            self._is_searching = False
         if spec:
-            self._loader, spec.loader = spec.loader, cast("Loader", self)
-        return spec
+            spec.loader = _Loader(spec.loader)
+        return spec  # type: ignore[no-any-return]
 
-    def create_module(self, spec: ModuleSpec) -> None:
-        """Let Python create the module as usual."""
+
+class _Loader:
+    """Stands for the loader of Scapy's UDP module, and binds the layers after that has run the module."""
+
+    def __init__(self, loader: Any) -> None:
+        self._loader = loader
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._loader, name)
 
     def exec_module(self, module: Any) -> None:
-        """Run Scapy's module, remove all traces of this object, and bind the layers."""
+        """Run Scapy's module with its own loader, and bind the layers."""
         module.__loader__ = module.__spec__.loader = self._loader
         self._loader.exec_module(module)
-        sys.meta_path.remove(self)
-        import_module(_BINDING)
+        import_module(_BINDING).bind_usual_ports(module.UDP)

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from typing import Any
 
 from msgspec import Struct, structs
@@ -14,12 +15,13 @@ from scapy.packet import Packet
 
 from scapy_chitchat.net.addresses import split_address
 from scapy_chitchat.wire.conditions import ABSENT, OnlyIf, inner, is_in
+from scapy_chitchat.wire.edits import KeptBlocks, both_edited
 from scapy_chitchat.wire.errors import BreakOff
 from scapy_chitchat.wire.fast import ListReader
 from scapy_chitchat.wire.fields import BYTES, AddressField, PackedField, TagField
 from scapy_chitchat.wire.fuzzing import RandItems, Unset
 from scapy_chitchat.wire.items import StuckError
-from scapy_chitchat.wire.packet import WirePacket, adopt, blank, malformed
+from scapy_chitchat.wire.packet import UNFIT, WirePacket, adopt, blank, malformed
 from scapy_chitchat.wire.stream import UnpackerMissing, UnpackError, block_bytes
 
 conf.contribs.setdefault("chitchat", {}).setdefault("max_items", 5000)
@@ -54,6 +56,13 @@ def _other_bytes(item: Any) -> bytes:
         advice = "; to add a record, use += instead of append" if isinstance(item, Struct) else ""
         raise ValueError(f"{item!r} is no packet{advice}")
     return bytes(item)
+
+
+def _is_edited(blocks: KeptBlocks) -> bool:
+    try:
+        return items_bytes(blocks) != blocks.wire
+    except UNFIT:
+        return True
 
 
 def _room(pkt: Packet) -> int:
@@ -118,7 +127,8 @@ class BlocksField(Field[Any, bytes]):
 
     def getfield(self, pkt: WirePacket, s: bytes) -> tuple[bytes, list[Packet]]:  # type: ignore[override]
         """Return the bytes after the blocks, and the blocks. Store their data in ``pkt.as_read`` for the ItemsField."""
-        blocks: list[Packet] = []
+        blocks = KeptBlocks()
+        blocks.wire = s  # after an error, a Malformed packet has the rest
         stream = bytearray()
         pkt.fields[self.name] = blocks
         pkt.as_read[self.name] = blocks, stream  # type: ignore[index]
@@ -128,6 +138,7 @@ class BlocksField(Field[Any, bytes]):
             _check_room(pkt, self.name, left)
             s = _read_packet(pkt, self.block, s, pkt.reading, blocks)
             if self.last.holds(blocks[-1].type):
+                blocks.wire = blocks.wire[: len(blocks.wire) - len(s)]
                 return s, blocks
             is_whole = is_whole and self._add(pkt, blocks[-1], stream, left)
 
@@ -156,6 +167,38 @@ class BlocksField(Field[Any, bytes]):
 
     def measure(self, pkt: Packet) -> bytes:
         return items_bytes(pkt.getfieldval(self.holds))
+
+    def kept(self, pkt: WirePacket) -> list[Packet]:
+        """Return the blocks of a dissected packet for the user, who may edit them. They follow edits of the items."""
+        stream = self.measure(pkt)
+        blocks, before = (pkt.as_read or {}).get(self.name, (None, None))
+        if type(blocks) is KeptBlocks and (stream == before or _is_edited(blocks)):
+            return blocks
+        if blocks is not None:
+            blocks.retire(pkt)
+        made = KeptBlocks(adopt(pkt, self.make(stream)))
+        made.wire = items_bytes(made)
+        pkt.as_read = {**(pkt.as_read or {}), self.name: (made, stream)}  # clones share the old dictionary
+        return made
+
+    def to_send(self, pkt: WirePacket) -> list[Packet] | None:
+        """Return the blocks of a dissected packet; None to make new ones. Raises UnbuildableError to lose no edit."""
+        blocks, before = (pkt.as_read or {}).get(self.name, (None, None))
+        if blocks is None:
+            return None
+        with suppress(*UNFIT):  # making new blocks then names the wrong value
+            if self.measure(pkt) == before:
+                return blocks  # type: ignore[no-any-return]
+        if _is_edited(blocks):
+            raise both_edited(pkt, self.name, self.holds)
+        return None
+
+    def do_copy(self, x: Any) -> Any:
+        copied = super().do_copy(x)
+        if isinstance(x, KeptBlocks):
+            copied = KeptBlocks(copied)
+            copied.wire = x.wire
+        return copied
 
     def i2m(self, pkt: Packet, x: Any) -> Any:  # type: ignore[override]
         return self.make(self.measure(pkt)) if x is None else x

@@ -7,6 +7,7 @@ also keeps the length that was read when a user edits the string. Here, a packet
 - ``fields`` has the values that were set or read, except for computed ones: lengths, counts, IP versions and blocks.
 - ``as_read`` has computed values as they were read: blocks, and lengths that are wrong. Each is kept with the value
   that it measures, and counts until that value changes. It is None if the packet was not dissected.
+- ``guards`` has what edits.py checks before a build.
 
 ``blank`` makes the items of lists, of which there can be thousands, without ``Packet.__init__``. Each slot that it does
 not set gets its first value when it is first used.
@@ -26,6 +27,7 @@ from scapy.packet import NoPayload, Packet
 from scapy.volatile import VolatileValue
 
 from scapy_chitchat.wire.conditions import ABSENT, BareField, OnlyIf, inner, is_in
+from scapy_chitchat.wire.edits import Guard, KeptBlocks, guard_of_blocks, is_blocks
 from scapy_chitchat.wire.errors import BreakOff, UnbuildableError
 from scapy_chitchat.wire.fields import ODD_SHARE, NoteField, TagField, measured_by
 from scapy_chitchat.wire.fuzzing import Unset, introduce
@@ -36,7 +38,7 @@ if TYPE_CHECKING:
     from typing_extensions import Self
 
 PICKLED = (
-    "fields", "default_fields", "overloaded_fields", "as_read", "explicit", "trouble",
+    "fields", "default_fields", "overloaded_fields", "as_read", "explicit", "trouble", "guards",
     "time", "sent_time", "direction", "sniffed_on", "wirelen", "comments",
 )  # fmt: skip
 """The slots that are pickled, besides the layers around the packet."""
@@ -48,7 +50,7 @@ UNFIT = (ValueError, TypeError, AttributeError, struct.error)
 class WirePacket(Packet):
     """The base of all chitchat layers. Its bytes are always built from its current values, also after a dissection."""
 
-    __slots__ = ["as_read", "reading", "trouble"]
+    __slots__ = ["as_read", "guards", "reading", "trouble"]
     fields_desc: ClassVar[list[AnyField]] = []
     field_docs: ClassVar[Mapping[str, str]] = {}
     """The meaning of each field in a sentence, by its name in packets and records."""
@@ -67,6 +69,8 @@ class WirePacket(Packet):
     """A function that quickly returns the bytes of an item of this layer, given its values."""
 
     as_read: dict[str, tuple[Any, Any]] | None
+    guards: tuple[Guard, ...]
+    """What is checked before the packet is built, so that no edit is lost."""
     reading: tuple[int, str | None]
     """During dissection: the offset of the end of the bytes, and the name of their stream (None: the message)."""
     trouble: BreakOff | None
@@ -79,7 +83,15 @@ class WirePacket(Packet):
     def __init__(self, _pkt: bytes = b"", **arguments: Any) -> None:
         object.__setattr__(self, "as_read", None)
         object.__setattr__(self, "trouble", None)
+        object.__setattr__(self, "guards", ())
         super().__init__(_pkt, **arguments)
+        if arguments and not _pkt and self.packetfields:
+            self._guard_blocks()
+
+    def _guard_blocks(self) -> None:
+        """Note that the blocks that are set now replace the items as they are now."""
+        others = (guard for guard in self.guards if guard.items is None)
+        self.guards = (*others, *(guard_of_blocks(self, name) for name in self.fields if is_blocks(self, name)))
 
     def __getattr__(self, attr: str) -> Any:
         value = self.fields.get(attr)
@@ -105,11 +117,23 @@ class WirePacket(Packet):
             return self.fieldtype[attr], self.getfieldval(attr)
         return super().getfield_and_val(attr)
 
+    def setfieldval(self, attr: str, val: Any) -> None:
+        super().setfieldval(attr, val)
+        field = self.fieldtype.get(attr)
+        if field is not None and (inner(field) is not field or is_blocks(self, attr)):
+            guards = [guard for guard in self.guards if guard.name != attr]
+            guards += [guard_of_blocks(self, attr)] if is_blocks(self, attr) else []
+            self.guards = (*guards,) if is_in(field, self) else (*guards, Guard(attr, None))
+
     def delfieldval(self, attr: str) -> None:
         """Reset the field ``attr`` to its default. A length, a count or blocks are then computed again."""
         if self.as_read:
+            if isinstance(blocks := self.as_read.get(attr, [None])[0], KeptBlocks):
+                blocks.retire(self)
             self.as_read = {name: kept for name, kept in self.as_read.items() if name != attr}
         super().delfieldval(attr)
+        if isinstance(self.default_fields.get(attr), Unset):  # all packets share the default
+            self.fields[attr] = Unset()
 
     def _computed(self, field: AnyField) -> Any:
         """Return the value of a length, a count or blocks; None if it is not on the wire or cannot be computed.
@@ -120,6 +144,8 @@ class WirePacket(Packet):
             return None
         bare = inner(field)
         try:
+            if self.as_read is not None and hasattr(bare, "kept"):
+                return bare.kept(self)
             if self.as_read and field.name in self.as_read:
                 value, measured = self.as_read[field.name]
                 if self._measured(bare) == measured:
@@ -129,9 +155,7 @@ class WirePacket(Packet):
             return None  # the data cannot be encoded, which is an error when the packet is built
 
     def _measured(self, field: BareField) -> object:
-        """Return the value from which a length, count or list of blocks is computed."""
-        if hasattr(field, "measure"):
-            return field.measure(self)
+        """Return the value from which a length or count is computed."""
         value = self.getfieldval(measured_by(field) or "")
         return len(value) if isinstance(value, list) else value
 
@@ -196,6 +220,8 @@ class WirePacket(Packet):
                 if isinstance(items, list):
                     items.append(malformed(stop, s[len(s) - stop.left :]))
         self._forget_computed(values, self.as_read)
+        if stop and self.packetfields:  # blocks may be ABSENT
+            self._guard_blocks()
         if stop and not isinstance(items, list):
             raise stop
         return b"" if stop else s
@@ -223,12 +249,17 @@ class WirePacket(Packet):
 
     def self_build(self) -> bytes:
         """Return the bytes of this layer. Raises UnbuildableError for a value that cannot be encoded."""
-        return b"".join(self._field_bytes(field) for field in self.fields_desc)
+        for guard in self.guards:
+            guard.check(self)
+        return b"".join([self._field_bytes(field) for field in self.fields_desc])
 
     def _field_bytes(self, field: AnyField) -> bytes:
         if not is_in(field, self):
             return b""
-        value = self.getfieldval(field.name)
+        if self.as_read is not None and field.name not in self.fields and hasattr(inner(field), "kept"):
+            value = cast(Any, inner(field)).to_send(self)
+        else:
+            value = self.getfieldval(field.name)
         if value is ABSENT:
             return b""
         if isinstance(value, RawVal) and not inner(field).islist:  # which may go into blocks
@@ -291,17 +322,31 @@ class WirePacket(Packet):
         If Scapy's ``fuzz()`` made the packet, some lengths, counts and blocks of the copy are wrong on purpose.
         """
         defaults = [*self.default_fields.values(), *getattr(self.underlayer, "default_fields", {}).values()]
-        if not self.explicit and any(isinstance(value, VolatileValue) for value in defaults):
+        is_fuzzed = not self.explicit and any(isinstance(value, VolatileValue) for value in defaults)
+        odd_blocks: list[tuple[Any, Any]] = []
+        if is_fuzzed:
+            for guard in self.guards:
+                if guard.items is not None:
+                    guard.check(self)
             for field in map(inner, self.fields_desc):  # fuzz() itself changes no computed fields, and fixes no items
                 if field.holds_packets and isinstance(items := kargs.get(field.name), list):
                     kargs[field.name] = [next(iter(each)) if isinstance(each, Packet) else each for each in items]
-                if measured_by(field) and field.name not in kargs and not random.randrange(ODD_SHARE):
+                is_computed = measured_by(field) and field.name not in kargs
+                if is_computed and not random.randrange(ODD_SHARE) and is_in(self.fieldtype[field.name], self):
                     odd = field.randval()
-                    kargs[field.name] = odd._fix() if isinstance(odd, VolatileValue) else odd
+                    if is_blocks(self, field.name):
+                        odd_blocks.append((field, odd))
+                    else:
+                        kargs[field.name] = odd._fix() if isinstance(odd, VolatileValue) else odd
             if {"digest", "delta"} <= kargs.keys() - self.fields.keys():
                 introduce(kargs["digest"], kargs["delta"], cast(Any, self.fieldtype["digest"]).cls)
         clone: WirePacket = super().clone_with(payload, **kargs)
-        clone.as_read = self.as_read
+        clone.as_read, clone.guards = self.as_read, self.guards
+        for blocks, more in odd_blocks:  # behind those with the items, so that the user's items are still sent
+            with suppress(*UNFIT):
+                clone.fields[blocks.name] = [*blocks.i2m(clone, None)[:-1], *more]
+        if is_fuzzed and self.packetfields:
+            clone._guard_blocks()
         return clone
 
     def copy(self) -> Self:
@@ -309,14 +354,14 @@ class WirePacket(Packet):
         clone.as_read = self.as_read and {
             name: (self.fieldtype[name].do_copy(value), measured) for name, (value, measured) in self.as_read.items()
         }
-        clone.trouble = self.trouble
+        clone.trouble, clone.guards = self.trouble, self.guards
         if clone.packetfields:
             clone.default_fields = _Defaults(clone)
             clone._adopt_items()
         return clone
 
     def _adopt_items(self) -> None:
-        for items in self.fields.values():
+        for items in (*self.fields.values(), *(value for value, _ in (self.as_read or {}).values())):
             if isinstance(items, list):
                 adopt(self, [item for item in items if isinstance(item, Packet)])
 

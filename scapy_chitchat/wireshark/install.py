@@ -7,6 +7,7 @@ Files that this project did not write are never overwritten or removed without `
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import struct
 import subprocess
@@ -16,9 +17,9 @@ from pathlib import Path
 
 from scapy.layers.inet import IP, UDP
 
-from scapy_chitchat.net.files import write_whole
+from scapy_chitchat.net.writing import is_stream, write_whole
 from scapy_chitchat.wire.layers import Chitchat, ChitchatSyn
-from scapy_chitchat.wireshark.dissector import COMMAND
+from scapy_chitchat.wireshark.dissector import CHITCHAT, COMMAND
 
 FILE_NAME = "chitchat.lua"
 """The file name of the dissector in Lua."""
@@ -102,10 +103,28 @@ def _platform_folders() -> WiresharkFolders:
     return WiresharkFolders(Path.home() / ".local/lib/wireshark/plugins", None, settings, False, data)
 
 
+_WRITTEN_BY = re.compile(rf"^(--| \*|#) Written by (`{MARK}[` ]|scapy-chitchat wireshark install )".encode(), re.M)
+"""The line at the top of each text file that this project writes."""
+
+_DECLARES_CHITCHAT = re.compile(rf'^local PROTOCOL = Proto\([^,]+, "{CHITCHAT.title}"\)'.encode(), re.M)
+"""The line by which the Lua dissector of every release declares its protocol."""
+
+
 def is_ours(path: Path) -> bool:
-    """Return whether this project wrote the file, by the text ``MARK`` in it."""
+    """Return whether this project wrote the file. That includes dissectors for other protocols."""
     with path.open("rb") as file:
-        return MARK.encode() in file.read(None if path.suffix == ".so" else 1024)
+        start = file.read(1024)
+        return bool(_WRITTEN_BY.search(start)) or (b"\0" in start and f"`{MARK}`".encode() in start + file.read())
+
+
+def is_dissector(path: Path) -> bool:
+    """Return whether the file is the dissector for chitchat, of any release. False if it cannot be read."""
+    try:
+        if not (path.is_file() and is_ours(path)):
+            return False
+        return path.suffix != ".lua" or bool(_DECLARES_CHITCHAT.search(path.read_bytes()))
+    except OSError:
+        return False
 
 
 def write(path: Path, content: str | bytes, *, force: bool = False) -> str:
@@ -114,7 +133,11 @@ def write(path: Path, content: str | bytes, *, force: bool = False) -> str:
     Raises NotOursError if the file exists and this project did not write it, unless ``force``.
     """
     data = content.encode() if isinstance(content, str) else content
-    before = path.read_bytes() if _may_change(path, force) else None
+    before = None
+    if not is_stream(path) and path.exists():
+        if not (force or is_ours(path)):
+            raise NotOursError(str(path))
+        before = path.read_bytes()
     if before == data:
         return "is up to date"
     path.parent.mkdir(parents=True, exist_ok=True)
@@ -122,25 +145,10 @@ def write(path: Path, content: str | bytes, *, force: bool = False) -> str:
     return "written" if before is None else "replaced"
 
 
-def remove(path: Path, *, force: bool = False) -> bool:
-    """Remove a file. Return whether it existed. Raises NotOursError if it is not this project's, unless ``force``."""
-    exists = _may_change(path, force)
-    path.unlink(missing_ok=True)
-    return exists
-
-
-def _may_change(path: Path, force: bool) -> bool:
-    """Return whether the file exists. Raises NotOursError if this project did not write it, unless ``force``."""
-    if path.exists() and not force and not is_ours(path):
-        raise NotOursError(str(path))
-    return path.exists()
-
-
 def dissectors(folder: Path) -> list[Path]:
-    """Return the paths of chitchat's dissectors in a plugin folder, in C and in Lua. Lua files can have any name."""
+    """Return the files of a plugin folder that have the name of chitchat's dissector, and its copies of any name."""
     proper = [path for path in (folder / FILE_NAME, *folder.glob(f"*/epan/{PLUGIN_NAME}")) if path.exists()]
-    copies = sorted(path for path in folder.rglob("*.lua") if path not in proper and path.is_file() and is_ours(path))
-    return proper + copies
+    return proper + sorted(path for path in folder.rglob("*.lua") if path not in proper and is_dissector(path))
 
 
 def rivals(found: WiresharkFolders, folder: Path) -> list[Path]:
@@ -182,7 +190,7 @@ def is_loaded(plugin: Path | None = None) -> bool | None:
 
 def retire(plugin: Path) -> bool:
     """Remove the C dissector ``plugin`` if Wireshark can use the Lua one instead. Return whether it was removed."""
-    aside = plugin.with_suffix(".aside")
+    aside = plugin.with_suffix(f".{os.urandom(4).hex()}.aside")
     plugin.rename(aside)
     loaded = False
     try:

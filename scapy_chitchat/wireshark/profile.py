@@ -12,7 +12,7 @@ import shutil
 import zlib
 from pathlib import Path
 
-from scapy_chitchat.net.files import write_whole
+from scapy_chitchat.net.writing import write_whole
 from scapy_chitchat.wireshark.filters import COLOURS, FILTERS
 from scapy_chitchat.wireshark.install import MARK
 
@@ -97,11 +97,9 @@ def folder(configuration: Path) -> Path:
 
 def changed(configuration: Path) -> list[str]:
     """Return which files of the profile in Wireshark's folder ``configuration`` the user changed or added."""
-    return sorted(
-        each.name
-        for each in folder(configuration).glob("*")
-        if each.name != RECENT and (each.name not in files() or not is_as_written(each))
-    )
+    present = {each.name: each for each in folder(configuration).glob("*")}
+    written = {name for name in files() if name in present and present[name].is_file() and is_as_written(present[name])}
+    return sorted(present.keys() - written - ({RECENT} if written else set()))  # without any, the profile is the user's
 
 
 def install(configuration: Path, data: Path | None = None) -> str:

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from scapy_chitchat.cli import COMMANDS, main
-from scapy_chitchat.net.files import write_whole
+from scapy_chitchat.net.writing import write_whole
 from tests.support import PCAPS
 
 THREE = str(PCAPS / "v0-three-nodes.pcap")

@@ -11,7 +11,7 @@ import shlex
 import subprocess
 import sys
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, fields, replace
 from functools import cache, reduce, wraps
 from importlib import import_module
@@ -47,7 +47,6 @@ TWO_MEANINGS = {
     "--timeout": "for an answer to a probe; until a fuzzed node has failed",
     "--findings": "messages with findings; the folder of the fuzzer's",
     "--cluster": "a filter; another name of --cluster-id",
-    "--from": "who sent it; who sent what is replayed",
     "--to": "who gets it; the node to speak to",
     "-o": "a folder for findings; one for tables; a file for the dissector; a page",
     "--force": "a file that is none of ours; a folder with an earlier export",
@@ -94,7 +93,7 @@ def test_no_option_is_declared_in_two_places() -> None:
     declared: Counter[str] = Counter()
     for path in (ROOT / "scapy_chitchat" / "cli").rglob("*.py"):
         for node in ast.walk(ast.parse(path.read_text())):
-            if isinstance(node, ast.Call) and ast.unparse(node.func) in ("Option", "typer.Option"):
+            if isinstance(node, ast.Call) and ast.unparse(node.func) in ("Option", "typer.Option", "filter_option"):
                 texts = [argument.value for argument in node.args if isinstance(argument, ast.Constant)]
                 usage = next((text for text in texts if isinstance(text, str)), "")
                 declared.update(word.rstrip(",") for word in usage.split() if word.startswith("-"))
@@ -191,6 +190,7 @@ def test_replay_takes_the_versions_of_the_protocol_and_no_others(tmp_path: Path)
 
 def test_every_option_has_a_type_that_can_be_made_of_a_word() -> None:
     options = {bool, str, int, float, Path, str | None, int | None, float | None, Path | None, list[str], list[int]}
+    options.add(Sequence[str])
     for use in USES:
         assert use.parameter.kind in (options if use.option else {str, list[str]}), use
 

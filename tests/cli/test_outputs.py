@@ -3,13 +3,16 @@
 
 from __future__ import annotations
 
+import builtins
 import os
 import re
 import socket
 import stat
 import sys
 from collections.abc import Callable, Collection, Iterator
-from errno import EBUSY
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from errno import EACCES, EBUSY
 from importlib import import_module
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -19,12 +22,13 @@ import pytest
 from scapy_chitchat import cli
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.cli.declaring import Option, Parameter, parameters_of
+from scapy_chitchat.cluster import Settings
 from scapy_chitchat.fuzz.campaign import Campaign
 from scapy_chitchat.fuzz.coverage.corpus import Corpus, write_case
 from scapy_chitchat.fuzz.finding import CampaignFinding, remove_finding, write_finding
 from scapy_chitchat.fuzz.pause import Pause
 from scapy_chitchat.net.addresses import join_address
-from scapy_chitchat.net.files import write_whole
+from scapy_chitchat.net.writing import write_whole
 from tests.cli.test_closed_output import small_files
 from tests.fuzz.commands import CONTEXT
 from tests.support import PCAPS
@@ -233,10 +237,99 @@ def test_another_file_is_replaced(call: Run, monkeypatch: pytest.MonkeyPatch, ou
     sends_five_cases(monkeypatch)
     words = earlier_output(output)
     Path("out").chmod(0o600)
+    if os.geteuid() == 0:
+        os.chown("out", 65534, 65533)
+    before = Path("out").stat()
     assert call(output.command, *words).returncode == 0
+    assert (Path("out").stat().st_uid, Path("out").stat().st_gid) == (before.st_uid, before.st_gid)
     assert Path("out").stat().st_size
     assert EARLIER not in Path("out").read_bytes()
     assert stat.S_IMODE(Path("out").stat().st_mode) == 0o600
+
+
+WRITING = [use for use in FILES if use.command not in ("sniff", "diagnose")]
+"""The outputs of commands that need no interface. tests/live has the others."""
+
+
+@pytest.fixture
+def quick(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Commands write without a node and without a compiler."""
+    sends_five_cases(monkeypatch)
+    monkeypatch.setattr("scapy_chitchat.cli.wireshark.build.built_plugin", lambda: ("4.4", b"plugin"))
+
+
+def is_alike(data: bytes, reference: bytes, output: Use) -> bool:
+    """Return True if a command has written the same twice, apart from the times in reports."""
+    return data == reference if output.role == "output" else abs(len(data) - len(reference)) < 9
+
+
+@pytest.mark.parametrize("output", WRITING, ids=str)
+def test_streams_are_written_as_the_shell_would(call: Run, quick: None, output: Use) -> None:
+    def write(path: str, **streams: Path) -> None:
+        assert call(output.command, *output.option, path, **streams).returncode == 0
+
+    write("plain")
+    reference = Path("plain").read_bytes()
+    os.mkfifo("fifo")
+    with ThreadPoolExecutor() as reader:
+        read = reader.submit(Path("fifo").read_bytes)
+        write("fifo")
+        assert is_alike(read.result(), reference, output)
+    write(os.devnull)
+    assert (Path("fifo").is_fifo(), Path(os.devnull).is_char_device()) == (True, True)
+    with open("log", "ab", buffering=0) as log:
+        log.write(EARLIER)
+        write(f"/dev/fd/{log.fileno()}")
+    assert is_alike(Path("log").read_bytes(), EARLIER + reference, output)
+    if output.command != "fuzz run":  # its summary follows the report
+        write("same", append_to=Path("same"))
+        assert is_alike(Path("same").read_bytes(), reference, output)
+
+
+@pytest.mark.parametrize("output", WRITING, ids=str)
+def test_a_link_that_the_kernel_refuses_is_not_followed(call: Run, quick: None, monkeypatch, output: Use) -> None:
+    """As with fs.protected_symlinks: to read the link works, to follow it does not."""
+
+    def guarded(function: Callable[..., Any]) -> Callable[..., Any]:
+        def call_unless_planted(path: Any, *rest: Any, **options: Any) -> Any:
+            if str(path) == "planted" and options.get("follow_symlinks", True):
+                raise PermissionError(EACCES, os.strerror(EACCES), "planted")
+            return function(path, *rest, **options)
+
+        return call_unless_planted
+
+    Path("planted").symlink_to("text.txt")
+    with monkeypatch.context() as patched:
+        for module, name in ((os, "stat"), (os, "open"), (builtins, "open")):
+            patched.setattr(module, name, guarded(getattr(module, name)))
+        assert call(output.command, *output.option, "planted").returncode
+    assert Path("text.txt").read_text() == "no capture\n"
+
+
+@pytest.mark.parametrize("output", [use for use in OUTPUTS if use.option != ["-w"]], ids=str)
+def test_a_file_is_synced_before_it_gets_its_name(call: Run, quick: None, monkeypatch, output: Use) -> None:
+    synced, renamed, rename = set(), [], os.replace
+    monkeypatch.setattr(os, "fsync", lambda file: synced.add(os.fstat(file).st_ino))
+    monkeypatch.setattr(
+        os, "replace", lambda old, new: (renamed.append(os.stat(old).st_ino in synced), rename(old, new))
+    )
+    also = ["--junit", "junit.xml"] if str(output) == "fuzz run -o" else []
+    assert call(output.command, *earlier_output(output), *also).returncode == 0
+    assert set(renamed) == {True}
+
+
+def test_hard_links_and_attributes_stay(tmp_path: Path) -> None:
+    linked, marked = tmp_path / "linked", tmp_path / "marked"
+    linked.touch()
+    os.link(linked, tmp_path / "other")
+    write_whole(linked, b"new")
+    assert (tmp_path / "other").read_bytes() == b"new"
+    marked.touch()
+    with suppress(OSError):  # not every file system has them
+        os.setxattr(marked, "user.origin", b"mine")
+    before = os.listxattr(marked)
+    write_whole(marked, b"new")
+    assert os.listxattr(marked) == before
 
 
 @pytest.mark.parametrize("output", [use for use in FILES if use.option != ["-w"]], ids=str)
@@ -364,3 +457,15 @@ def test_an_export_deletes_only_its_own_tables(call: Run) -> None:
             (folder / name).touch()
         clear()
         assert {path.name for path in folder.iterdir()} == users
+
+
+def test_a_shared_export_deletes_only_its_own_notes(call: Run) -> None:
+    from scapy_chitchat.scale.parts import Captures
+    from scapy_chitchat.scale.plan import ExportPlan
+    from scapy_chitchat.scale.steps import Work
+
+    Path("out/_parts").mkdir(parents=True)
+    for name in ("rows-000001", "rows-of-mine.txt"):
+        Path("out/_parts", name).touch()
+    ExportPlan(Work(Captures(("in.pcap",), (), (), False, 0, 1, None), "out", "jsonl", (), Settings()), anew=True)
+    assert sorted(os.listdir("out/_parts")) == ["rows-of-mine.txt", "work"]

@@ -19,12 +19,17 @@ THREE = PCAPS / "v0-three-nodes.pcap"
 COMMAND = [sys.executable, "-c", PROGRAM]
 
 
-@pytest.mark.parametrize("command", ["read", "replay"])
-def test_a_capture_goes_to_standard_output(command: str) -> None:
-    done = subprocess.run([*COMMAND, command, "-w", "-", str(THREE)], capture_output=True, check=True)
+@pytest.mark.parametrize(("command", "path"), [("read", "-"), ("replay", "-"), ("read", "/dev/stdout")])
+def test_a_capture_goes_to_standard_output(command: str, path: str) -> None:
+    done = subprocess.run([*COMMAND, command, "-w", path, str(THREE)], capture_output=True, check=True)
     written = [message.data for message in read_messages(io.BytesIO(done.stdout))]
     assert written == [message.data for message in read_messages(THREE)]
     assert b"SynAck" in done.stderr
+
+
+def test_standard_error_does_not_mix_with_a_capture() -> None:
+    done = subprocess.run([*COMMAND, "read", "-w", "-", THREE], stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    assert (done.returncode, done.stdout.count(b"\n")) == (2, 1)
 
 
 def test_a_terminal_gets_no_capture() -> None:

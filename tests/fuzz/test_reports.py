@@ -11,11 +11,12 @@ from xml.etree import ElementTree
 
 import pytest
 
+from scapy_chitchat.cli.fuzz.summary import _about_finding
 from scapy_chitchat.fuzz.campaign import Campaign, Plan
 from scapy_chitchat.fuzz.finding import CampaignFinding, write_finding
 from scapy_chitchat.fuzz.junit import as_junit
 from scapy_chitchat.fuzz.known import Known
-from scapy_chitchat.fuzz.report import Report, SourceLine, source_of
+from scapy_chitchat.fuzz.report import Report, ReportedFinding, SourceLine, source_of
 from scapy_chitchat.fuzz.sarif import as_sarif
 from scapy_chitchat.fuzz.target import Target
 from tests.fuzz.commands import CONTEXT, run
@@ -89,6 +90,26 @@ def test_junit_has_a_test_for_each_finding_and_each_quiet_strategy(report: Repor
     }
     counts = {name: suite.attrib[name] for name in ("tests", "failures", "errors", "skipped")}
     assert counts == {"tests": "6", "failures": "2", "errors": "1", "skipped": "2"}
+
+
+@pytest.mark.parametrize(
+    ("spawn", "why", "option"), [("node", "for lack of time", "--trust"), ("", "which needs --spawn", "--spawn")]
+)
+def test_a_finding_without_a_try_is_unconfirmed(report: Report, tmp_path: Path, spawn: str, why: str, option: str):
+    finding = a_finding("x", spawn=spawn)
+    finding.tries = finding.reproduced = 0
+    write_finding(finding, tmp_path)
+    report.findings, report.spawn = [ReportedFinding.of(finding)], spawn
+    assert (report.findings[0].unconfirmed, report.findings[0].fails) == (True, True)
+    assert b"unconfirmed" in as_sarif(report)
+    for text in (
+        (tmp_path / "README.txt").read_text(),
+        as_junit(report).decode(),
+        " ".join(_about_finding(1, finding)),
+    ):
+        assert f"unconfirmed: not tried on a fresh node, {why}" in text
+        assert f"scapy-chitchat fuzz minimize {option}" in text
+        assert "0 of 0" not in text
 
 
 def test_sarif_has_a_file_and_a_line_for_each_finding(report: Report) -> None:

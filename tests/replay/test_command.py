@@ -17,7 +17,7 @@ import pytest
 from scapy_chitchat import Chitchat, ChitchatSyn, read_messages
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints, ip_packets
-from tests.replay.targets import HERE, REPLAY, THREE, Sink, run
+from tests.replay.targets import CLUSTER, HERE, REPLAY, THREE, Sink, run
 from tests.support.namespaces import NoNamespaces, check_namespaces
 from tests.support.peers import PATIENCE
 
@@ -80,7 +80,7 @@ def test_whole_packets_reach_who_listens() -> None:
         except OSError:
             pytest.skip("something else listens at 127.0.0.3:7280")
         listening.settimeout(PATIENCE)
-        done = run("--as-captured", "-i", "lo", "--speed", "50", THREE)
+        done = run("--as-captured", "-i", "lo", "--speed", "50", "--cluster-id", CLUSTER, THREE)
         assert done.returncode == 0, done.stderr
         assert listening.recv(65536)[:2] == b"\x53\xb0"
 
@@ -94,7 +94,7 @@ def test_an_interface_is_looked_for_where_we_are() -> None:
         pytest.skip(str(why))
     outer = sorted(set(os.listdir("/sys/class/net")) - {"lo"})
     inner = shlex.join(map(str, [*REPLAY, "--as-captured", "--allow-remote", "-i", "inner0", "--asap", THREE]))
-    link = "ip link add inner0 type veth peer name inner1 && ip link set inner0 up"
+    link = "ip link add inner0 type veth peer name inner1 && ip link set inner0 up && ip link set inner1 up"
     done = subprocess.run(["unshare", "-n", "sh", "-c", f"{link} && exec {inner}"], capture_output=True, text=True)
     if "nknown device type" in done.stderr:
         pytest.skip("there are no veth interfaces here")

@@ -82,7 +82,8 @@ def test_messages_that_name_other_machines_are_kept_back(away: Path) -> None:
 
 def without_requests(datas: list[bytes]) -> list[bytes]:
     """The messages without those by which replay asks for the node's cluster."""
-    return [data for data in datas if data not in (syn(0, CLUSTER), syn(1, CLUSTER))]
+    requests = {syn(version, cluster) for version in (0, 1) for cluster in (CLUSTER, f"not {CLUSTER}")}
+    return [data for data in datas if data not in requests]
 
 
 def test_when_all_is_kept_back_one_line_says_why(sink: Sink) -> None:

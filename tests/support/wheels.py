@@ -27,7 +27,7 @@ def install_wheel(folder: Path) -> dict[str, str]:
     """
     source, wheels, installed = folder / "source", folder / "wheels", folder / "installed"
     shutil.copytree(ROOT / "scapy_chitchat", source / "scapy_chitchat", ignore=shutil.ignore_patterns("__pycache__"))
-    for name in ("pyproject.toml", "README.md", "LICENSE"):
+    for name in ("pyproject.toml", "README.md", "LICENSE", "pytest_scapy_chitchat.py"):
         shutil.copy(ROOT / name, source)
     if not (find_spec("pip") or shutil.which("uv")):
         pytest.skip("no wheel can be built here: there is neither pip nor uv")

@@ -49,7 +49,7 @@ def _options(command: Any, entry: str) -> Iterator[tuple[str, str]]:
     yield entry, "command"
     arguments = 0
     for each in command.params:
-        value = "required" if each.required else default(each.default)
+        value = "required" if each.required else default("" if each.default == () else each.default)  # both: not given
         if each.param_type_name == "argument":
             arguments += 1
             yield f"{entry} <{arguments}>", f"{value}, {'one' if each.nargs == 1 else 'several'}"

@@ -110,7 +110,8 @@ def test_blocks_set_by_hand_win_over_the_list() -> None:
     message: Any = Chitchat() / ChitchatAck(delta=[NodeOp()], delta_blocks=[Block(type=1, data=b"not zstd")])
     assert bytes(message).hex() == "53b00002" + "010800" + b"not zstd".hex()
     message.payload.delta[0].node_id = "changed"
-    assert bytes(message).hex() == "53b00002" + "010800" + b"not zstd".hex()
+    with pytest.raises(UnbuildableError, match="delta has changed"):
+        bytes(message)
     message.payload.delta_blocks = None
     assert again(message).payload.delta[0].node_id == "changed"
 
@@ -123,8 +124,6 @@ def test_blocks_of_a_dissected_message_edited_in_place_go_out_as_edited(version:
     blocks.insert(0, Block(data=b""))
     end = "02 0000" + "01 0200 0102" + "00"
     assert bytes(message).hex().endswith(bytes.fromhex(end).hex())
-    message.payload.delta[1].value = "an edit of the list makes new blocks"
-    assert again(message).payload.delta[1].value == "an edit of the list makes new blocks"
 
 
 def test_lengths_and_counts_set_by_hand_stay_whatever_they_measure() -> None:

@@ -376,6 +376,7 @@ def fuzz_run() -> Keys:
             line="The line of the panic.",
             stderr=f"The last {MOST_STDERR:,} characters of the node's standard error; absent if there are none.",
             unfinished="True if the time for minimizing the case ran out; otherwise absent.",
+            unconfirmed="True if the case was not tried on a fresh node; otherwise absent.",
         ),
     }
 

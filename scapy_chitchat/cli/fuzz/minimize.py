@@ -50,7 +50,7 @@ def minimize(
             write_finding(finding, Path(folder))
     status.clear()
     print(f"{before} became {_size(finding)}")
-    print(f"failed {finding.reproduced} of {counted(finding.tries, 'time')}")
+    print(f"failed {finding.reproduced} of {counted(finding.tries, 'time')}" if finding.tries else finding.repetitions)
     if finding.unfinished:
         print("the time ran out before the case was fully reduced: run this again, or with a longer --seconds")
     return code or (BAD_INPUT if finding.reproduced else 0)

@@ -81,7 +81,6 @@ def _count_findings(progress: CampaignProgress) -> str:
 
 
 def _about_finding(number: int, finding: CampaignFinding) -> Iterable[str]:
-    tried = f"reproduced {finding.reproduced} of {finding.tries}" if finding.tries else "not tried again"
     first = f"{finding.strategy}, after {finding.after_seconds:.0f} s"
     yield f"  {number}. {printable(finding.title)}"
     if finding.group != finding.symptom:
@@ -89,10 +88,10 @@ def _about_finding(number: int, finding: CampaignFinding) -> Iterable[str]:
     if finding.is_restart:
         yield "     the reason is in the node's own log; with --spawn it is printed here"
     size = f"{counted(len(finding.messages), 'message')}, {counted(finding.size, 'byte')}"
-    yield f"     {size}; {tried}; seen {counted(finding.seen, 'time')}"
+    yield f"     {size}; {finding.repetitions}; seen {counted(finding.seen, 'time')}"
     yield f"     found by {first}; {printable(finding.folder)}"
-    if finding.unfinished:
-        yield f"     not fully reduced; finish with: {printable(finding.minimize_command)}"
+    if finding.next_step:
+        yield f"     {printable(finding.next_step)}"
 
 
 def lines_reached(explorer: Explorer) -> Iterable[str]:

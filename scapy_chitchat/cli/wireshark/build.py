@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Annotated
 
 from scapy_chitchat.cli.declaring import Command, Option
-from scapy_chitchat.cli.wireshark.files import Force, built_plugin, write_ours
+from scapy_chitchat.cli.wireshark.files import Force, built_plugin, remarks_beside, write_ours
 from scapy_chitchat.wireshark import dissector
 from scapy_chitchat.wireshark.install import PLUGIN_NAME
 
@@ -21,10 +21,11 @@ def build(
 
     ``source``: also write the C source to this file. ``force``: replace files that scapy-chitchat did not write.
     """
+    remarks = remarks_beside(output, source)
     if source:
-        print(f"{source} {write_ours(source, dissector.c(), force)}")
+        print(f"{source} {write_ours(source, dissector.c(), force)}", file=remarks)
     version, plugin = built_plugin()
-    print(f"{output} {write_ours(output, plugin, force)}; for Wireshark {version}")
+    print(f"{output} {write_ours(output, plugin, force)}; for Wireshark {version}", file=remarks)
 
 
 COMMAND = Command(

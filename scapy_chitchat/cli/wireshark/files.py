@@ -3,18 +3,27 @@
 
 from __future__ import annotations
 
+import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, TextIO
 
 from scapy_chitchat.cli.common import CommandFailed
 from scapy_chitchat.cli.declaring import Option
+from scapy_chitchat.net.writing import is_same
 from scapy_chitchat.wireshark import dissector
 from scapy_chitchat.wireshark.c import compiled
-from scapy_chitchat.wireshark.install import PLUGIN_NAME, NotOursError, WiresharkFolders, dissectors, remove, write
+from scapy_chitchat.wireshark.install import (
+    PLUGIN_NAME,
+    NotOursError,
+    WiresharkFolders,
+    dissectors,
+    is_dissector,
+    write,
+)
 
 Force = Annotated[bool, Option("--force", "Replace or remove files that scapy-chitchat did not write.")]
 
@@ -38,10 +47,16 @@ class PluginFolder:
             )
         return found.everyone
 
-    def dissectors(self, found: WiresharkFolders) -> list[Path]:
-        """Return the paths of chitchat's dissectors in the selected folder, or by default in all personal folders."""
+    def dissectors(self, found: WiresharkFolders, force: bool) -> list[Path]:
+        """Return the paths of chitchat's dissectors in the selected folder, or by default in all personal folders.
+
+        Raises CommandFailed if another file has the dissector's name, unless ``force``.
+        """
         folders = [self.path(found)] if self.folder or self.everyone else found.personal_folders
-        return [path for folder in folders for path in dissectors(folder)]
+        paths = [path for folder in folders for path in dissectors(folder)]
+        if other := next((path for path in paths if not (force or is_dissector(path))), None):
+            raise CommandFailed(f"{other} is not the dissector of scapy-chitchat; move it away, or add --force")
+        return paths
 
 
 def built_plugin() -> tuple[str, bytes]:
@@ -73,10 +88,15 @@ def write_ours(path: Path, content: str | bytes, force: bool) -> str:
         return write(path, content, force=force)
 
 
-def remove_ours(path: Path, force: bool) -> bool:
-    """Remove a file, and return True if it existed. ``force``: remove even a file that this project did not write."""
+def remove(path: Path) -> None:
+    """Remove a file. Raises CommandFailed."""
     with one_line_errors(path):
-        return remove(path, force=force)
+        path.unlink(missing_ok=True)
+
+
+def remarks_beside(*outputs: Path | None) -> TextIO:
+    """Return where a command prints its lines: on standard error if one of its ``outputs`` is standard output."""
+    return sys.stderr if any(path and is_same(path, sys.stdout) for path in outputs) else sys.stdout
 
 
 def not_ours(path: object) -> CommandFailed:

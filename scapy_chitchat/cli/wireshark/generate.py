@@ -10,7 +10,7 @@ from typing import Annotated, ClassVar
 
 from scapy_chitchat.cli.common import CommandFailed, WrongUsage
 from scapy_chitchat.cli.declaring import Command, Option
-from scapy_chitchat.cli.wireshark.files import Force, write_ours
+from scapy_chitchat.cli.wireshark.files import Force, remarks_beside, write_ours
 from scapy_chitchat.wireshark.dissector import lua
 from scapy_chitchat.wireshark.generic import NoDissectorError, Written, dissector_of, find_layer
 from scapy_chitchat.wireshark.stock.dissector import Ports
@@ -59,13 +59,14 @@ def generate(
             dissector = dissector_of(find_layer(another.layer), another.name, another.ports())
         except NoDissectorError as error:
             raise CommandFailed(str(error)) from None
+    remarks = remarks_beside(Path(output))
     if output == "-":
         print(dissector.text, end="")
+        remarks = sys.stderr
     else:
-        print(f"{output} {write_ours(Path(output), dissector.text, force)}")
+        print(f"{output} {write_ours(Path(output), dissector.text, force)}", file=remarks)
     if another.layer:
-        for line in _limits(dissector):
-            print(line, file=None if output != "-" else sys.stderr)
+        print("\n".join(_limits(dissector)), file=remarks)
 
 
 def _limits(dissector: Written) -> list[str]:

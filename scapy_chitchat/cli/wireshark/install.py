@@ -14,9 +14,8 @@ from scapy_chitchat.cli.wireshark.files import (
     Force,
     PluginFolder,
     built_plugin,
-    not_ours,
     one_line_errors,
-    remove_ours,
+    remove,
     write_ours,
 )
 from scapy_chitchat.wireshark import install as setup
@@ -52,10 +51,7 @@ def install(
     if compiled:
         version, content = built_plugin()
         files[folder / version / "epan" / setup.PLUGIN_NAME] = content
-    present = place.dissectors(found)
-    foreign = next((path for path in present if not force and not setup.is_ours(path)), None)
-    if foreign:
-        raise not_ours(foreign)
+    present = place.dissectors(found, force)
     for path, text in files.items():
         print(f"{path} {write_ours(path, text, force)}")
     custom = place.folder is not None
@@ -63,7 +59,7 @@ def install(
         if path in files:
             continue
         if path.suffix == ".lua":
-            remove_ours(path, force)
+            remove(path)
             print(f"{path} removed: one copy is enough")
         elif not compiled and not custom and setup.retire(path):  # tshark may not read the folder of --folder
             print(f"{path} removed: tshark loads the dissector in Lua")

@@ -6,7 +6,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from scapy_chitchat.cli.declaring import Command
-from scapy_chitchat.cli.wireshark.files import Force, PluginFolder, one_line_errors, remove_ours
+from scapy_chitchat.cli.wireshark.files import Force, PluginFolder, one_line_errors, remove
 from scapy_chitchat.wireshark import install as setup
 from scapy_chitchat.wireshark import profile as profiles
 
@@ -15,13 +15,15 @@ def uninstall(place: PluginFolder, force: Force = False) -> None:
     """Remove the dissector in ``place``, the profile and colouring rules. ``force``: even if others changed them."""
     found = setup.folders()
     folder = place.path(found)
+    files, rules = place.dissectors(found, force), found.configuration / setup.COLOURS_NAME
     removed, kept = _remove_profile(found.configuration, force)
-    removed += [
-        path
-        for path in (*place.dissectors(found), found.configuration / setup.COLOURS_NAME)
-        if remove_ours(path, force)
-    ]
-    lines = [f"{path} removed" for path in removed] + kept
+    if rules.is_file() and (force or profiles.is_as_written(rules)):
+        files.append(rules)
+    elif rules.exists():
+        kept.append(f"{rules} stays: it is not as scapy-chitchat wrote it; --force removes it")
+    for path in files:
+        remove(path)
+    lines = [f"{path} removed" for path in removed + files] + kept
     print("\n".join(lines) or f"nothing to remove: there is no {folder / setup.FILE_NAME}")
 
 

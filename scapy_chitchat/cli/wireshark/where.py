@@ -17,7 +17,9 @@ def where() -> None:
     ):
         present = [path for folder in folders for path in setup.dissectors(folder)]
         for target in present or [folder / setup.FILE_NAME for folder in folders[:1]]:
-            state = "not installed" if not target.exists() else "installed" if setup.is_ours(target) else "not ours"
+            state = (
+                "not installed" if not target.exists() else "installed" if setup.is_dissector(target) else "not ours"
+            )
             print(f"{title:9} {target} ({state})")
 
 

@@ -1,0 +1,166 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Writes output files as a shell's ``>`` does, but so that a regular file is either complete or unchanged."""
+
+from __future__ import annotations
+
+import errno
+import os
+import shutil
+import stat
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import IO, Any, BinaryIO, TypeAlias
+
+FilePath: TypeAlias = "str | os.PathLike[str]"
+
+UNFINISHED = ".unfinished"
+"""The ending of a file that is being written. Its name also begins with _, so that readers of a folder skip it."""
+
+_MOST_LINKS = 40  # as many as Linux follows
+
+
+@contextmanager
+def naming(path: FilePath) -> Iterator[None]:
+    """Add the path of a file to an OSError in the ``with`` block that has none, such as the one for a full disk."""
+    try:
+        yield
+    except OSError as error:
+        if error.filename is not None or error.errno is None:
+            raise
+        raise OSError(error.errno, os.strerror(error.errno), os.fspath(path)) from None
+
+
+def is_same(file: FilePath | int, stream: IO[Any]) -> bool:
+    """Return True if what is written to a path or descriptor mixes with what is written to ``stream``."""
+    try:
+        status = os.stat(file)
+        is_sink = stat.S_ISCHR(status.st_mode) and not stream.isatty()  # such as /dev/null
+        # Windows has no inode for pipes and consoles
+        return bool(status.st_ino) and os.path.samestat(status, os.fstat(stream.fileno())) and not is_sink
+    except (OSError, ValueError, AttributeError):  # a stream may be closed, or None
+        return False
+
+
+def descriptor_of(path: FilePath) -> int | None:
+    """Return the open descriptor that a path stands for, as ``-``, /dev/stdout and /dev/fd/3 do, or else None.
+
+    Such a path is a link to the open file (proc(5)). To open that again would lose the position and ``>>``.
+    """
+    if path == "-" or is_same(path, sys.stdout):
+        return sys.stdout.fileno()
+    name = os.fspath(path)
+    for _ in range(_MOST_LINKS if os.path.exists(path) else 0):
+        folder, last = os.path.split(name)
+        if last.isdecimal() and os.path.realpath(folder) == os.path.realpath("/dev/fd"):
+            return int(last)
+        if not os.path.islink(name):
+            break
+        name = os.path.join(folder, os.readlink(name))
+    return None
+
+
+def is_stream(path: FilePath) -> bool:
+    """Return True for a pipe, a device or an open descriptor: an output that must not be read or replaced."""
+    return descriptor_of(path) is not None or (os.path.exists(path) and not os.path.isfile(path))
+
+
+def open_output(path: FilePath, mode: str = "wb") -> BinaryIO:
+    """Open a path for writing in place. If it stands for an open descriptor, write to a duplicate of that."""
+    descriptor = descriptor_of(path)
+    if descriptor is not None:
+        sys.stdout.flush()
+        return open(os.dup(descriptor), "wb")
+    file: Any = open(path, mode)  # noqa: SIM115
+    return file  # type: ignore[no-any-return]
+
+
+@contextmanager
+def whole_file(path: FilePath) -> Iterator[BinaryIO]:
+    """Yield a temporary file to write, which replaces ``path`` if the ``with`` block succeeds. Raises OSError.
+
+    The file keeps its owner, group, mode and extended attributes. It is written in place if it is no regular file, or
+    if a new one could not take its place: a file with hard links, a mounted one, one in a read-only folder.
+    """
+    target = _replaceable(path)
+    if target is None:
+        with naming("standard output" if path == "-" else path), open_output(path) as file:
+            yield file
+        return
+    folder, name = os.path.split(target)
+    unfinished = os.path.join(folder, f"_{name[:50]}-{os.urandom(8).hex()}{UNFINISHED}")
+    mode = 0o600 if os.path.exists(target) else 0o666  # the old file may be private
+    try:
+        with open(unfinished, "x+b", opener=lambda name, flags: os.open(name, flags, mode)) as file:
+            yield file
+            file.flush()
+            is_alike = _make_alike(file.fileno(), target)
+            os.fsync(file.fileno())  # otherwise a power cut after the rename can leave an empty file
+            if not is_alike:
+                _copy(file, path)
+        if is_alike:
+            _rename(unfinished, target, path)
+    except OSError as error:
+        if error.errno is None or error.filename not in (None, unfinished, target):
+            raise
+        raise OSError(error.errno, os.strerror(error.errno), os.fspath(path)) from None
+    finally:
+        with suppress(OSError):
+            os.unlink(unfinished)
+
+
+def _replaceable(path: FilePath) -> str | None:
+    """Return the name to which a new file is renamed; None to write in place. Raises OSError where ``>`` would fail."""
+    if is_stream(path):
+        return None
+    if not os.path.exists(path):
+        return None if os.path.islink(path) else os.fspath(path)
+    # The kernel must follow the links, because realpath ignores fs.protected_symlinks and fs.protected_regular.
+    with open(path, "ab") as file:
+        status = os.fstat(file.fileno())
+    target = os.path.realpath(path)
+    is_that_file = os.path.samestat(status, os.lstat(target))
+    return target if is_that_file and os.access(os.path.dirname(target), os.W_OK) else None
+
+
+def _make_alike(new: int, target: str) -> bool:
+    """Give an open file the permissions of the file ``target``. Return False if it cannot stand in for that file."""
+    try:
+        old = os.lstat(target)
+    except FileNotFoundError:
+        return True
+    if hasattr(os, "listxattr"):  # they include access control lists
+        with suppress(OSError):
+            for name in os.listxattr(target, follow_symlinks=False):
+                with suppress(OSError):
+                    os.setxattr(new, name, os.getxattr(target, name, follow_symlinks=False))
+    if hasattr(os, "fchown"):
+        try:
+            os.fchmod(new, stat.S_IMODE(old.st_mode))
+            os.fchown(new, old.st_uid, old.st_gid)  # last: it clears set-user-ID and capabilities, as a write does
+        except OSError:
+            return False
+    return old.st_nlink == 1
+
+
+def _rename(complete: str, target: str, path: FilePath) -> None:
+    try:
+        os.replace(complete, target)
+    except OSError as error:
+        # mounted into a container; another user's file in /tmp; open in another program on Windows
+        if error.errno not in (errno.EBUSY, errno.EPERM, errno.EACCES):
+            raise
+        with open(complete, "rb") as file:
+            _copy(file, path)
+
+
+def _copy(complete: IO[bytes], path: FilePath) -> None:
+    complete.seek(0)
+    with open(path, "wb") as file:
+        shutil.copyfileobj(complete, file)
+
+
+def write_whole(path: FilePath, data: bytes) -> None:
+    """Write a file so that it is complete or unchanged, even if writing fails. Raises OSError with its path."""
+    with whole_file(path) as file:
+        file.write(data)

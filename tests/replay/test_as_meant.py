@@ -1,0 +1,139 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""A replay sends the same bytes each time, says what the node ignores, and writes the interface's link layer."""
+
+from __future__ import annotations
+
+import os
+import random
+import socket
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from scapy_chitchat import encode, read_messages
+from scapy_chitchat.capture.writing import CaptureWriter
+from scapy_chitchat.net.packets import Endpoints, ip_packets
+from scapy_chitchat.node import belonging
+from scapy_chitchat.node.asking import syn
+from scapy_chitchat.records.classes import KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
+from tests.replay.targets import HERE, REPLAY, THREE, Node, mock_node, run
+from tests.support import PCAPS
+from tests.support.namespaces import VETH, linked, namespace
+from tests.support.peers import eventually, running
+
+QUICKWIT = PCAPS / "quickwit-healthy.pcap.gz"
+HOME = ["--cluster-id", "laptop", "--to-loopback", "--asap", "--until", "+2"]
+
+
+def test_every_process_sends_what_the_file_shows(tmp_path: Path) -> None:
+    assert run("-w", tmp_path / "out", *HOME, QUICKWIT).returncode == 0
+    written = [message.data for message in read_messages(tmp_path / "out")]
+    for seed in "12":
+        with mock_node("laptop") as (address, taken):
+            subprocess.run([*REPLAY, "--to", address, *HOME, QUICKWIT], env={**os.environ, "PYTHONHASHSEED": seed})
+        assert [data for data in taken if data not in (syn(0, "laptop"), syn(1, "laptop"))] == written
+
+
+def test_a_file_for_a_node_lacks_what_the_node_would_not_get(tmp_path: Path) -> None:
+    done = run("--to", "127.0.0.1:7280", "-w", tmp_path / "out", "--type", "Syn", QUICKWIT)
+    assert "all messages were skipped" in done.stderr
+
+
+def exchange(out: CaptureWriter, cluster: str, name: str, address: str, after: int = 0) -> None:
+    delta = (NodeOp(name, 1, address, 0, after), KeyValueOp("k", "v", after + 1, "Set"))
+    ends = HERE._replace(source_port=7000 + out.packets)
+    out.datagram(ends, encode(Syn(cluster_id=cluster)), 10**18)
+    answer = SynAck(digest=(NodeDigest(name, 1, address, 1, 0, after + 1),), delta=delta)
+    out.datagram(Endpoints(*ends[2:], *ends[:2]), encode(answer), 10**18)
+
+
+@pytest.mark.parametrize("options", [[], ["--allow-remote"]])
+def test_ignored_deltas_are_reported_unless_the_node_has_the_versions(node: Node, options, tmp_path: Path) -> None:
+    with CaptureWriter(late := tmp_path / "late.pcapng") as out:
+        exchange(out, "laptop", "old", node.address, after=5)
+    done = run("--to", node.address, *options, late)
+    assert "the node ignored key updates of 1 member (old)" in done.stderr
+    assert "--fill-gaps" in done.stderr
+    assert node.held() == {("old", node.address): {}}
+    assert run("--to", node.address, *options, "--fill-gaps", late).stderr == ""
+    assert run("--to", node.address, *options, late).stderr == ""
+
+
+def test_a_capture_from_the_start_has_no_gaps() -> None:
+    with mock_node("laptop") as (address, _):
+        assert run("--to", address, "--cluster-id", "laptop", "--asap", THREE).stderr == ""
+
+
+def test_a_node_too_large_to_answer_gets_only_its_own_cluster(peer: Path, tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(belonging, "TIMEOUT", 0.25)
+    keys = {f"k{number}": random.Random(number).randbytes(12).hex() for number in range(6000)}
+    config = {"version": "0.9", "node_id": "large", "cluster_id": "own", "interval": 600000, "keys": keys}
+    with running(config, stderr=subprocess.DEVNULL) as nodes, socket.socket(type=socket.SOCK_DGRAM) as members:
+        members.bind(("127.0.0.1", 0))
+        here, address = "{}:{}".format(*members.getsockname()), nodes.address["large"]
+        digest = [NodeDigest(f"m{n}", 1, here, 1, 0, 0) for n in range(150)]
+        members.sendto(syn(0, "own", digest), ("127.0.0.1", int(address.rpartition(":")[2])))
+        with CaptureWriter(path := tmp_path / "two.pcapng") as out:
+            exchange(out, "own", "friend", here)
+            exchange(out, "foreign", "stranger", here)
+        assert run("--to", address, "--asap", path).returncode == 1
+        assert eventually(lambda: "friend" in nodes.known("large"))
+        assert "stranger" not in nodes.known("large")
+
+
+ENDS = Endpoints("10.77.0.1", 7280, "10.77.0.2", 7280)
+LARGE = encode(Syn(cluster_id="c" * 3000))
+LINKS = {
+    "raw IP": (101, b""),
+    "loopback": (1, bytes(12) + b"\x08\x00"),
+    "another network": (1, bytes.fromhex("020000000001 020000000002 8100 0005 0800")),
+}
+RECEIVE = """
+import socket
+with socket.socket(type=socket.SOCK_DGRAM) as node:
+    node.bind(("10.77.0.2", 7280))
+    node.settimeout(60)
+    print(flush=True)
+    print(len(node.recv(65535)))
+"""
+
+
+def one_message(path: Path, link: str) -> Path:
+    linktype, header = LINKS[link]
+    with CaptureWriter(path, linktype) as out:
+        out.write(header + next(ip_packets(ENDS, LARGE, 1)), 10**18)
+    return path
+
+
+@pytest.mark.parametrize("link", LINKS)
+def test_a_host_on_ethernet_receives_packets_of_any_capture(namespaces: None, link: str, tmp_path: Path) -> None:
+    words = ["--as-captured", "--allow-remote", "-i", VETH, one_message(tmp_path / "in", link)]
+    with (
+        linked(["10.77.0.9/24"], ["10.77.0.2/24"]) as (near, far),
+        subprocess.Popen([*far, sys.executable, "-c", RECEIVE], stdout=subprocess.PIPE) as node,
+    ):
+        node.stdout.readline()
+        subprocess.run([*near, *REPLAY, *words], check=True)
+        assert int(node.stdout.readline()) == len(LARGE)
+
+
+TUN = """
+import fcntl, os, struct, subprocess, sys
+tun = os.open("/dev/net/tun", os.O_RDWR)
+fcntl.ioctl(tun, 0x400454CA, struct.pack("16sH", b"t0", 0x1001))
+assert subprocess.run(sys.argv[1:], capture_output=True, text=True).stderr.count("t0: the link is down") == 1
+subprocess.run("ip link set t0 up".split())
+subprocess.run(sys.argv[1:], check=True, stdout=subprocess.DEVNULL)
+while (packet := os.read(tun, 65535))[0] >> 4 == 6:
+    pass
+print(packet[0], len(packet))
+"""
+
+
+def test_a_tunnel_gets_plain_ip_and_nothing_while_it_is_down(namespaces: None, tmp_path: Path) -> None:
+    words = ["--as-captured", "--allow-remote", "-i", "t0", one_message(tmp_path / "in", "loopback")]
+    with namespace() as within:
+        done = subprocess.run([*within, sys.executable, "-c", TUN, *REPLAY, *words], capture_output=True, text=True)
+    assert done.stdout.split() == [str(0x45), "1500"], done.stderr

@@ -1,0 +1,53 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``install`` and ``uninstall`` beside files that resemble ours."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from scapy_chitchat.wireshark import install as setup
+from tests.cli.test_outputs import files
+from tests.support.commands import run
+from tests.support.tsharks import DISSECTOR
+
+
+@pytest.fixture(autouse=True)
+def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(setup, "folders", lambda: setup.WiresharkFolders(Path("plugins"), None, Path("own"), False))
+    monkeypatch.setattr(setup, "is_loaded", lambda *_: True)
+    Path("plugins").mkdir()
+
+
+def test_only_copies_of_the_dissector_are_removed() -> None:
+    ours = DISSECTOR.read_text()
+    for layer, name in (("scapy.layers.vxlan:VXLAN", "vxlan"), ("scapy_chitchat:Chitchat", "second")):
+        assert not run("wireshark", "generate", "--layer", layer, "--name", name, "-o", f"plugins/{name}.lua")[0]
+    Path("plugins/notes.lua").write_text("-- see `scapy-chitchat wireshark generate`\n")
+    Path("plugins/fork.lua").write_text(ours.replace('Proto(PROTOCOL_NAME, "Chitchat Gossip")', 'Proto("A", "B")'))
+    Path("own/profiles/chitchat").mkdir(parents=True)
+    Path("own/profiles/chitchat/recent").write_text("a profile of the user's\n")
+    Path("own/chitchat.colorfilters").write_text("@mine@udp@[0,0,0][0,0,0]\n")
+    before = files()
+    for command in ("install", "uninstall"):
+        Path("plugins/early.lua").write_text(ours.replace("Proto(PROTOCOL_NAME,", 'Proto("Chitchat",'))
+        done = run("wireshark", command)
+        assert (done.returncode, "early.lua removed" in done.stdout) == (0, True), done
+    assert files() == before
+
+
+@pytest.mark.parametrize("command", ["install", "uninstall"])
+def test_another_dissector_with_our_name_stays(command: str) -> None:
+    run("wireshark", "generate", "--layer", "scapy.layers.vxlan:VXLAN", "-o", "plugins/chitchat.lua")
+    before = files()
+    assert "--force" in run("wireshark", command).stderr
+    assert files() == before
+
+
+def test_a_plugin_that_is_set_aside_replaces_no_file() -> None:
+    Path("chitchat.so").touch()
+    Path("chitchat.aside").write_text("mine")
+    assert setup.retire(Path("chitchat.so"))
+    assert files() == {Path("chitchat.aside"): b"mine"}
