@@ -131,6 +131,8 @@ def _make_alike(new: int, target: str) -> bool:
         return True
     if hasattr(os, "listxattr"):  # they include access control lists
         with suppress(OSError):
+            os.removexattr(new, "system.posix_acl_access")  # inherited from the folder
+        with suppress(OSError):
             for name in os.listxattr(target, follow_symlinks=False):
                 with suppress(OSError):
                     os.setxattr(new, name, os.getxattr(target, name, follow_symlinks=False))

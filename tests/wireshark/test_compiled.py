@@ -54,7 +54,7 @@ def test_a_plugin_goes_when_the_one_in_lua_has_been_seen_to_load(
 ) -> None:
     plugin = tmp_path / "4.4" / "epan" / PLUGIN_NAME
     plugin.parent.mkdir(parents=True)
-    plugin.write_bytes(setup.MARK.encode())
+    plugin.write_bytes(f"\x7fELF\0`{setup.MARK}`".encode())
     found = setup.WiresharkFolders(tmp_path, None, tmp_path, True)
     monkeypatch.setattr(setup, "folders", lambda: found)
     without = []
