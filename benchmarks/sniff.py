@@ -7,7 +7,8 @@
 
 The messages are small real ones. The sniffer has one core to itself; the sender and tcpdump have the others, where
 there are any. Printed is what was offered, what each of the two saw, what the kernel dropped before it, and how much of
-its core each took. Nothing leaves the machine: a socket of our own listens at the port.
+its core each took. Nothing leaves the machine: a socket of our own listens at the port. Run it in another
+checkout to compare with that one, or with --options="--capture-with dumpcap", whose CPU time is then included.
 
 With --hostile 2,000 such messages a second come for 30 seconds, and among them 50 datagrams a second of 65 KB that hold
 140 MB each after decompression. Every ordinary message must be shown.
@@ -175,7 +176,7 @@ def run(
     said, cpu = sniffer.stop()
     with (folder / "sniffed").open("rb") as lines:
         shown = sum(1 for _ in lines)
-    ours = Seen(shown, count_of(said, r"the kernel dropped +([\d,]+)"), cpu)
+    ours = Seen(shown, count_of(said, r"(?s).*the kernel\D* dropped +([\d,]+)"), cpu)
     theirs = None
     if beside:
         said, cpu = beside.stop()

@@ -51,9 +51,12 @@ class Figures:
 
 
 def has_packet_socket(process: subprocess.Popen[Any]) -> bool:
-    """Whether a process listens on an interface."""
+    """Whether a process listens on an interface, itself or through a program that it has started."""
     try:
-        sockets = {link.readlink().name for link in Path(f"/proc/{process.pid}/fd").iterdir()}
+        family = [str(process.pid)]
+        for pid in family:
+            family += Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
+        sockets = {link.readlink().name for pid in family for link in Path(f"/proc/{pid}/fd").iterdir()}
         rows = Path(f"/proc/{process.pid}/net/packet").read_text().splitlines()[1:]
     except OSError:
         return False

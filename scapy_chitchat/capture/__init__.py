@@ -7,7 +7,7 @@ reassembles fragments; datagrams.py returns UDP datagrams, without the copies th
 those that Linux joined (joined.py); messages.py selects the messages; decode_cache.py decodes each different one once.
 
 together.py reads the captures of a command as one, counters.py counts what was lost, attribution.py finds the cluster
-of each message, live.py captures from an interface, and writing.py writes captures.
+of each message, live.py is the source of live frames, and writing.py writes captures.
 """
 
 from scapy_chitchat.capture.counters import Counters, notes

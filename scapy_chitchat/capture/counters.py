@@ -56,16 +56,18 @@ class Counters:
     several_messages: int = 0
     """Datagrams that hold several messages, though the capture does not show whether Linux joined them."""
     oversized: int = 0
-    """Live messages that were not read, because they hold far more after decompression than nodes send."""
+    """Live messages that were not read, because the budget for decompressed data was used up (oversized.py)."""
     oversized_from: str = ""
     """The sender of the last one."""
 
 
-def notes(counters: Counters) -> Iterator[str]:
-    """Yield a line of text for each kind of data that was lost, skipped or could not be read."""
+def notes(counters: Counters, *, duplicates: bool = True) -> Iterator[str]:
+    """Yield a line for each kind of data that was lost, skipped or unreadable. ``duplicates``: also for those."""
     for number, what, why in _losses(counters):
         if number:
             yield f"{counted(number, what)} {why}"
+    if duplicates and counters.duplicates:
+        yield f"{counted(counters.duplicates, 'duplicate message')} skipped"
 
 
 def _losses(counters: Counters) -> Iterator[tuple[int, str, str]]:
@@ -88,7 +90,7 @@ def _losses(counters: Counters) -> Iterator[tuple[int, str, str]]:
     for tunnel, count in sorted(counters.unknown_inside.items()):
         yield count, "packet", f"of {tunnel}, whose inside cannot be read"
     yield counters.too_deep, "packet", "skipped: too many tunnels inside each other"
-    why = f"far larger after decompression than nodes send; the last came from {counters.oversized_from}"
+    why = f"too much work after decompression for a live capture; the last came from {counters.oversized_from}"
     yield counters.oversized, "message", f"not read: {why}"
     why = "probably of chitchat before 0.8, which is not supported, or encrypted: see --unwrap"
     yield counters.old, "datagram", f"skipped: {why}"
@@ -97,4 +99,3 @@ def _losses(counters: Counters) -> Iterator[tuple[int, str, str]]:
         at = max(counters.magic_at, key=lambda place: counters.magic_at[place])
         why = f"a message begins after {at} bytes, so try --skip-bytes {at}"
     yield counters.strange, "datagram", f"on chitchat's port skipped: {why}"
-    yield counters.duplicates, "duplicate message", "skipped"

@@ -227,6 +227,14 @@ class DatagramReader:
         joined, self._joined = self._joined, []
         return joined
 
+    def give_up_before(self, time: float) -> None:
+        """Count the packets as incomplete that still lack fragments and began before a time, in seconds since 1970."""
+        self._reassembler.give_up_before(time)
+
+    def has_lone_first_fragment(self, before: float) -> bool:
+        """Return True if only the first fragment of a message has come, before a time in seconds since 1970."""
+        return any(data[UDP_HEADER_SIZE:].startswith(_MAGIC) for data in self._reassembler.lone_first_fragments(before))
+
     def finish(self) -> None:
         """End the capture: count the packets that stay incomplete because fragments are missing."""
         self._reassembler.finish()

@@ -28,6 +28,11 @@ class Frame(NamedTuple):
     capture: int = 0
     """The number of the capture, from 0, if several are read together."""
 
+    @property
+    def nanoseconds(self) -> int:
+        """The time in nanoseconds since 1970."""
+        return int(self.time * 10**9 // 10**self.decimals)
+
 
 class Remarks(NamedTuple):
     """Options of a pcapng capture that belong to a frame: little-endian, and without the marker that ends a list."""

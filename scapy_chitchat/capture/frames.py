@@ -30,8 +30,9 @@ class CaptureFile:
     iterator raises it after the last frame that is whole.
     """
 
-    def __init__(self, source: Source) -> None:
-        self._feed = feed = Feed(source)
+    def __init__(self, source: Source, before_waiting: Callable[[], None] | None = None) -> None:
+        """``before_waiting``: called before each read of a pipe, which may have to wait for the writer."""
+        self._feed = feed = Feed(source, before_waiting)
         self.name = feed.name
         self.size = feed.size
         """The size of the file, also of a compressed one; None if the source is no file."""
@@ -42,6 +43,11 @@ class CaptureFile:
         except CaptureError:
             feed.close()
             raise
+
+    @property
+    def linktype(self) -> int | None:
+        """The link type of the first interface; None until the reader has come to it."""
+        return self._feed.linktype
 
     def position(self) -> int:
         """Return how many bytes of the capture file have been read, for a progress bar."""

@@ -14,6 +14,7 @@ from scapy_chitchat.capture.frame import ETHERNET
 from scapy_chitchat.capture.steps import (
     ETHERTYPES,
     LEAST_ETHERTYPE,
+    MOST_STEPS,
     NextHeader,
     Opener,
     after,
@@ -338,19 +339,27 @@ def link_name(linktype: int) -> str:
     return f"{linktype} ({name})" if name else str(linktype)
 
 
+def ip_offset(linktype: int, data: bytes) -> int | None:
+    """Return the offset of a frame's IP packet; None if it has none, or only in a tunnel.
+
+    Raises KeyError for an unknown link type, and IndexError or struct.error for a frame that is cut off.
+    """
+    opener, at = LINKS[linktype], 0
+    for _step in range(MOST_STEPS):
+        if opener is ip:
+            return at
+        if (step := opener(data, at)) is None or step.text:
+            break
+        opener, at, _, _ = step
+    return None
+
+
 def link_header(linktype: int, data: bytes) -> bytes:
     """Return the Ethernet header before the IP packet of a frame, with VLAN tags.
 
     The result is empty if the frame has no Ethernet header, or if its IP packet is missing or in a tunnel.
     """
-    if linktype != ETHERNET:
-        return b""
-    opener, at = LINKS[linktype], 0
     try:
-        while (step := opener(data, at)) and not step.text:
-            opener, at, _, _ = step
-            if opener is ip:
-                return data[:at]
+        return data[: ip_offset(linktype, data) or 0] if linktype == ETHERNET else b""
     except IndexError:
-        pass
-    return b""
+        return b""

@@ -1,274 +1,337 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Captures frames from a network interface through a packet socket of Linux.
+"""The one source of live frames for all commands: it opens, drops privileges, filters, saves, counts losses and ends.
 
-The kernel filters the frames, adds their times, and counts those that it drops. Its buffer is as large as allowed, for
-bursts. On loopback every packet passes twice, out and in: like libpcap, only the second is captured.
+Frames come from a packet socket (packet_socket.py) or from dumpcap or tcpdump (programs.py). Signal handlers only set
+flags, and the loop over the frames does the work, so a signal never interrupts a message or a write.
 """
 
 from __future__ import annotations
 
-import ctypes
-import errno
+import signal
 import socket
-import struct
-from collections.abc import Collection, Iterator
-from types import TracebackType
+import subprocess
+import time
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass
+from math import inf
 
-from scapy_chitchat.capture.frame import ETHERNET, LARGEST_FRAME, RAW_IP, Frame
+from scapy_chitchat.capture import privileges
+from scapy_chitchat.capture.counters import Counters, notes
+from scapy_chitchat.capture.datagrams import DatagramReader
+from scapy_chitchat.capture.foreign import OwnPackets
+from scapy_chitchat.capture.frame import Frame
+from scapy_chitchat.capture.packet_socket import ANY, PacketSocket
+from scapy_chitchat.capture.programs import PROGRAMS, CapturingProgram, commands
+from scapy_chitchat.capture.recording import Recording
 from scapy_chitchat.capture.sources import CaptureError
-from scapy_chitchat.capture.steps import ETHERTYPES
-from scapy_chitchat.capture.tunnels import OVER_IPV4, OVER_IPV6, PORTS, VXLAN_START
-from scapy_chitchat.net.interfaces import ETHERNET_HARDWARE, LOOPBACK_HARDWARE, hardware
-from scapy_chitchat.net.packets import PROTOCOL_UDP
+from scapy_chitchat.capture.writing import WriteError
+from scapy_chitchat.net.interfaces import LinkWatch
+from scapy_chitchat.net.programs import find_program
+from scapy_chitchat.net.text import counted
 
-ANY = "any"
-"""The name for all interfaces, as in tcpdump."""
-RECEIVE_BUFFER = 128 * 1024 * 1024
-"""The requested size of the kernel's buffer in bytes. A small message takes about 1 kB of it."""
-IDLE_SECONDS = 0.1
-"""How many seconds to wait for a frame before None is yielded."""
+WAYS = ("auto", "socket", *PROGRAMS)
+"""The ways to capture. ``auto`` takes the first of the others that works."""
 
-# --- what Python's socket module has no names for ---
-
-_SO_RCVBUFFORCE = 33
-_SO_ATTACH_FILTER = 26
-_SO_TIMESTAMPNS = 35
-_SOL_PACKET = 263
-_PACKET_ADD_MEMBERSHIP, _PACKET_STATISTICS, _PACKET_AUXDATA = 1, 6, 8
-_ALL_PROTOCOLS = 0x0003
-_TIMESPEC = struct.Struct("@ll")
-_MEMBERSHIP = struct.Struct("@iHH8x")
-_PROMISCUOUS = 1
-_AUXDATA = struct.Struct("@I12xHH")
-"""Of a packet's auxiliary data: the status, and the VLAN tag that the kernel took off the frame (TCI and TPID)."""
-_HAS_TAG = 0x10
-"""The bit of the status that is set if the frame had a VLAN tag."""
-_TAG = struct.Struct("!HH")
-_TAG_AT = 12
-"""Bytes of an Ethernet frame before its VLAN tag: the two addresses."""
+CHORES_EVERY = 0.2
+"""Seconds between two checks of the links, the losses and the clock."""
+LOSSES_EVERY = 9.0
+"""The fewest seconds between two reports of losses."""
+FRAGMENTS_WAIT = 5.0
+"""Seconds after which a datagram that lacks fragments counts as lost."""
+SHOW_AFTER_END = 1.5
+"""Seconds for which frames from before the end are still yielded. The rest of them are only saved."""
+_FRAMES_PER_TICK = 64
 
 
-# --- the kernel's filter ---
+@dataclass(frozen=True)
+class LiveSettings:
+    """What to capture, for how long, and where to save it."""
 
-_LOAD_WORD, _LOAD_HALF, _LOAD_BYTE, _LOAD_WORD_AT_X, _LOAD_HALF_AT_X = 0x20, 0x28, 0x30, 0x40, 0x48
-_AND, _SHIFT_LEFT, _TO_X, _RETURN, _IF_EQUAL, _IF_SET = 0x54, 0x64, 0x07, 0x06, 0x15, 0x45
-_PROTOCOL, _PACKET_TYPE, _HARDWARE = 0xFFFFF000, 0xFFFFF004, 0xFFFFF01C  # what the kernel knows beside the bytes
-_IP = 0xFFF00000  # offsets from here count from the IP header, whatever the link layer
-_OUTGOING = 4
-_VLANS = (0x8100, 0x88A8)
-_IPV4, _IPV6 = 0x0800, 0x86DD
-_FRAGMENT, _AUTHENTICATION = 44, 51
-_OTHER_EXTENSIONS = (0, 43, _AUTHENTICATION, 60)
-_MOST_PORTS = 50
-
-
-class _FilterProgram:
-    """A program for Linux's packet filter (BPF), in which jumps go to labels. They skip at most 255 instructions."""
-
-    def __init__(self) -> None:
-        self.code: list[tuple[int, int, str, str]] = []
-        self.labels: dict[str, int] = {}
-
-    def add(self, operation: int, value: int = 0, then: str = "", otherwise: str = "") -> None:
-        """Add an instruction. A true comparison jumps to the label ``then``, a false one to ``otherwise``, if set."""
-        self.code.append((operation, value, then, otherwise))
-
-    def label(self, name: str) -> None:
-        """Give a label to the next instruction, so that other instructions can jump there."""
-        self.labels[name] = len(self.code)
-
-    def compare(self, values: Collection[int], then: str) -> None:
-        """Jump to the label ``then`` if the value that was loaded last is one of ``values``."""
-        for value in values:
-            self.add(_IF_EQUAL, value, then)
-
-    def program(self) -> bytes:
-        """Return the filter program in the binary form that the kernel reads."""
-        out = b""
-        for place, (operation, value, *targets) in enumerate(self.code):
-            jumps = [self.labels[name] - place - 1 if name else 0 for name in targets]
-            out += struct.pack("@HBBI", operation, *jumps, value)
-        return out
+    interfaces: Sequence[str]
+    ports: Collection[int] = ()
+    """Empty for all UDP ports."""
+    tunnels: bool = False
+    promiscuous: bool = True
+    way: str = "auto"
+    user: str = ""
+    seconds: float = 0
+    path: str = ""
+    file_size: int = 0
+    """Bytes after which the next file begins; 0 for one file."""
+    file_count: int = 0
 
 
-def udp_filter(ports: Collection[int] = (), *, tunnels: bool = False, ethernet: bool = True) -> bytes:
-    """Return a Linux packet filter (BPF) that accepts UDP datagrams from or to ``ports``, or all if ``ports`` is empty.
+class LiveSource:
+    """A live capture, and a context manager that ends it. Create it in the main thread, which gets the signals.
 
-    It also accepts fragments of UDP, and packets with a VLAN tag that the kernel has not removed. ``tunnels``: accept
-    all tunnels, too. ``ethernet``: the interface has Ethernet headers, so EtherTypes can announce tunnels.
-    """
-    if len(ports) > _MOST_PORTS:
-        ports = ()
-    announced = set(_VLANS)
-    if tunnels and ethernet:
-        announced |= set(ETHERTYPES) - {_IPV4, _IPV6}
-    code = _FilterProgram()
-    code.add(_LOAD_WORD, _HARDWARE)
-    code.add(_IF_EQUAL, LOOPBACK_HARDWARE, "", "any way")
-    code.add(_LOAD_WORD, _PACKET_TYPE)
-    code.add(_IF_EQUAL, _OUTGOING, "drop IPv4")
-    code.label("any way")
-    code.add(_LOAD_WORD, _PROTOCOL)
-    code.compare([_IPV6], "IPv6")
-    code.compare(sorted(announced), "take IPv4")
-    code.add(_IF_EQUAL, _IPV4, "", "drop IPv4")
-    code.add(_LOAD_BYTE, _IP + 9)
-    code.compare(sorted({*OVER_IPV4, _AUTHENTICATION}) if tunnels else (), "take IPv4")
-    code.add(_IF_EQUAL, PROTOCOL_UDP, "", "drop IPv4")
-    code.add(_LOAD_HALF, _IP + 6)
-    code.add(_IF_SET, 0x1FFF, "take IPv4")
-    code.add(_LOAD_BYTE, _IP)
-    code.add(_AND, 15)
-    code.add(_SHIFT_LEFT, 2)
-    code.add(_TO_X)
-    _compare_datagram(code, "IPv4", (_LOAD_HALF_AT_X, _LOAD_WORD_AT_X), _IP, ports, tunnels)
-    code.label("IPv6")
-    code.add(_LOAD_BYTE, _IP + 6)
-    code.compare((_FRAGMENT, *_OTHER_EXTENSIONS), "take IPv6")
-    code.compare(sorted(OVER_IPV6) if tunnels else (), "take IPv6")
-    code.add(_IF_EQUAL, PROTOCOL_UDP, "", "drop IPv6")
-    _compare_datagram(code, "IPv6", (_LOAD_HALF, _LOAD_WORD), _IP + 40, ports, tunnels)
-    return code.program()
-
-
-def _compare_datagram(
-    code: _FilterProgram, name: str, loads: tuple[int, int], place: int, ports: Collection[int], tunnels: bool
-) -> None:
-    """Append instructions that accept only UDP datagrams from or to ``ports``, or all if ``ports`` is empty.
-
-    ``name``: "IPv4" or "IPv6", for the labels. ``loads``: the codes of the instructions that load 16 and 32 bits.
-    ``place``: the offset of the UDP header, but for IPv4 that of the IP header, whose length the kernel adds.
-    ``tunnels``: accept tunnels over UDP, too.
-    """
-    half, word = loads
-    wanted = {*ports, *(PORTS if tunnels else ())}
-    for offset in (0, 2) if ports else ():
-        code.add(half, place + offset)
-        code.compare(sorted(wanted), f"take {name}")
-    if not ports:
-        code.add(_RETURN, LARGEST_FRAME)
-    elif tunnels:
-        code.add(word, place + 8)
-        code.compare([int.from_bytes(VXLAN_START, "big")], f"take {name}")
-    code.label(f"drop {name}")
-    code.add(_RETURN, 0)
-    code.label(f"take {name}")
-    code.add(_RETURN, LARGEST_FRAME)
-
-
-# --- interfaces ---
-
-
-class Interface:
-    """A live capture of the UDP datagrams on a network interface: an endless iterator over frames.
-
-    While nothing arrives, it yields None from time to time. ``ports``: only datagrams from or to these UDP ports.
-    ``tunnels``: packets of all tunnels as well. ``promiscuous``: frames for other machines as well, but not on ``any``.
-
-    Raises CaptureError if the interface does not exist or goes down, and PermissionError without the right to capture.
+    ``say``: gets each line for the user. Raises CaptureError or OSError if the capture cannot begin. Later errors end
+    the frames, and are in ``failure``.
     """
 
-    def __init__(
-        self, name: str, ports: Collection[int] = (), *, tunnels: bool = False, promiscuous: bool = True
-    ) -> None:
-        if not hasattr(socket, "AF_PACKET"):
-            raise CaptureError("only Linux has packet sockets; elsewhere: tcpdump -w - udp | scapy-chitchat read -")
-        self.name = name
-        self.linktype = ETHERNET if name != ANY and _has_ethernet_headers(name) else RAW_IP
-        self._taken = self._dropped = 0
-        kind = socket.SOCK_RAW if self.linktype == ETHERNET else socket.SOCK_DGRAM
-        # of no protocol until it is bound, so that nothing comes before the filter; all interfaces cannot be bound to
-        self._socket = socket.socket(socket.AF_PACKET, kind, socket.htons(_ALL_PROTOCOLS) if name == ANY else 0)
+    def __init__(self, settings: LiveSettings, say: Callable[[str], None]) -> None:
+        self.settings, self.say = settings, say
+        self.names = [*dict.fromkeys(_interface_name(name, settings.way) for name in settings.interfaces)]
+        self.failure = ""
+        self.is_interrupted = False
+        self.unread = 0
+        """Frames from before the end that were saved, but not yielded."""
+        self.on_tick: Callable[[int], None] = lambda now: None
+        """Called when no frame waits, and every few frames, with the time up to which frames have been yielded."""
+        self.reader = DatagramReader()
+        """The reader that gets the frames. Its losses are reported."""
+        self._end: float = inf
+        """The time of the first frame that is too late, in nanoseconds since 1970."""
+        self._wants_counts = self._is_over = False
+        self._next_chores = self._next_losses = 0.0
+        self._told: set[str] = set()
+        account = privileges.account_for(settings.user)
+        with ExitStack() as opened:
+            self._backend = _open(settings, self.names)
+            opened.callback(self._backend.close)
+            self._recording = None
+            if settings.path:
+                self._recording = Recording(settings.path, settings.file_size, settings.file_count, account)
+                opened.callback(self._recording.close)
+            if warning := privileges.drop(account):
+                say(warning)
+            if self._recording:
+                self._recording.begin(self._backend.linktype, self.names)
+                if earlier := self._recording.earlier:
+                    say(f"{counted(len(earlier), 'file')} of an earlier run will stay until reused: {earlier[0]} …")
+            self._handle_signals(opened)
+            self._opened = opened.pop_all()
+        self.delay = self._backend.delay
+        """Nanoseconds that a frame may take to arrive."""
+        self._links = LinkWatch([] if ANY in self.names or not hasattr(socket, "AF_PACKET") else self.names)
+        self._own = OwnPackets(settings.ports, tunnels=settings.tunnels)
+        self._incoming = self._own.of(self._backend) if settings.ports else iter(self._backend)
+        self._deadline = time.monotonic() + (settings.seconds or inf)
+        self._set_end()
+
+    def _handle_signals(self, undo: ExitStack) -> None:
+        def interrupt(*_: object) -> None:
+            self.is_interrupted = True
+            self.stop()
+            signal.signal(signal.SIGINT, signal.SIG_DFL)  # a second Ctrl-C ends the command at once
+
+        def count(*_: object) -> None:
+            self._wants_counts, self._next_chores = True, 0.0
+
+        def flush(*_: object) -> None:
+            self._next_chores = 0.0
+
+        for name, handler in (("SIGINT", interrupt), ("SIGUSR1", count), ("SIGINFO", count), ("SIGUSR2", flush)):
+            if hasattr(signal, name):
+                before = signal.signal(getattr(signal, name), handler)
+                undo.callback(signal.signal, getattr(signal, name), before if name == "SIGINT" else signal.SIG_IGN)
+
+    def stop(self) -> None:
+        """End the capture now. Frames that have been captured already are still yielded, or at least saved."""
+        self._deadline = min(self._deadline, time.monotonic())
+        self._set_end()
+
+    def _set_end(self) -> None:
+        """Convert the deadline to the clock of the frames, which an administrator or NTP may set."""
+        left = self._deadline - time.monotonic()
+        self._end = inf if left == inf else time.time_ns() + int(left * 10**9)
+
+    def _is_late(self, now: int) -> bool:
+        return now >= self._end and time.monotonic() >= self._deadline
+
+    # --- frames ---
+
+    def frames(self) -> Iterator[Frame | None]:
+        """Yield the frames until the end of the capture, and None while none arrives. Each is saved first."""
+        until = inf
+        for frame in self._saved_frames():
+            yield frame
+            if self._is_over:
+                until = min(until, time.monotonic() + SHOW_AFTER_END)
+                if time.monotonic() >= until:
+                    return
+
+    def _saved_frames(self) -> Iterator[Frame | None]:
+        backend, recording, countdown = self._backend, self._recording, _FRAMES_PER_TICK
         try:
-            self._prepare(udp_filter(ports, tunnels=tunnels, ethernet=self.linktype == ETHERNET))
-            if name == ANY:
-                self._forget_what_came()
-            else:
-                self._socket.bind((name, _ALL_PROTOCOLS))
-                if promiscuous:  # the kernel ends it with the socket
-                    asked = _MEMBERSHIP.pack(socket.if_nametoindex(name), _PROMISCUOUS, 0)
-                    self._socket.setsockopt(_SOL_PACKET, _PACKET_ADD_MEMBERSHIP, asked)
-        except BaseException:
-            self._socket.close()
-            raise
+            for frame in self._incoming:
+                if frame is None:
+                    now = (self._own.skipped_at or time.time_ns()) - backend.delay
+                    if self._is_late(now) and (backend.is_drained or self._own.skipped_at):
+                        break
+                else:
+                    now = frame[1] if frame[2] == 9 else frame.nanoseconds
+                    if now >= self._end and self._is_late(now):
+                        if now >= self._end + backend.delay:
+                            break
+                        continue  # dumpcap mixes its interfaces in batches
+                    if recording:
+                        recording.frame(frame)
+                    yield frame
+                    if countdown := countdown - 1:
+                        continue
+                countdown = _FRAMES_PER_TICK
+                if time.monotonic() >= self._next_chores:
+                    yield from self._chores(now)
+                self.on_tick(now)
+                if frame is None:
+                    if recording:
+                        recording.flush()
+                    yield None
+        except (CaptureError, WriteError) as error:
+            if not (self.is_interrupted and isinstance(error, CaptureError)):  # systemd signals dumpcap, too
+                self.failure = str(error)
+        self._incoming = iter(())
 
-    def _prepare(self, program: bytes) -> None:
-        receiver = self._socket
-        kept = ctypes.create_string_buffer(program)
-        count = len(program) // 8
-        receiver.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, struct.pack("@HP", count, ctypes.addressof(kept)))
-        receiver.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMPNS, 1)
-        receiver.setsockopt(_SOL_PACKET, _PACKET_AUXDATA, 1)
-        receiver.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, struct.pack("@ll", 0, int(IDLE_SECONDS * 1_000_000)))
-        try:
-            receiver.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, RECEIVE_BUFFER)
-        except PermissionError:
-            receiver.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BUFFER)
+    def _chores(self, now: int) -> Iterator[Frame]:
+        """Report links and losses, flush the file, and yield fragments that wait no longer."""
+        clock = time.monotonic()
+        self._next_chores, self._is_over = clock + CHORES_EVERY, clock >= self._deadline
+        self._set_end()
+        for frame in self._own.overdue(now):
+            if self._recording:
+                self._recording.frame(frame)
+            yield frame
+        self.reader.give_up_before(now / 10**9 - FRAGMENTS_WAIT)
+        for line in (*self._backend.news(), *self._links.news(went_down=self._backend.went_down)):
+            self.say(line)
+        self._backend.went_down = False
+        if self._links.are_gone and not self.failure:
+            self.failure = f"{', '.join(self.names)}: the interface was removed"
+            self.stop()
+        if self._wants_counts:
+            self._wants_counts = False
+            self.say(self._counts())
+        if clock >= self._next_losses and not self._is_over:
+            self._tell_losses(clock)
+        if self._recording:
+            self._recording.flush()
 
-    def _forget_what_came(self) -> None:
-        try:
-            while True:
-                self._socket.recv(1, socket.MSG_DONTWAIT)
-        except BlockingIOError:
-            self.statistics()
-            self._taken = self._dropped = 0
+    # --- losses ---
 
-    def __iter__(self) -> Iterator[Frame | None]:
-        buffer = memoryview(bytearray(LARGEST_FRAME))
-        room = socket.CMSG_SPACE(_TIMESPEC.size) + socket.CMSG_SPACE(_AUXDATA.size)
-        receive, into = self._socket.recvmsg_into, [buffer]
-        seconds_and_rest, linktype, new_frame = _TIMESPEC.unpack, self.linktype, Frame._make  # cheaper than a call
-        tag_of, has_ethernet = _AUXDATA.unpack, linktype == ETHERNET
-        # as plain numbers: sums of Python's named flags cost more than the rest of a turn
-        wait, at_once = int(socket.MSG_TRUNC), int(socket.MSG_TRUNC | socket.MSG_DONTWAIT)
-        number, flags = 0, at_once
-        while True:
-            try:
-                size, notes, _, _ = receive(into, room, flags)
-            except BlockingIOError:
-                yield None  # and then wait for a moment
-                flags = wait
-                continue
-            except OSError as error:
-                gone = error.errno in (errno.ENETDOWN, errno.ENXIO, errno.ENODEV)
-                why = "the interface went down or was removed" if gone else error.strerror
-                raise CaptureError(f"{self.name}: {why}") from None
-            flags = at_once
-            number += 1
-            seconds, rest = seconds_and_rest(notes[0][2])
-            data = buffer[:size].tobytes()
-            status, tag, tag_type = tag_of(notes[1][2])
-            if status & _HAS_TAG and has_ethernet:
-                data = b"".join((data[:_TAG_AT], _TAG.pack(tag_type, tag), data[_TAG_AT:]))
-                size += _TAG.size
-            yield new_frame((number, seconds * 1_000_000_000 + rest, 9, linktype, data, size, 0, 0))
+    @property
+    def counters(self) -> Counters:
+        """What was read and lost after the frames were yielded."""
+        return self.reader.counters
 
-    def statistics(self) -> tuple[int, int]:
-        """Return two counts since the start: frames that passed the filter, and those that a full buffer dropped."""
-        taken, dropped = struct.unpack("@II", self._socket.getsockopt(_SOL_PACKET, _PACKET_STATISTICS, 8))
-        self._taken += taken  # the kernel counts from the last question on
-        self._dropped += dropped
-        return self._taken, self._dropped
+    def dropped(self) -> int:
+        """Return how many frames were dropped before they could be read."""
+        return self._backend.dropped()
 
-    def close(self) -> None:
-        """Stop capturing on the network interface."""
-        self._socket.close()
+    def losses(self) -> list[str]:
+        """Return a line for each kind of frame that was never yielded."""
+        lines = []
+        if dropped := self.dropped():
+            where = f"the kernel or {self._backend.program}'s pipe" if self._backend.program else "the kernel"
+            lines.append(f"{where} dropped {counted(dropped, 'frame')}: they came faster than they could be read")
+        if self.unread:
+            saved = "saved, but " if self._recording else ""
+            lines.append(f"{counted(self.unread, 'frame')} {saved}not read: they came faster than they could be shown")
+        return lines
 
-    def __enter__(self) -> Interface:
+    def _tell_losses(self, clock: float) -> None:
+        lines = [*self.losses(), *notes(self.counters, duplicates=False)]
+        for line in lines:
+            if line not in self._told:
+                self._next_losses = clock + LOSSES_EVERY
+                self.say(f"so far, {line}")
+        self._told = set(lines)
+        if self._recording:
+            self._recording.note_dropped(self.dropped())
+
+    def _counts(self) -> str:
+        counters = self.counters
+        messages = counted(counters.datagrams - counters.other, "message")
+        return f"{counted(counters.frames, 'frame')} captured, {messages}, {counted(self.dropped(), 'frame')} dropped"
+
+    # --- texts ---
+
+    @property
+    def place(self) -> str:
+        """The interfaces in words, such as "eth0, eth1"."""
+        return "all interfaces" if ANY in self.names else ", ".join(self.names)
+
+    @property
+    def title(self) -> str:
+        """The interfaces and the program that captures, such as "en0 through dumpcap"."""
+        return f"{self.place} through {self._backend.program}" if self._backend.program else self.place
+
+    def listening(self) -> str:
+        """Return the line that says that the capture has begun: ``listening on eth0, UDP port 7280``."""
+        ports = sorted(self.settings.ports)
+        which = f"UDP port{'s' * (len(ports) > 1)} {', '.join(map(str, ports))}" if ports else "all UDP ports"
+        return f"listening on {self.title}, {which}"
+
+    # --- the end ---
+
+    def __enter__(self) -> LiveSource:
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
-        self.close()
+    def __exit__(self, *error: object) -> None:
+        """Save the frames from before the end that were not yielded, and close everything."""
+        with self._opened:
+            self.on_tick = lambda now: None
+            if time.monotonic() >= self._deadline:
+                self.unread = sum(frame is not None for frame in self._saved_frames())
+            self._backend.close()
+            for line in self._backend.news():
+                self.say(line)
+            try:
+                if self._recording:
+                    self._recording.note_dropped(self.dropped())
+                    self._recording.close()
+            except WriteError as failed:
+                self.failure = self.failure or str(failed)
 
 
-def _has_ethernet_headers(name: str) -> bool:
-    """Return True if the frames of an interface have Ethernet headers. Raises CaptureError if it does not exist."""
-    try:
-        return hardware(name) in (ETHERNET_HARDWARE, LOOPBACK_HARDWARE)
-    except OSError:
-        raise CaptureError(f"{name}: no such interface; there are {interface_names()}") from None
+def _has_sockets(way: str) -> bool:
+    return way in ("auto", "socket") and hasattr(socket, "AF_PACKET")
 
 
-def interface_names() -> str:
-    """Return the names of this machine's interfaces as part of a sentence, such as "eth0, lo, and any for all"."""
-    return f"{', '.join(sorted(name for _, name in socket.if_nameindex()))}, and {ANY} for all"
+def _interface_name(word: str, way: str) -> str:
+    """Return the name of an interface, which may be given by its number in ``interface_list``."""
+    listed = dict(socket.if_nameindex()) if word.isdecimal() and _has_sockets(way) else {}
+    return word if word in listed.values() or not listed else listed.get(int(word), word)
+
+
+def _open(settings: LiveSettings, names: Sequence[str]) -> PacketSocket | CapturingProgram:
+    """Begin to capture in the first way that works. Raises CaptureError with the reasons, and with advice."""
+    how = {"tunnels": settings.tunnels, "promiscuous": settings.promiscuous}
+    reasons = []
+    if _has_sockets(settings.way):
+        with suppress(PermissionError):
+            return PacketSocket(names, settings.ports, **how)
+    elif settings.way == "socket":
+        raise CaptureError("only Linux has packet sockets: leave out --capture-with")
+    for name in (name for name in PROGRAMS if settings.way in ("auto", name)):
+        try:
+            *others, last = commands(name, names, settings.ports, **how)
+            for command in others:
+                with suppress(CaptureError):
+                    return CapturingProgram(name, command, names[0])
+            return CapturingProgram(name, last, names[0])
+        except CaptureError as error:
+            reasons.append(str(error).rstrip("."))
+    if _has_sockets(settings.way):
+        special = [reason for reason in reasons if not _is_about_rights(reason)]
+        raise CaptureError(
+            "; ".join([f"capturing needs root or CAP_NET_RAW: {privileges.how_to_get_the_right()}", *special])
+        )
+    is_forbidden = all(map(_is_about_rights, reasons)) and (settings.way == "auto" or "installed" not in reasons[0])
+    raise CaptureError("; ".join([*reasons, *[privileges.how_to_get_the_right()] * is_forbidden]))
+
+
+def _is_about_rights(reason: str) -> bool:
+    return any(word in reason.lower() for word in ("permission", "permitted", "not installed", "npcap"))
+
+
+def interface_list(way: str) -> str:
+    """Return the interfaces that can be named, one per line and with its number. Raises CaptureError."""
+    if _has_sockets(way):
+        return "".join(f"{number}. {name}\n" for number, name in socket.if_nameindex()) + f"{ANY} (all of them)"
+    for path in filter(None, (find_program(name) for name in PROGRAMS if way in ("auto", name))):
+        listed = subprocess.run([path, "-D"], capture_output=True, text=True, errors="replace", check=False)
+        if listed.returncode:
+            raise CaptureError(" ".join(listed.stderr.split()))
+        return listed.stdout.rstrip()
+    raise CaptureError("neither dumpcap nor tcpdump was found: install Wireshark")

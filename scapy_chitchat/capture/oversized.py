@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Keep messages out of a live capture that would take too long to read.
+"""Bounds the work that decompression adds to a live capture, for each sender and for all together.
 
 A datagram of 65 KB can hold 180 MB after decompression, and one of 50 bytes 7,000 operations. Some of them every second
-would keep all others from being read.
+would keep all others from being read. But real messages can grow a hundredfold, too, so none is refused for its ratio.
+
+Work in proportion to a message's own size is free, so a flood cannot push ordinary messages out. Any other message is
+paid for from three token buckets: of its socket, of its host, and of all senders.
 """
 
 from __future__ import annotations
@@ -21,42 +24,70 @@ from scapy_chitchat.wire.items import ODD, StuckError, read_delta, read_digest
 from scapy_chitchat.wire.protocol import MAX_BLOCK_OUTPUT, STREAM_LIMIT
 from scapy_chitchat.wire.stream import unpacked_size
 
-GROWTH = 32
-"""How many times its own size a message may hold. In captures of nodes, 26 is the most."""
-SMALL = MAX_BLOCK_OUTPUT
-"""Bytes that a message may hold beyond that: a single value that repeats one character can be so long."""
-LIVE_ITEMS = 10_000
-"""Items that a list may have. A datagram of nodes has room for about 3,000 keys with random names."""
+RATES = (15_000, 30_000, 60_000)
+"""The work per second that a socket, a host and all senders may cause. The unit is an item of a digest or delta."""
+BURST_SECONDS = 5
+"""For how many seconds unused work is saved up."""
+BYTES_PER_ITEM = 512
+"""Decompressed bytes that cost as much as one item."""
+
+FREE_GROWTH, FREE_ITEMS = 32, 10_000
+"""A message is free up to this multiple of its size plus one block, with one item for each byte up to this number."""
 SMALLEST_ITEM = 9
 """Bytes of a SetMaxVersion operation."""
+_MOST_BUCKETS = 4096
 
 
 def without_oversized(datagrams: Iterable[Datagram], counters: Counters) -> Iterator[Datagram]:
-    """Yield the datagrams, but skip and count messages that hold far more data or items than real nodes send."""
+    """Yield the datagrams, but skip and count the messages for which the budget has no room."""
+    budget = _Budget()
     for datagram in datagrams:
-        if _is_oversized(datagram.data):
+        data = datagram.data
+        unpacked, free_items = unpacked_size(data), min(len(data), FREE_ITEMS)
+        is_small = unpacked <= MAX_BLOCK_OUTPUT + FREE_GROWTH * len(data)
+        if (
+            (is_small and unpacked <= SMALLEST_ITEM * free_items)
+            or type_of(data) is None
+            or (is_small and _items(data, free_items) is not None)
+            or budget.pays_for(datagram, unpacked)
+        ):
+            yield datagram
+        else:
             counters.oversized += 1
             counters.oversized_from = join_address(datagram.source, datagram.source_port)
-        else:
-            yield datagram
 
 
-def _is_oversized(data: bytes) -> bool:
-    if type_of(data) is None:
-        return False
-    size, most = len(data), min(len(data), LIVE_ITEMS)  # nodes need at least two bytes for each item
-    unpacked = unpacked_size(data)
-    return unpacked > SMALL + GROWTH * size or (unpacked > SMALLEST_ITEM * most and _has_more_items(data, most))
+class _Budget:
+    def __init__(self) -> None:
+        self._buckets: dict[object, tuple[float, float]] = {}
+        """The work that is left, and the time in seconds at which that was so."""
+
+    def pays_for(self, datagram: Datagram, unpacked: int) -> bool:
+        """Return True if a message may be read. The work to find that out is charged, too."""
+        if len(self._buckets) > _MOST_BUCKETS:
+            self._buckets = {None: self._buckets[None]}
+        now, left = datagram.nanoseconds / 10**9, {}
+        for key, rate in zip(((datagram.source, datagram.source_port), datagram.source, None), RATES, strict=True):
+            work, since = self._buckets.get(key, (rate * BURST_SECONDS, now))
+            left[key] = min(work + max(now - since, 0) * rate, rate * BURST_SECONDS)
+        for_bytes = unpacked // BYTES_PER_ITEM
+        most = int(min(left.values())) - for_bytes
+        if most <= 0:
+            return False
+        items = _items(datagram.data, most)
+        cost = for_bytes + (most if items is None else items)
+        self._buckets.update((key, (work - cost, now)) for key, work in left.items())
+        return items is not None
 
 
-def _has_more_items(data: bytes, most: int) -> bool:
-    """Return True if a digest or delta in the message has more than ``most`` items."""
+def _items(data: bytes, most: int) -> int | None:
+    """Return the number of items in a message; None if its digest or its delta has more than ``most``."""
     digest = partial(read_digest, entry=NodeDigest, addresses=SOCKET_ADDRESSES, most=most)
     delta = partial(read_delta, pos=0, makers=OPERATIONS, addresses=SOCKET_ADDRESSES, statuses=STATUSES, most=most)
     try:
-        read_message(data, STREAM_LIMIT, digest, delta)
+        parts = read_message(data, STREAM_LIMIT, digest, delta)
     except StuckError as stuck:
-        return len(stuck.items) == most
+        return None if len(stuck.items) == most else most  # what was read before a damaged item is not known
     except ODD:
-        pass
-    return False
+        return most
+    return len(parts.digest or ()) + (len(parts.delta[0]) if parts.delta else 0)

@@ -76,6 +76,7 @@ def _read_file_header(feed: Feed, buffer: bytes) -> _Layout:
             captured, length = length, captured
         return seconds, rest, captured, length
 
+    feed.linktype = network & _LINKTYPE
     is_old = version == _VERSION and minor <= 3
     return _Layout(read_old_header if is_old else read_header, header_size, decimals, network & _LINKTYPE)
 

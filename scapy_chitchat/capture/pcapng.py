@@ -149,6 +149,7 @@ class _BlockReader:
             raise self._feed.error(self._number, "is damaged")
         if kind == _INTERFACE:
             self._interfaces.append(_interface(block, order, self._section))
+            self._feed.linktype = self._interfaces[0].linktype
         elif kind == _SECTION:
             self._section = _kept_options(block[24:-4], order)
         elif kind == _SIMPLE_PACKET:

@@ -11,7 +11,8 @@ later. Time alone is no reason, so a single frame with a wrong time does no harm
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterator
+from itertools import takewhile
 from typing import NamedTuple, TypeAlias
 from zlib import crc32
 
@@ -221,6 +222,17 @@ class Reassembler:
         packet = self._waiting.pop(packet_id)
         self._cost -= packet.cost
         return packet
+
+    def give_up_before(self, time: float) -> None:
+        """Give up the IP packets that began before a time, in seconds since 1970. Only a live clock is trusted."""
+        while self._waiting and next(iter(self._waiting.values())).since < time:
+            self._give_up(next(iter(self._waiting)))
+
+    def lone_first_fragments(self, before: float) -> Iterator[bytes]:
+        """Yield the data of first fragments from before a time, in seconds since 1970, to which no other has come."""
+        for packet in takewhile(lambda packet: packet.since < before, self._waiting.values()):
+            if list(packet.pieces) == [0] and not packet.echo:
+                yield packet.pieces[0][1][3]
 
     def finish(self) -> None:
         """Give up all IP packets that lack fragments, at the end of the capture."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 import glob
 import os
 import sys
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import partial
 from itertools import chain
 from pathlib import Path
@@ -56,8 +56,12 @@ class Feed:
     Raises CaptureError if the source cannot be opened.
     """
 
-    def __init__(self, source: Source) -> None:
+    def __init__(self, source: Source, before_waiting: Callable[[], None] | None = None) -> None:
+        """``before_waiting``: called before each read of a pipe, which may have to wait for the writer."""
         self.name = name_of(source)
+        self.linktype: int | None = None
+        """The link type of the first interface, once the reader of the format has found it."""
+        self._before_waiting = before_waiting if before_waiting and is_pipe(source) else None
         self.size: int | None = None
         """The size of the file, also of a compressed one; None if the source is no file."""
         self.trouble = ""
@@ -110,6 +114,8 @@ class Feed:
         if self._surplus:
             rest, self._surplus = rest + self._surplus, b""
         parts, have = [rest], len(rest)
+        if self._before_waiting and have < needed:
+            self._before_waiting()
         try:
             while have < needed:
                 got = self._read(max(CHUNK, needed - have) if self._reads_ahead else needed - have)

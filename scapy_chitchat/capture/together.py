@@ -39,6 +39,8 @@ class CaptureSet:
         """True if a capture could not be read completely."""
         self.show_progress: Callable[[int], None] = lambda position: None
         """Gets the number of bytes that were read, from time to time."""
+        self.before_waiting: Callable[[], None] | None = None
+        """Called before each read of a pipe, so that output does not lag behind a live capture."""
         self._bytes_read = 0
         self._reported: set[str] = set()
         self._opened: set[Source] = set()
@@ -80,7 +82,7 @@ class CaptureSet:
             if file in self._opened and is_pipe(file):
                 raise CaptureError(f"{name_of(file)}: a pipe cannot be read again: save the capture to a file")
             self._opened.add(file)
-            with CaptureFile(file) as frames:
+            with CaptureFile(file, self.before_waiting) as frames:
                 position = 0
                 for frame in frames:
                     unreadable = counters.unreadable

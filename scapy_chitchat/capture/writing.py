@@ -6,7 +6,7 @@ from __future__ import annotations
 import os
 import struct
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from types import TracebackType
 from typing import BinaryIO
 
@@ -16,7 +16,9 @@ from scapy_chitchat.net.writing import FilePath, is_same, is_stream, open_output
 
 _RESOLUTION = struct.Struct("<HHBxxx")
 _NANOSECONDS = 9
-_COMMENT = 1
+_COMMENT, _NAME, _FLAGS, _DROPPED = 1, 2, 2, 5
+"""Codes of options: of any block, of an interface, of a packet, and of statistics."""
+_STATISTICS = 5
 _END_OF_OPTIONS = bytes(4)
 _PROCESS = 0x0BAD
 """The type of the custom blocks that describe processes."""
@@ -38,18 +40,31 @@ def _padded(data: bytes) -> bytes:
     return data + b"\0" * (-len(data) % 4)
 
 
+def _option(code: int, value: bytes) -> bytes:
+    return struct.pack("<HH", code, len(value)) + _padded(value)
+
+
+def name_option(name: str) -> bytes:
+    """Return the option of an interface that has its name."""
+    return _option(_NAME, name.encode(errors="replace"))
+
+
+def direction_option(*, outgoing: bool) -> bytes:
+    """Return the option of a packet that says whether the capturing host sent or received it."""
+    return _option(_FLAGS, struct.pack("<I", 2 if outgoing else 1))
+
+
 STANDARD_OUTPUT = "-"
 """The path that stands for standard output."""
 
 
 def _open(path: FilePath) -> BinaryIO:
     """Open a capture without changing it. If it is standard output, ``print`` writes to standard error from now on."""
-    if path != STANDARD_OUTPUT and not is_same(path, sys.stdout):
-        return open_output(path, "ab")
-    sys.stdout.flush()
-    capture = os.dup(sys.stdout.fileno())
-    os.dup2(sys.stderr.fileno(), sys.stdout.fileno())
-    return os.fdopen(capture, "wb")
+    is_printed_to = path == STANDARD_OUTPUT or is_same(path, sys.stdout)
+    file = open_output(path, "ab")
+    if is_printed_to:
+        os.dup2(sys.stderr.fileno(), sys.stdout.fileno())
+    return file
 
 
 class WriteError(OSError):
@@ -81,10 +96,14 @@ class CaptureWriter:
         else:
             self._file = path
         self._failed = False
-        self._begun = False
         self._linktype = linktype
+        self._forget()
+
+    def _forget(self) -> None:
+        self._begun = False
         self._interfaces: dict[tuple[int, int, int, bytes], int] = {}
-        self._described = 0
+        self.size = 0
+        """The bytes of the packets in the file."""
         self._last: Frame | None = None
         self._processes: dict[Processes, int] = {}
         """How many of the processes of each section are described in the file."""
@@ -94,8 +113,7 @@ class CaptureWriter:
         """Write a packet and its time, in nanoseconds since 1970. Wireshark shows the comment as ``frame.comment``."""
         options = b""
         if comment:
-            text = comment.encode()
-            options = struct.pack("<HH", _COMMENT, len(text)) + _padded(text) + _END_OF_OPTIONS
+            options = _option(_COMMENT, comment.encode()) + _END_OF_OPTIONS
         self.begin()
         self._packet((self._linktype, _NANOSECONDS, 0, b""), packet, nanoseconds, len(packet), options)
 
@@ -111,7 +129,7 @@ class CaptureWriter:
         remarks = frame.remarks if isinstance(frame, RemarkedFrame) else _NO_REMARKS
         if not self._begun:
             self.begin(remarks.section)
-        if isinstance(frame, RemarkedFrame):
+        if isinstance(frame, RemarkedFrame) and frame.processes.blocks:
             self._describe(frame.processes)
         interface = (frame.linktype, frame.decimals, frame.interface, remarks.interface)
         options = remarks.packet and remarks.packet + _END_OF_OPTIONS
@@ -124,6 +142,31 @@ class CaptureWriter:
                 self._do(self._file.truncate, 0)
             self._begun, self._is_unchanged = True, False
             self._do(self._file.write, _block(0x0A0D0D0A, struct.pack("<IHHq", 0x1A2B3C4D, 1, 0, -1), remarks))
+
+    def empty(self) -> None:
+        """Remove all that the file has, to begin a new capture in it."""
+        self._do(self._file.truncate, 0)
+        self._is_unchanged = False
+        self._forget()
+
+    def name_interfaces(self, linktype: int, names: Iterable[str]) -> None:
+        """Describe the interfaces of a live capture before their first frames. Call ``begin`` first."""
+        for number, name in enumerate(names):
+            self._add_interface((linktype, _NANOSECONDS, number, name_option(name)))
+
+    def statistics(self, dropped: int, nanoseconds: int) -> None:
+        """Record how many frames were dropped up to a time. Wireshark shows it in the properties of the file."""
+        if self._interfaces:
+            ticks = nanoseconds * 10 ** next(iter(self._interfaces))[1] // 10**_NANOSECONDS
+            options = _option(_COMMENT, b"Dropped on all interfaces since the capture began")
+            options += _option(_DROPPED, struct.pack("<Q", dropped))
+            self._do(self._file.write, _block(_STATISTICS, struct.pack("<III", 0, *divmod(ticks, 1 << 32)), options))
+
+    def _add_interface(self, interface: tuple[int, int, int, bytes]) -> int:
+        linktype, decimals, _, remarks = interface
+        body = struct.pack("<HHI", linktype, 0, 0)
+        self._do(self._file.write, _block(1, body, _RESOLUTION.pack(9, 1, decimals) + remarks))
+        return self._interfaces.setdefault(interface, len(self._interfaces))
 
     def _describe(self, processes: Processes) -> None:
         """Write the descriptions of processes on the capturing host that are not in the file yet."""
@@ -140,19 +183,15 @@ class CaptureWriter:
 
         ``interface``: link type, decimals of times, number in the original capture, options. ``length``: on the wire.
         """
-        number = self._interfaces.setdefault(interface, len(self._interfaces))
-        if number == self._described:
-            self._described += 1
-            linktype, decimals, _, remarks = interface
-            self._do(
-                self._file.write,
-                _block(1, struct.pack("<HHI", linktype, 0, 0), _RESOLUTION.pack(9, 1, decimals) + remarks),
-            )
+        number = self._interfaces.get(interface)
+        if number is None:
+            number = self._add_interface(interface)
         size = 32 + len(packet) + (-len(packet) % 4) + len(options)
         high, low = divmod(min(max(time, 0), LAST_MOMENT), 1 << 32)
         head = struct.pack("<IIIIIII", 6, size, number, high, low, len(packet), length)
         self._do(self._file.write, b"".join((head, _padded(packet), options, struct.pack("<I", size))))
         self.packets += 1
+        self.size += size
 
     def _do(self, action: Callable[..., object], *arguments: object) -> None:
         """Call a method of the file. Raise its errors as a WriteError with the name of the file."""
@@ -178,6 +217,8 @@ class CaptureWriter:
     def close(self) -> None:
         """Close the capture file. If writing has failed before, raise no further error."""
         has_failed = self._failed
+        if self._file.closed:
+            return
         try:
             if not self._is_unchanged:
                 self.begin()

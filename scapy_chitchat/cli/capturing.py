@@ -1,162 +1,164 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Open an interface for a command, and then give up the rights of root, before input from the network is read."""
+"""The options that all commands with a live capture share, and the start and the end of that capture."""
 
 from __future__ import annotations
 
-import ctypes
-import os
-import shutil
-import sys
-from collections.abc import Collection
-from contextlib import nullcontext, suppress
-from importlib import import_module
-from struct import pack
-from typing import TYPE_CHECKING, Annotated
+import re
+import socket
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import Annotated, ClassVar
 
 from scapy_chitchat.capture import CaptureError
-from scapy_chitchat.capture.live import ANY, Interface
-from scapy_chitchat.capture.writing import CaptureWriter
-from scapy_chitchat.cli.common import CommandFailed
+from scapy_chitchat.capture.live import WAYS, LiveSettings, LiveSource, interface_list
+from scapy_chitchat.capture.packet_socket import interface_names
+from scapy_chitchat.cli import ending
+from scapy_chitchat.cli.common import MOST, CommandFailed, WrongUsage, complain, counted
 from scapy_chitchat.cli.declaring import Option
+from scapy_chitchat.cli.options import ReadingOptions, Seconds, Write
+from scapy_chitchat.net.writing import is_stream
 from scapy_chitchat.wire.protocol import UDP_PORTS
 
-if TYPE_CHECKING:
-    import pwd
-
-NoPromiscuousMode = Annotated[
-    bool,
-    Option(
-        "-p, --no-promiscuous-mode",
-        "Do not put the interface into promiscuous mode, which is only needed at a mirror port.",
-    ),
-]
+HABITS = "As in tcpdump"
+_WHOLE_PACKET = 65535
+_MOST_FILES = 500
+"""Files that the user may not write stay open, and a process often may open no more than 1,024."""
 
 
-def open_interface(
-    name: str,
-    ports: Collection[int],
-    *,
-    any_port: bool = False,
-    tunnels: bool = False,
-    promiscuous: bool = True,
-    command: str = "sniff",
-) -> Interface:
-    """Open the interface ``name`` to capture UDP datagrams from or to ``ports``; empty for chitchat's usual ports.
-
-    ``any_port``: capture on all ports instead. ``tunnels``: also capture datagrams in tunnels, such as VXLAN.
-    ``promiscuous``: also capture packets for other machines. ``command``: the command to name in advice about sudo.
-    """
-    try:
-        return Interface(name, () if any_port else ports or UDP_PORTS, tunnels=tunnels, promiscuous=promiscuous)
-    except CaptureError as error:
-        raise CommandFailed(str(error)) from None
-    except PermissionError:
-        raise CommandFailed(f"capturing needs root or CAP_NET_RAW: {_remedy(name, command)}") from None
+def _check_way(value: str) -> str:
+    if value not in WAYS:
+        raise ValueError(f"{value!r} is not one of {', '.join(WAYS)}")
+    return value
 
 
-def listening(name: str, ports: Collection[int], *, any_port: bool = False) -> str:
-    """Return the line to print when a capture on interface ``name`` begins: ``listening on eth0, UDP port 7280``."""
-    where = "all interfaces" if name == ANY else name
-    named = sorted(ports or UDP_PORTS)
-    which = "all UDP ports" if any_port else f"UDP port{'s' * (len(named) > 1)} {', '.join(map(str, named))}"
-    return f"listening on {where}, {which}"
+@dataclass(frozen=True)
+class LiveOptions:
+    """The options that say what to capture, for how long, and where to save it."""
+
+    PANEL: ClassVar[str] = "Capture"
+    interface: Annotated[
+        Sequence[str],
+        Option(
+            "-i, --interface IFACE",
+            "Network interface, such as eth0; any to capture on all; can be repeated.",
+            callback=lambda names: [*filter(None, names)],
+            show_default=False,
+        ),
+    ] = ()
+    list_interfaces: Annotated[bool, Option("-D, --list-interfaces", "List the interfaces and exit.")] = False
+    write: Write = ""
+    file_size: Annotated[
+        float,
+        Option("-C, --file-size MB", "With -w: begin a new file after this many million bytes.", min=0, max=MOST),
+    ] = 0.0
+    file_count: Annotated[
+        int, Option("-W, --file-count N", "With -C: rotate through N files, FILE0, FILE1, ….", min=0, max=_MOST_FILES)
+    ] = 0
+    seconds: Seconds = 0
+    any_port: Annotated[bool, Option("--any-port", "Find messages on all UDP ports.")] = False
+    tunnels: Annotated[
+        bool, Option("--tunnels", "Also find messages in tunnels: VXLAN, Geneve, GRE, IP in IP, MPLS and others.")
+    ] = False
+    user: Annotated[
+        str,
+        Option(
+            "--user, -Z NAME",
+            "When started as root, continue as this user or UID; by default as the one who called sudo, or as nobody.",
+        ),
+    ] = ""
+    no_promiscuous_mode: Annotated[
+        bool,
+        Option(
+            "-p, --no-promiscuous-mode",
+            "Do not put the interface into promiscuous mode, which is only needed at a mirror port.",
+        ),
+    ] = False
+    capture_with: Annotated[
+        str,
+        Option(
+            "--capture-with WAY",
+            f"One of {', '.join(WAYS[1:])}; auto takes the first that works. Only Linux has the socket.",
+            callback=_check_way,
+            autocompletion=list(WAYS).copy,
+        ),
+    ] = "auto"
+    numeric: Annotated[bool, Option("-n", "No effect: names are never looked up.", panel=HABITS)] = False
+    line_buffered: Annotated[bool, Option("-l", "No effect: lines are printed at once.", panel=HABITS)] = False
+    packet_buffered: Annotated[bool, Option("-U", "No effect: packets are saved at once.", panel=HABITS)] = False
+    snap_length: Annotated[int, Option("-s 0", "No effect: whole packets are captured.", min=0, panel=HABITS)] = 0
+
+    def __post_init__(self) -> None:
+        if 0 < self.snap_length < _WHOLE_PACKET:
+            raise WrongUsage(f"-s {self.snap_length} would cut messages off: leave it out, or write -s 0")
+        if (self.file_size and not self.write) or (self.file_count and not self.file_size):
+            raise WrongUsage("-C needs -w, and -W needs -C, as in -w gossip.pcapng -C 100 -W 24")
+        if self.file_size and is_stream(self.write):
+            raise WrongUsage("-C rotates files, not a pipe or a device")
+
+    def lists_interfaces(self) -> bool:
+        """Print the interfaces if ``-D`` asks for them. Return True if so, because the command is then done."""
+        if self.list_interfaces:
+            try:
+                print(interface_list(self.capture_with))
+            except CaptureError as error:
+                raise CommandFailed(str(error)) from None
+        return self.list_interfaces
+
+    def check_arguments(self, words: Sequence[str], *, takes_files: bool) -> None:
+        """Raise WrongUsage unless there are either interfaces or, if the command ``takes_files``, files: ``words``."""
+        text = " ".join(words)
+        if (self.interface or not takes_files) and re.match(r"\(?(udp|port|host|src|dst|net|ip6?|not)( |$)", text):
+            ports = [f"--port {port}" for port in re.findall(r"port (\d+)", text)]
+            hosts = [f"--from {host} or --to {host} (sniff)" for host in re.findall(r"host ([^ )]+)", text)]
+            instead = " ".join(ports + hosts) or "--port PORT, or --any-port for all UDP"
+            raise WrongUsage(f"a filter expression is not needed, and would lose fragments: write {instead}")
+        if not takes_files and words:
+            raise WrongUsage(f"{text}: name an interface with -i, or read files with 'scapy-chitchat read'")
+        if not takes_files and not self.interface:
+            known = interface_names() if hasattr(socket, "AF_PACKET") else "-D lists them"
+            raise WrongUsage(f"name an interface with -i: {known}")
+        if takes_files and bool(words) == bool(self.interface):
+            raise WrongUsage("name files, or an interface with -i")
+        if words and self.write:
+            raise WrongUsage("-w saves what -i captures, and cannot be used with files")
+
+    def open(self, reading: ReadingOptions, say: Callable[[str], None] = complain) -> LiveSource:
+        """Begin to capture on the ports of ``reading``, and drop privileges. ``say``: gets lines for the user."""
+        ports = reading.ports
+        _ = reading.unwrapper  # an error in the user's module must show before the file of -w is replaced
+        if self.any_port and ports:
+            raise WrongUsage("choose one of --port and --any-port")
+        settings = LiveSettings(
+            self.interface,
+            () if self.any_port else ports or UDP_PORTS,
+            self.tunnels,
+            not self.no_promiscuous_mode,
+            self.capture_with,
+            self.user,
+            self.seconds,
+            self.write,
+            round(self.file_size * 10**6),
+            self.file_count,
+        )
+        ending.set_deadline()
+        try:
+            return LiveSource(settings, say)
+        except CaptureError as error:
+            raise CommandFailed(str(error)) from None
 
 
-def _remedy(interface: str, command: str) -> str:
-    """Return advice for a user who may not capture on ``interface``, such as to run ``command`` with sudo."""
-    tcpdump = shutil.which("tcpdump")
-    if tcpdump and _may_capture(tcpdump):
-        return f"tcpdump may, so run: tcpdump -i {interface} -w - udp | scapy-chitchat read -"
-    if shutil.which("sudo"):
-        return f"run it with sudo, as in: sudo {sys.argv[0]} {command} -i {interface}"
-    python = os.path.realpath(sys.executable)
-    return f"run it as root, or have root give this Python the right: setcap cap_net_raw=ep {python}"
+def closing_lines(source: LiveSource) -> list[str]:
+    """Return why a live capture has failed, what it has lost, and a hint if it looked for tunnels in vain."""
+    lines = [*filter(None, [source.failure]), *source.losses()]
+    if source.settings.tunnels and not source.counters.tunnels:
+        lines.append(f"no tunnels on {source.place}: they pass the interface with the hosts' own addresses")
+    return lines
 
 
-def _may_capture(program: str) -> bool:
-    """Return True if ``program`` has capabilities or is setuid, so that ordinary users can probably capture with it."""
-    try:
-        return "security.capability" in os.listxattr(program) or bool(os.stat(program).st_mode & 0o4000)
-    except OSError:
-        return False
-
-
-# --- the rights of root ---
-
-_IMPORTED_LATER = ("encodings.utf_16_be", "rich.console", "rich.table", "rich.text", "scapy_chitchat.records.errors")
-"""Modules that are otherwise imported when they are first needed, from a folder that the new user may not read."""
-
-_CAPSET_VERSION_3 = 0x20080522
-
-
-def give_up(user: str) -> None:
-    """Give up the rights of root: continue as ``user``; if empty, as the user who called sudo, or else ``nobody``."""
-    _import_early()
-    try:
-        if os.geteuid() == 0:
-            entry = _entry(user)
-            if entry.pw_uid != 0:
-                os.initgroups(entry.pw_name, entry.pw_gid)
-                os.setresgid(entry.pw_gid, entry.pw_gid, entry.pw_gid)
-                os.setresuid(entry.pw_uid, entry.pw_uid, entry.pw_uid)
-        elif user and _entry(user).pw_uid != os.geteuid():
-            raise CommandFailed("--user works for root only")
-        _drop_capabilities()
-    except OSError as error:
-        why = f"cannot drop root privileges ({error.strerror})"
-        raise CommandFailed(f"{why}: --user root keeps them, as in a container without CAP_SETUID") from None
-
-
-def _import_early() -> None:
-    for name in _IMPORTED_LATER:
-        import_module(name)
-    with suppress(ImportError):
-        import_module("cramjam")
-    from rich.cells import cell_len
-
-    cell_len("\u65e5")  # with the first character that fills two cells, Rich imports its table of widths
-
-
-def written_for(user: str, path: str, linktype: int) -> CaptureWriter | nullcontext[None]:
-    """Create the capture file ``path`` for the user that ``give_up`` will change to. Call this before ``give_up``.
-
-    If that user may not write in the folder, the file belongs to root. ``linktype``: the type of the frames, as a
-    number. Return a context manager, which yields the writer of the file, or None if ``path`` is empty.
-    """
-    if not path:
-        return nullcontext()
-    if os.geteuid() != 0:
-        return CaptureWriter(path, linktype)
-    entry, group = _entry(user), os.getegid()
-    try:
-        os.setegid(entry.pw_gid)
-        os.seteuid(entry.pw_uid)
-        return CaptureWriter(path, linktype)
-    except PermissionError:
-        pass
-    finally:
-        os.seteuid(0)
-        os.setegid(group)
-    return CaptureWriter(path, linktype)
-
-
-def _entry(user: str) -> pwd.struct_passwd:
-    import pwd  # which not every system has
-
-    sudo = os.environ.get("SUDO_UID", "")
-    try:
-        if not user and sudo.isdecimal():
-            return pwd.getpwuid(int(sudo))
-        return pwd.getpwnam(user or "nobody")
-    except KeyError:
-        raise CommandFailed(f"there is no user {user or sudo or 'nobody'}: name one with --user") from None
-
-
-def _drop_capabilities() -> None:
-    """Drop the capabilities that this process has, for example from ``setcap``. If it runs as root, it keeps them."""
-    if sys.platform != "linux" or os.geteuid() == 0:
-        return
-    libc = ctypes.CDLL(None, use_errno=True)
-    if libc.capset(pack("=Ii", _CAPSET_VERSION_3, 0), bytes(24)):
-        failed = ctypes.get_errno()
-        raise OSError(failed, os.strerror(failed))
+def nothing_seen(source: LiveSource) -> str:
+    """Return the line to print if a live capture had no message. It names options that may help."""
+    line, ports = f"no chitchat messages on {source.place}", ", ".join(map(str, sorted(source.settings.ports)))
+    if not ports:
+        return f"{line}, in {counted(source.counters.datagrams, 'UDP datagram')}"
+    more = "" if source.settings.tunnels else ", --tunnels into tunnels"
+    return f"{line} from or to UDP port {ports}; --port names another, --any-port looks at all{more}"

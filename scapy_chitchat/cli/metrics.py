@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Annotated, ClassVar
 
 from scapy_chitchat.capture import CapturedMessage, Counters
-from scapy_chitchat.capture.live import Interface
+from scapy_chitchat.capture.live import LiveSource
 from scapy_chitchat.cli.common import CommandFailed, WrongUsage, complain, want_extra
 from scapy_chitchat.cli.declaring import Option
 from scapy_chitchat.net.addresses import split_address
@@ -78,7 +78,7 @@ class MetricsExporter:
         self.url = self._server.url
 
     def start(self) -> None:
-        """Start the server in a thread. Call ``give_up`` before: the thread would keep the rights of root."""
+        """Start the server in a thread. Drop privileges before: the thread would keep its capabilities."""
         self._server.start()
         if not self._server.is_loopback:
             complain(f"other machines can read the metrics, too: {self.url}")
@@ -88,19 +88,18 @@ class MetricsExporter:
         for message in self._sightings.take(sighting):
             self._tally.take(message)
 
-    def answer(self, interface: Interface, now: int) -> None:
+    def answer(self, source: LiveSource, now: int) -> None:
         """Answer the HTTP requests that have arrived. ``now``: the time in nanoseconds since the epoch.
 
-        ``interface``: where messages are captured. One of the metrics is how many frames the kernel dropped there.
+        ``source``: where messages are captured. One of the metrics is how many frames the kernel dropped there.
         """
-        self._server.questions.answer(lambda: self._current_families(interface, now))
+        self._server.questions.answer(lambda: self._current_families(source, now))
 
-    def _current_families(self, interface: Interface, now: int) -> list[Family]:
+    def _current_families(self, source: LiveSource, now: int) -> list[Family]:
         for message in self._sightings.release(now):
             self._tally.take(message)
         self._tally.copies = self._sightings.copies()
-        _, dropped = interface.statistics()
-        families = self._families(self._tally, self._counters, dropped, now, per_node=self._per_node)
+        families = self._families(self._tally, self._counters, source.dropped(), now, per_node=self._per_node)
         if self._tally.labels.overflowed and not self._overflow_said:
             self._overflow_said = True
             own = len(self._tally.labels.known)

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Generator, Iterable, Iterator
 from dataclasses import dataclass
 from itertools import repeat
+from typing import TYPE_CHECKING
 
 from scapy_chitchat.capture import (
     CapturedMessage,
@@ -25,6 +26,9 @@ from scapy_chitchat.cli.options import MessageOptions, ReadingOptions
 from scapy_chitchat.cli.printers import Printer, printer_for
 from scapy_chitchat.cli.tables import Summary, print_stats
 from scapy_chitchat.cli.unmatched import Met, Unmatched
+
+if TYPE_CHECKING:
+    from scapy_chitchat.capture.live import LiveSource
 
 
 @dataclass
@@ -105,23 +109,30 @@ def messages_in(
     counters: Counters,
     *,
     keep_frames: bool = False,
-    is_live: bool = False,
+    live: LiveSource | None = None,
 ) -> Iterator[CapturedMessage]:
     """Yield the messages in ``frames``, and add to ``counters`` what was read and lost.
 
-    ``keep_frames``: each message keeps its frames, to write them to a file. ``is_live``: messages that take too long to
-    decode are only counted.
+    ``keep_frames``: each message keeps its frames, to write them to a file. ``live``: the source of the frames, if they
+    are live. It then reports the losses, and messages that take too long to decode are only counted.
     """
-    datagrams = datagrams_in(frames, options, counters, keep_frames=keep_frames)
-    if is_live:
-        datagrams = without_oversized(datagrams, counters)
+    datagrams = datagrams_in(frames, options, counters, keep_frames=keep_frames, live=live)
     return map(CapturedMessage, datagrams, repeat(options.stream_bytes))
 
 
 def datagrams_in(
-    frames: Iterable[Frame], options: ReadingOptions, counters: Counters, *, keep_frames: bool = False
+    frames: Iterable[Frame],
+    options: ReadingOptions,
+    counters: Counters,
+    *,
+    keep_frames: bool = False,
+    live: LiveSource | None = None,
 ) -> Iterator[Datagram]:
-    """Yield the datagrams in ``frames`` that have a message. ``counters``, ``keep_frames``: as in ``messages_in``."""
+    """Yield the datagrams in ``frames`` that have a message. The arguments are those of ``messages_in``."""
     reader = DatagramReader(counters, drop_duplicates=options.dedup, keep_frames=keep_frames)
     wanted = MessageFilter(frozenset(options.ports), unwrap=options.unwrapper, skip_bytes=options.skip_bytes)
-    return read_datagrams(frames, reader, wanted)
+    datagrams = read_datagrams(frames, reader, wanted)
+    if live is None:
+        return datagrams
+    live.reader = reader
+    return without_oversized(datagrams, counters)

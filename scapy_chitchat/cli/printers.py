@@ -168,8 +168,6 @@ class LinePrinter(Printer):
             from scapy.config import conf
             from scapy.themes import DefaultTheme, NoTheme
 
-            from scapy_chitchat.wire import layers  # noqa: F401  (now, as root may give up its rights before the first message)
-
             conf.color_theme = DefaultTheme() if self.colour else NoTheme()
 
     def show(self, captured: CapturedMessage) -> None:

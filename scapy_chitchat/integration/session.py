@@ -12,10 +12,12 @@ import socket
 import time
 from collections.abc import Collection, Iterator
 from functools import cache
+from math import inf
 from typing import Any, ClassVar
 
 import scapy.layers.all  # noqa: F401  (it registers Scapy's own link types)
 from scapy.config import conf
+from scapy.error import log_runtime
 from scapy.layers.inet import IP, UDP
 from scapy.layers.inet6 import IPv6
 from scapy.packet import Packet, Raw
@@ -77,13 +79,18 @@ class ChitchatSession(DefaultSession):
         self.counters = Counters()
         self._reader = DatagramReader(self.counters)
         self._wanted = MessageFilter(ports, unwrap=unwrap, skip_bytes=skip_bytes)
+        self._has_warned = False
         self._joined: list[Packet] = []
         """Further messages in the last packet, if Linux joined several datagrams."""
 
     def recv(self, sock: SuperSocket) -> Iterator[Packet]:
         """Yield the messages in the next packet of a socket: several if Linux joined datagrams in one packet."""
         _skip_outgoing_on_loopback(sock)
-        yield from super().recv(sock)
+        try:
+            yield from super().recv(sock)
+        except EOFError:
+            self._warn_of_port_filter(inf)
+            raise
         joined, self._joined = self._joined, []
         yield from joined
 
@@ -97,6 +104,16 @@ class ChitchatSession(DefaultSession):
         self._joined = packets[1:]
         return packets[0] if packets else None
 
+    def _warn_of_port_filter(self, before: float) -> None:
+        """Warn once if first fragments from before a time have come without any others. ``before``: since 1970."""
+        counters = self.counters
+        if not (self._has_warned or counters.reassembled) and self._reader.has_lone_first_fragment(before):
+            self._has_warned = True
+            log_runtime.warning(
+                "ChitchatSession got only the first fragment of a large message. A port filter drops the other "
+                'fragments: use filter="udp", and ChitchatSession(ports=[...]).'
+            )
+
     def _datagrams_in(self, layer: type[Packet], data: bytes, seconds: float, length: int) -> list[Datagram]:
         """Return the datagrams with messages in a frame. If the frame is a last fragment, the datagram is reassembled.
 
@@ -104,6 +121,7 @@ class ChitchatSession(DefaultSession):
         """
         linktype = RAW_IP if issubclass(layer, (IP, IPv6)) else conf.l2types.layer2num.get(layer, -1)
         frame = Frame(self.counters.frames + 1, round(seconds * 10**6), 6, linktype, data, length)
+        self._warn_of_port_filter(seconds - 1)
         whole = self._reader.read(frame)
         datagrams = [whole] if whole else self._reader.take_joined()
         picked = (self._wanted.pick(datagram, self.counters) for datagram in datagrams)

@@ -6,6 +6,7 @@ from __future__ import annotations
 import os
 import socket
 import struct
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
 _SIOCGIFFLAGS, _SIOCGIFHWADDR, _SIOCGIFMTU = 0x8913, 0x8927, 0x8921
@@ -52,3 +53,33 @@ def _ask_kernel(name: str, request: int) -> bytes:
 
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as requester:
         return fcntl.ioctl(requester, request, _REQUEST.pack(os.fsencode(name)))
+
+
+class LinkWatch:
+    """Notices when interfaces go down, come back, or are removed."""
+
+    def __init__(self, names: Iterable[str]) -> None:
+        present = {name: index for index, name in socket.if_nameindex()}
+        self._names = {present[name]: name for name in names if name in present}
+        self._running = dict.fromkeys(self._names, True)
+
+    @property
+    def are_gone(self) -> bool:
+        """True if there were interfaces, and all have been removed."""
+        return bool(self._names) and not self._running
+
+    def news(self, *, went_down: bool) -> Iterator[str]:
+        """Yield a line for each change since the last call. ``went_down``: the links were down in between."""
+        for index, was_running in [*self._running.items()]:
+            name = self._names[index]
+            try:
+                now = self._running[index] = is_running(socket.if_indextoname(index))
+            except OSError:
+                del self._running[index]
+                if self._running:
+                    yield f"{name} was removed; the capture goes on with the other interfaces"
+                continue
+            if was_running and (went_down or not now):
+                yield f"{name} is down; the capture goes on when it is up again"
+            if now and (went_down or not was_running):
+                yield f"{name} is up again"

@@ -10,7 +10,6 @@ from fnmatch import fnmatchcase
 from typing import TypeAlias
 
 _escape = codecs.lookup("unicode_escape").encode
-"""Looked up at import: a codec is a module, which the process may not be allowed to read after it gave up root."""
 
 
 def printable(value: object) -> str:

@@ -11,11 +11,15 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import IO, Any, BinaryIO, TypeAlias
+from weakref import WeakSet
 
 FilePath: TypeAlias = "str | os.PathLike[str]"
 
 UNFINISHED = ".unfinished"
 """The ending of a file that is being written. Its name also begins with _, so that readers of a folder skip it."""
+
+OPEN_OUTPUTS: WeakSet[BinaryIO] = WeakSet()
+"""The files that are written in place, any of which may be a pipe that nobody reads."""
 
 _MOST_LINKS = 40  # as many as Linux follows
 
@@ -70,8 +74,8 @@ def open_output(path: FilePath, mode: str = "wb") -> BinaryIO:
     descriptor = descriptor_of(path)
     if descriptor is not None:
         sys.stdout.flush()
-        return open(os.dup(descriptor), "wb")
-    file: Any = open(path, mode)  # noqa: SIM115
+    file: Any = open(path, mode) if descriptor is None else open(os.dup(descriptor), "wb")  # noqa: SIM115
+    OPEN_OUTPUTS.add(file)
     return file  # type: ignore[no-any-return]
 
 

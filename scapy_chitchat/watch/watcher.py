@@ -106,6 +106,10 @@ class Watcher:
         self._captures = captures
         self.failures: list[str] = []
         """The errors of captures that could not be read to their end."""
+        self.delay = 0
+        """Nanoseconds that a live frame may take to arrive."""
+        self.news: Callable[[], str] = lambda: ""
+        """Returns the latest line that the live source has for the user, such as that a link is down."""
         self.can_rewind = True
         """False if the frames come from a pipe."""
         self.at_end = False
@@ -241,11 +245,11 @@ class Watcher:
         """Yield frames: from files when it is time to play them, from an interface at once."""
         for frame in self._open():
             if frame is None:
-                now = time.time_ns()
+                now = time.time_ns() - self.delay
                 self._feed(self._sightings.release(now))
                 self._publish(now)
             else:
-                frame_time = frame.time * 10**9 // 10**frame.decimals
+                frame_time = frame.nanoseconds
                 self._first = self._first or frame_time
                 if self.speed is not None:
                     self._wait_until(frame_time, self.speed)
@@ -311,7 +315,7 @@ class Watcher:
             messages=self._messages,
             first=self._first,
             now=latest_time,
-            losses=(*notes(self.counters), *self._sightings.corrections()),
+            losses=(*filter(None, [self.news()]), *notes(self.counters), *self._sightings.corrections()),
             dropped=self._dropped(),
             playing=self._playing,
             ended=self.at_end,

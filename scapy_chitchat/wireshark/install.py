@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import re
-import shutil
 import struct
 import subprocess
 import sys
@@ -17,6 +16,7 @@ from pathlib import Path
 
 from scapy.layers.inet import IP, UDP
 
+from scapy_chitchat.net.programs import find_program
 from scapy_chitchat.net.writing import is_stream, write_whole
 from scapy_chitchat.wire.layers import Chitchat, ChitchatSyn
 from scapy_chitchat.wireshark.dissector import CHITCHAT, COMMAND
@@ -76,11 +76,7 @@ def folders() -> WiresharkFolders:
 
 def _run_tshark(*arguments: str, stdin: bytes = b"") -> str | None:
     """Return the output of tshark; None if it is not installed or fails."""
-    usual = {  # the installers for macOS and Windows do not put it on PATH
-        "darwin": "/Applications/Wireshark.app/Contents/MacOS",
-        "win32": os.path.join(os.environ.get("ProgramFiles", ""), "Wireshark"),  # noqa: SIM112  (Windows calls it so)
-    }
-    tshark = shutil.which("tshark") or shutil.which("tshark", path=usual.get(sys.platform, ""))
+    tshark = find_program("tshark")
     if tshark is None:
         return None
     try:

@@ -3,11 +3,13 @@
 
 from __future__ import annotations
 
+from collections import Counter
+
 import pytest
 
 from scapy_chitchat import KeyValueOp, NodeDigest, NodeOp, SetMaxVersionOp, read_messages
 from scapy_chitchat.capture import Counters, Datagram, notes
-from scapy_chitchat.capture.oversized import without_oversized
+from scapy_chitchat.capture.oversized import BURST_SECONDS, RATES, without_oversized
 from scapy_chitchat.wire.stream import block_bytes, stream_bytes, unpacked_size
 from tests.support import PCAPS
 from tests.support.hostile import HEADER, dense_ack
@@ -26,12 +28,12 @@ def remaining(*messages: bytes) -> tuple[list[bytes], Counters]:
     return [each.data for each in without_oversized(datagrams, counters)], counters
 
 
-@pytest.mark.parametrize("blocks", [1, 15, 65507])
+@pytest.mark.parametrize("blocks", [15, 65507])
 def test_messages_with_far_more_operations_than_nodes_send_are_counted_and_not_read(blocks: int) -> None:
     found, counters = remaining(dense_ack(1, blocks), ack(), dense_ack(2, blocks))
     assert found == [ack()]
     assert list(notes(counters)) == [
-        "2 messages not read: far larger after decompression than nodes send; the last came from 10.0.0.1:4000"
+        "2 messages not read: too much work after decompression for a live capture; the last came from 10.0.0.1:4000"
     ]
 
 
@@ -48,6 +50,33 @@ def test_messages_with_far_more_operations_than_nodes_send_are_counted_and_not_r
 )
 def test_messages_as_nodes_may_send_them_are_read(message: bytes) -> None:
     assert remaining(message)[0] == [message]
+
+
+def read_of(*senders: tuple[str, int, bytes], seconds: int = 10) -> Counter[tuple[str, int]]:
+    """How many messages of each sender are read, if each sends 20 per second."""
+    datagrams = (
+        Datagram(1, tick * 50, 3, host, port, "10.0.0.2", 7280, data, False)
+        for tick in range(20 * seconds)
+        for host, port, data in senders
+    )
+    return Counter((each.source, each.source_port) for each in without_oversized(datagrams, Counters()))
+
+
+GROWING = ack(*(bytes(KeyValueOp(key=f"task:{n}", value='{"a": 1}' * 220, version=n)) for n in range(1, 101)))
+
+
+def test_one_host_cannot_use_up_the_budget_of_another() -> None:
+    flood = [("10.0.0.9", port, dense_ack(port, 1)) for port in range(1, 6)]
+    read = read_of(*flood, ("10.0.0.1", 7280, GROWING), ("10.0.0.9", 1, ack()), seconds=3)
+    assert read.pop(("10.0.0.1", 7280)) == 60
+    assert 60 < read.total() <= 60 + RATES[1] * (3 + BURST_SECONDS) / 7281
+
+
+def test_all_senders_together_have_a_budget_and_ordinary_messages_need_none() -> None:
+    flood = [(f"10.0.1.{host}", 1, dense_ack(host, 1)) for host in range(20)]
+    read = read_of(*flood, ("10.0.0.1", 7280, ack()), seconds=2)
+    assert read.pop(("10.0.0.1", 7280)) == 40
+    assert 0 < read.total() <= RATES[2] * (2 + BURST_SECONDS) / 7281
 
 
 def test_no_captured_message_is_too_large() -> None:

@@ -84,6 +84,7 @@ WORKING = {
     "replay": "in.pcap",
     "sniff": "-i no-such",
     "diagnose": "",
+    "watch": "",
     "fuzz generate": "-n 5",
     "fuzz run": "--to {silent} --cluster-id c --patience 0.1 -n 1",
     "wireshark generate": "--force",
@@ -98,6 +99,7 @@ NOTHING_TO_WRITE = {
     "replay": ["in.pcap --from nobody"],
     "sniff": ["-i no-such"],
     "diagnose": ["-i no-such"],
+    "watch": ["-i no-such"],
     "fuzz generate": ["--receiver nobody"],
     "fuzz run": [WORKING["fuzz run"] + " --strategy typo"],
     "wireshark generate": ["--force --layer typo:Layer"],
@@ -228,7 +230,7 @@ def sends_five_cases(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Campaign, "run", lambda campaign: setattr(campaign.progress, "cases", 5))
 
 
-NEED_MORE = ("sniff", "diagnose", "wireshark build")
+NEED_MORE = ("sniff", "diagnose", "watch", "wireshark build")
 """The commands that write only with an interface or a compiler."""
 
 
@@ -247,7 +249,7 @@ def test_another_file_is_replaced(call: Run, monkeypatch: pytest.MonkeyPatch, ou
     assert stat.S_IMODE(Path("out").stat().st_mode) == 0o600
 
 
-WRITING = [use for use in FILES if use.command not in ("sniff", "diagnose")]
+WRITING = [use for use in FILES if use.command not in ("sniff", "diagnose", "watch")]
 """The outputs of commands that need no interface. tests/live has the others."""
 
 

@@ -18,9 +18,9 @@ from scapy_chitchat import read_messages
 from scapy_chitchat.cli.application import run as run_here
 from scapy_chitchat.cli.options import FileOptions
 from scapy_chitchat.cli.problems import capture_words
-from tests.cli.sniffed import SYN, needs_root, send
 from tests.cli.test_cli import COMMAND, THREE, interrupt, run
 from tests.diagnosis import CAPTURES
+from tests.live.sniffed import SYN, needs_root, send
 from tests.support import PCAPS
 from tests.support.peers import free_port
 from tools.diagnose_picture import PICTURE

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import logging
 import os
 import random
 import socket
@@ -171,3 +172,16 @@ def test_live_messages_come_off_an_interface(host: str) -> None:
             sender.sendto(SMALL, (host, port))
             time.sleep(0.1)
     assert {SMALL, LARGE} == set(seen)
+
+
+@pytest.mark.parametrize("keeps_all", [False, True])
+def test_a_session_warns_once_if_a_port_filter_took_the_fragments(keeps_all: bool, caplog) -> None:
+    large = IP(dst="127.0.0.1") / UDP(sport=7280, dport=7280) / Chitchat() / ChitchatSyn(cluster_id="c" * 4000)
+    packets = [IP(bytes(each)) for each in fragment(large)[: None if keeps_all else 1]]
+    logging.getLogger("scapy").addHandler(caplog.handler)
+    try:
+        with caplog.at_level(logging.WARNING, "scapy.runtime"):
+            assert len(sniff(offline=packets, session=ChitchatSession)) == keeps_all
+    finally:
+        logging.getLogger("scapy").removeHandler(caplog.handler)
+    assert ("port filter" in caplog.text) != keeps_all

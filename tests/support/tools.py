@@ -9,7 +9,7 @@ from functools import cache
 
 import pytest
 
-ASKED = {"ip": "-V", "lua5.1": "-v", "lua5.2": "-v", "lua5.3": "-v", "lua5.4": "-v", "luajit": "-v"}
+ASKED = {"ip": "-V", "setcap": "-h", "lua5.1": "-v", "lua5.2": "-v", "lua5.3": "-v", "lua5.4": "-v", "luajit": "-v"}
 """What makes a program print its version, unless it is --version."""
 
 
@@ -41,7 +41,7 @@ def want(*programs: str) -> None:
             pytest.skip(why)
 
 
-def needs(program: str) -> pytest.MarkDecorator:
-    """Return a mark that skips a test unless the program works."""
-    why = why_not(program)
+def needs(*programs: str) -> pytest.MarkDecorator:
+    """Return a mark that skips a test unless the programs work."""
+    why = next(filter(None, map(why_not, programs)), "")
     return pytest.mark.skipif(bool(why), reason=why)

@@ -35,7 +35,7 @@ REASONS = {
         "link": "The link type of the frame is not supported.",
         "tunnel": "The tunnel cannot be decapsulated.",
         "too-deep": "Too many tunnels are nested.",
-        "oversized": "After decompression, the message is far larger than any that nodes send.",
+        "oversized": "The message would take more work after decompression than the budget of its sender allows.",
     },
     "chitchat_passed_over_total": {
         "no-message": "The datagram is other traffic on the same port.",

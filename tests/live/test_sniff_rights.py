@@ -12,7 +12,6 @@ import subprocess
 import sys
 import tempfile
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -24,13 +23,9 @@ from scapy_chitchat import (
     NodeOp,
     read_messages,
 )
-from scapy_chitchat.cli import capturing
-from scapy_chitchat.cli import sniff as command
-from scapy_chitchat.cli.common import CommandFailed
-from scapy_chitchat.cli.metrics import Metrics
-from scapy_chitchat.cli.options import MessageOptions
+from scapy_chitchat.capture import privileges
 from scapy_chitchat.wire.protocol import BlockType
-from tests.cli.sniffed import ACK, SYN, lines_of, needs_root, send
+from tests.live.sniffed import ACK, SYN, lines_of, needs_root, send
 from tests.support.legacy import legacy_frame
 from tests.support.peers import PATIENCE, free_port
 from tests.support.tools import needs
@@ -64,20 +59,6 @@ def test_once_it_captures_it_has_no_rights_left(
         assert len(list(read_messages(kept))) == 1
 
 
-TELLS_WHAT_IT_IMPORTS = """
-import atexit, sys
-from scapy_chitchat.cli import main, sniff
-
-def and_tell_later(user, give_up=sniff.give_up):
-    give_up(user)
-    before = set(sys.modules)
-    atexit.register(lambda: print(*("imported " + name for name in set(sys.modules) - before), file=sys.stderr))
-
-sniff.give_up = and_tell_later
-main()
-"""
-
-
 def legacy_ack() -> bytes:
     """An Ack with a block of zstd 0.7, which another library reads than all others."""
     items = Chitchat(bytes(Chitchat() / ChitchatAck(delta=[NodeOp(node_id="a")]))).delta_blocks[0].data
@@ -87,18 +68,16 @@ def legacy_ack() -> bytes:
 
 @needs_root
 @pytest.mark.parametrize("options", ["", "-v", "--json", "--fields cluster_id,delta.key,error", "--summary --stats"])
-def test_without_the_rights_of_root_nothing_is_imported(options: str) -> None:
+def test_modules_are_imported_without_the_rights_of_root(options: str) -> None:
     """Where Python lies in a home of root's, nobody else can read it."""
     odd = bytes(Chitchat() / ChitchatSyn(cluster_id="\x1b[2J\u202e\x85 日本 \U0001f525 [red]"))
     port = free_port()
-    with sniffing(
-        "-i", "lo", "--port", str(port), "-c", "6", *options.split(), program=TELLS_WHAT_IT_IMPORTS
-    ) as process:
+    with sniffing("-i", "lo", "--port", str(port), "-c", "6", *options.split()) as process:
         send(port, SYN, odd, ACK, ACK[:-5], b"no gossip", legacy_ack())
         shown, said = process.communicate(timeout=PATIENCE)
     assert process.returncode == 0, said
     assert shown
-    assert "imported" not in said
+    assert "Error" not in said
 
 
 @needs_root
@@ -144,24 +123,16 @@ def test_without_privileges_there_is_one_line() -> None:
 
 
 @pytest.mark.parametrize(
-    ("there", "privileged", "remedy"),
+    ("system", "has_sudo", "remedy"),
     [
-        ({"tcpdump", "sudo"}, True, "tcpdump -i eth9 -w - udp | scapy-chitchat read -"),
-        ({"tcpdump", "sudo"}, False, "run it with sudo"),
-        ({"tcpdump"}, False, f"setcap cap_net_raw=ep {os.path.realpath(sys.executable)}"),
-        (set(), False, "as root"),
+        ("linux", True, "run sudo "),
+        ("linux", False, "run it as root, or install Wireshark and join the group wireshark"),
+        ("darwin", True, "ChmodBPF"),
+        ("win32", False, "Npcap"),
     ],
 )
-def test_the_remedy_is_one_that_is_there(
-    monkeypatch: pytest.MonkeyPatch, there: set[str], privileged: bool, remedy: str
-) -> None:
-    def refuse(*_: Any, **__: Any) -> Any:
-        raise PermissionError
-
-    monkeypatch.setattr(capturing, "Interface", refuse)
-    monkeypatch.setattr(shutil, "which", lambda name: f"/usr/bin/{name}" if name in there else None)
-    monkeypatch.setattr(capturing, "_may_capture", lambda _: privileged)
-    with pytest.raises(CommandFailed, match="CAP_NET_RAW") as caught:
-        command.sniff(command.Capture("eth9"), MessageOptions(), Metrics())
-    assert remedy in str(caught.value)
-    assert "\n" not in str(caught.value)
+def test_the_remedy_fits_the_system(monkeypatch: pytest.MonkeyPatch, system: str, has_sudo: bool, remedy: str) -> None:
+    monkeypatch.setattr(privileges, "is_root", lambda: False)
+    monkeypatch.setattr(sys, "platform", system)
+    monkeypatch.setattr(shutil, "which", lambda name: has_sudo)
+    assert remedy in privileges.how_to_get_the_right()

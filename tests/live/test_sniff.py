@@ -25,9 +25,8 @@ from scapy_chitchat import (
     NodeDigest,
     read_messages,
 )
-from scapy_chitchat.capture import CaptureError, CaptureFile
-from scapy_chitchat.capture.live import Interface
-from tests.cli.sniffed import ACK, BEGINS, SYN, lines_of, needs_root, send
+from scapy_chitchat.capture import CaptureFile
+from tests.live.sniffed import ACK, BEGINS, SYN, lines_of, needs_root, send
 from tests.support.hostile import dense_ack
 from tests.support.namespaces import linked, put_on_wire
 from tests.support.peers import PATIENCE, eventually, free_port, why_no_peer
@@ -184,22 +183,23 @@ def test_hostile_messages_do_not_keep_others_from_being_read(with_metrics: bool)
         process.send_signal(signal.SIGINT)
         rest, said = process.communicate(timeout=PATIENCE)
     assert (process.returncode, rest) == (0, "")
-    assert "scapy-chitchat: 50 messages not read: far larger after decompression than nodes send; " in said
+    assert "scapy-chitchat: 50 messages not read: too much work after decompression" in said
 
 
 @needs_root
 def test_it_does_not_read_on_for_long_after_ctrl_c() -> None:
     port = free_port()
-    program = f"from scapy_chitchat.cli import sniff; sniff.LATEST = 0; {PROGRAM}"
+    program = f"from scapy_chitchat.capture import live; live.SHOW_AFTER_END = 0; {PROGRAM}"
     with sniffing("-i", "lo", "--port", str(port), program=program) as process:
         process.send_signal(signal.SIGSTOP)
-        send(port, *[SYN] * 100)
+        send(port, *[SYN] * 1000)
         process.send_signal(signal.SIGINT)
+        time.sleep(0.3)
         process.send_signal(signal.SIGCONT)
         out, said = process.communicate(timeout=PATIENCE)
     assert process.returncode == 0
-    unread = 100 - len(out.splitlines())
-    assert unread > 90
+    unread = 1000 - len(out.splitlines())
+    assert unread > 900
     assert f"scapy-chitchat: {unread} frames not read: they came faster than they could be shown\n" in said
 
 
@@ -238,22 +238,6 @@ with socket.socket(family, socket.SOCK_DGRAM) as sender:
     assert message["length"] == len(data)
     assert len(message["digest"]) == 1000
     assert message["frame"] > 30
-
-
-@pytest.mark.usefixtures("namespaces")
-@pytest.mark.parametrize("end", ["set gossip down", "delete gossip"])
-def test_an_interface_that_goes_away_is_said_and_nothing_lost(end: str, tmp_path: Path) -> None:
-    kept = tmp_path / "kept.pcapng"
-    with (
-        linked(["10.77.0.1/24"], ["10.77.0.2/24"]) as (here, there),
-        sniffing("-i", "gossip", "--json", "-w", str(kept), within=there) as process,
-    ):
-        put_on_wire(here, [bytes(Ether() / packet(number)) for number in range(100)])
-        subprocess.run([*there, "ip", "link", *end.split()], check=True)
-        out, said = process.communicate(timeout=PATIENCE)
-    assert process.returncode == 1
-    assert said.splitlines()[1:] == ["scapy-chitchat: gossip: the interface went down or was removed"]
-    assert len(out.splitlines()) == len(list(read_messages(kept))) == 100
 
 
 ether = partial(Ether, src="02:00:00:00:00:01", dst="ff:ff:ff:ff:ff:ff")
@@ -315,7 +299,7 @@ def test_a_capture_goes_to_standard_output_and_messages_to_standard_error() -> N
 @needs_root
 def test_a_file_that_cannot_grow_is_named_and_what_was_seen_is_shown(tmp_path: Path) -> None:
     port, path = free_port(), tmp_path / "full.pcapng"
-    small = ["prlimit", "--fsize=40"]  # room for the file's header alone
+    small = ["prlimit", "--fsize=80"]  # room for the file's header alone
     with sniffing("-i", "lo", "--port", str(port), "--fields", "type", "-w", str(path), within=small) as process:
         send(port, SYN)
         out, said = process.communicate(timeout=PATIENCE)
@@ -332,20 +316,3 @@ def test_all_that_tcpdump_sees_of_a_real_cluster_is_shown_and_decoded(tmp_path: 
     assert figures.by_tcpdump > 300
     assert figures.largest > 50_000
     assert figures.fragments > 500
-
-
-@needs_root
-def test_an_interface_counts_what_it_gave() -> None:
-    port = free_port()
-    with Interface("lo", [port]) as interface:
-        send(port, SYN, SYN)
-        frames = iter(interface)
-        seen = [next(frames) for _ in range(3)]
-        assert [frame is None for frame in seen] == [False, False, True]
-        assert interface.statistics() == (2, 0)
-        assert interface.statistics() == (2, 0)
-
-
-def test_no_such_interface_is_a_capture_error() -> None:
-    with pytest.raises(CaptureError, match="nothing0: no such interface"):
-        Interface("nothing0")

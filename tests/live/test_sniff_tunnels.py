@@ -16,8 +16,8 @@ from scapy.layers.inet import IP, UDP, fragment
 from scapy.packet import Raw
 
 from scapy_chitchat.capture import CaptureFile
-from scapy_chitchat.capture.live import udp_filter
-from tests.cli.sniffed import SYN, lines_of
+from scapy_chitchat.capture.bpf import udp_filter
+from tests.live.sniffed import SYN, lines_of
 from tests.support.namespaces import linked, put_on_wire
 from tests.support.peers import PATIENCE
 from tests.support.wrapped import inner4, mac, tunnels
