@@ -81,9 +81,7 @@ def run(minutes: float, folder: Path) -> int:
     missing, unsaved = (expected - shown).total(), (newest - counted(saved)).total()
     print(said, end="")
     print(f"tcpdump: {expected.total():,} messages of up to {max(int(each.split()[-1]) for each in expected):,} bytes")
-    print(
-        f"sniff: {shown.total():,} shown, {missing:,} missing; {unsaved} of the last {newest.total():,} not in its files"
-    )
+    print(f"sniff: {shown.total():,} shown, {missing:,} missing; {unsaved} of the last {newest.total():,} not saved")
     print(f"{flaps} flaps, {len(re.findall('is up again', said))} told; {scrapes} of {len(memory)} scrapes answered")
     print("memory in MB after each quarter:", *(f"{memory[len(memory) * part // 4 - 1]:.0f}" for part in range(1, 5)))
     return int(bool(sniffer.returncode or ((missing or unsaved) and "dropped" not in said)))

@@ -168,8 +168,8 @@ class LiveSource:
                     if recording:
                         recording.frame(frame)
                     yield frame
-                    if countdown := countdown - 1:
-                        continue
+                if (frame or self._own.skipped_at) and (countdown := countdown - 1):
+                    continue
                 countdown = _FRAMES_PER_TICK
                 if time.monotonic() >= self._next_chores:
                     yield from self._chores(now)

@@ -7,6 +7,7 @@ import ctypes
 import os
 import shlex
 import shutil
+import stat
 import struct
 import sys
 from collections.abc import Iterator
@@ -123,7 +124,7 @@ def drop(account: Account | None) -> str:
             os.setgid(account.gid)
             os.setuid(account.uid)
     unreadable = _import_through(folders)
-    advice = f"{account.name if account else 'this user'} cannot read {unreadable}"
+    advice = f"the user {account.name if account else os.environ.get('USER', '')} cannot read {unreadable}"
     if not _keep_capabilities(1 << _CAP_DAC_READ_SEARCH if unreadable else 0):
         raise CaptureError(f"{advice}: make it readable with chmod -R o+rX, or add --user root")
     return unreadable and f"{advice}, so the process keeps the right to read all files; chmod -R o+rX avoids that"
@@ -136,11 +137,13 @@ def _search_paths() -> list[list[str]]:
 
 
 def _open_import_folders() -> dict[str, int]:
-    folders = {}
-    for folder in {folder for path in _search_paths() for folder in path}:
+    """Open the folders with modules, except those that anybody can reach from another of them."""
+    folders, opened = {folder for path in _search_paths() for folder in path}, {}
+    for folder in folders:
         with suppress(OSError):  # it may not exist, or be a zip file
-            folders[folder] = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
-    return folders
+            if (parent := os.path.dirname(folder)) not in folders or not os.stat(parent).st_mode & stat.S_IXOTH:
+                opened[folder] = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
+    return opened
 
 
 def _import_through(folders: dict[str, int]) -> str:
@@ -153,12 +156,13 @@ def _import_through(folders: dict[str, int]) -> str:
             instead[folder] = f"/proc/self/fd/{descriptor}"
     for path in _search_paths():
         for place, folder in enumerate(path):
-            path[place] = instead.get(folder, folder)
+            root = max((root for root in instead if f"{folder}/".startswith(f"{root}/")), key=len, default="")
+            path[place] = instead.get(root, "") + folder.removeprefix(root)
             try:
                 if path is not sys.path:  # that may have a private working folder, from which nothing more is needed
                     Path(path[place], "__init__.py").read_bytes()
             except OSError as error:
-                if isinstance(error, PermissionError) or (folder in instead and not os.path.isdir(path[place])):
+                if isinstance(error, PermissionError) or (root and not os.path.isdir(path[place])):
                     unreadable.append(folder)
     return min(unreadable, key=len, default="")
 

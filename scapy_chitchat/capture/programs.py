@@ -56,6 +56,8 @@ def commands(
             raise CaptureError("tcpdump takes one interface: name one, or install Wireshark's dumpcap")
         return [[path, *options, "-U", "-n", "-B", str(BUFFER_MIB * 1024), "-i", interfaces[0], expression]]
     each = [word for interface in interfaces for word in ("-i", interface)]
+    if len(interfaces) > 1:  # it then queues the frames of its threads, by default only 1,000
+        options += ["-C", str(BUFFER_MIB << 20), "-N", str((BUFFER_MIB << 20) // _FRAME_COST)]
     plain = [path, *options, "-q", "-B", str(BUFFER_MIB), "-f", expression, *each]
     # only this link type says on which interface a frame was; libpcap has it since 1.10
     return [[*plain, "-y", "LINUX_SLL2"], plain] if sys.platform == "linux" and [*interfaces] == [ANY] else [plain]

@@ -3,8 +3,10 @@
 
 from __future__ import annotations
 
+import os
 import re
 import socket
+import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Annotated, ClassVar
@@ -19,7 +21,7 @@ from scapy_chitchat.cli.options import ReadingOptions, Seconds, Write
 from scapy_chitchat.net.writing import is_stream
 from scapy_chitchat.wire.protocol import UDP_PORTS
 
-HABITS = "As in tcpdump"
+_HABITS = "As in tcpdump"
 _WHOLE_PACKET = 65535
 _MOST_FILES = 500
 """Files that the user may not write stay open, and a process often may open no more than 1,024."""
@@ -29,6 +31,13 @@ def _check_way(value: str) -> str:
     if value not in WAYS:
         raise ValueError(f"{value!r} is not one of {', '.join(WAYS)}")
     return value
+
+
+def _say(line: str) -> None:
+    try:
+        complain(line)
+    except BrokenPipeError:  # a logger that has ended is no reason to end the capture
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stderr.fileno())
 
 
 @dataclass(frozen=True)
@@ -82,10 +91,10 @@ class LiveOptions:
             autocompletion=list(WAYS).copy,
         ),
     ] = "auto"
-    numeric: Annotated[bool, Option("-n", "No effect: names are never looked up.", panel=HABITS)] = False
-    line_buffered: Annotated[bool, Option("-l", "No effect: lines are printed at once.", panel=HABITS)] = False
-    packet_buffered: Annotated[bool, Option("-U", "No effect: packets are saved at once.", panel=HABITS)] = False
-    snap_length: Annotated[int, Option("-s 0", "No effect: whole packets are captured.", min=0, panel=HABITS)] = 0
+    numeric: Annotated[bool, Option("-n", "No effect: names are never looked up.", panel=_HABITS)] = False
+    line_buffered: Annotated[bool, Option("-l", "No effect: lines are printed at once.", panel=_HABITS)] = False
+    packet_buffered: Annotated[bool, Option("-U", "No effect: packets are saved at once.", panel=_HABITS)] = False
+    snap_length: Annotated[int, Option("-s 0", "No effect: whole packets are captured.", min=0, panel=_HABITS)] = 0
 
     def __post_init__(self) -> None:
         if 0 < self.snap_length < _WHOLE_PACKET:
@@ -122,7 +131,7 @@ class LiveOptions:
         if words and self.write:
             raise WrongUsage("-w saves what -i captures, and cannot be used with files")
 
-    def open(self, reading: ReadingOptions, say: Callable[[str], None] = complain) -> LiveSource:
+    def open(self, reading: ReadingOptions, say: Callable[[str], None] = _say) -> LiveSource:
         """Begin to capture on the ports of ``reading``, and drop privileges. ``say``: gets lines for the user."""
         ports = reading.ports
         _ = reading.unwrapper  # an error in the user's module must show before the file of -w is replaced

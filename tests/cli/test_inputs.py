@@ -174,7 +174,7 @@ def run(command: str, given: Given, folder: Path, stack: ExitStack) -> tuple[lis
     if "NODE" in more:
         more[more.index("NODE")], _ = stack.enter_context(mock_node("prod"))
     if command == "watch":
-        stack.enter_context(patch("scapy_chitchat.cli.watch._load_app", lambda live: Screen))
+        stack.enter_context(patch("scapy_chitchat.watch.app.WatchApp", Screen))
         stack.enter_context(patch("scapy_chitchat.cli.watch._has_terminal", lambda: True))
         stack.enter_context(patch("scapy_chitchat.cli.watch._moved_input", lambda: "-"))
     files = [word for file in given.words for word in (READERS[command], file) if word]

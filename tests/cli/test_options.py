@@ -242,7 +242,7 @@ def test_help_has_examples_that_the_command_takes(words: tuple[str, ...]) -> Non
         part = next(part for part in example.split("|") if "scapy-chitchat" in part)
         given = shlex.split(part.partition("scapy-chitchat")[2])
         assert tuple(given[: len(words)]) == words
-        taken = set(re.findall(r"(?<![\w-])--?[a-z][a-z-]*", help_of(*_command_of(given))))
+        taken = set(re.findall(r"(?<![\w-])--?[a-zA-Z][a-z-]*", help_of(*_command_of(given))))
         assert {word for word in given if word.startswith("-") and word != "-"} <= taken
 
 

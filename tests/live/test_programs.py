@@ -92,3 +92,13 @@ def test_read_prints_when_its_input_pauses() -> None:
         process.stdin.flush()
         assert b"Syn" in process.stdout.readline()
         process.kill()
+
+
+@pytest.mark.long
+@needs("dumpcap")
+def test_dumpcap_keeps_the_frames_of_several_interfaces_during_a_suspension(lab: Lab) -> None:
+    running = lab.start("sniff", "-i e1 -i e2 --capture-with dumpcap --stats")
+    with running.suspended():
+        lab.send(*[syn("c")] * 5000)
+    running.end()
+    assert len(lab.saved()) == 5000

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import io
 import json
+import os
 import re
 import signal
 import subprocess
@@ -316,3 +317,14 @@ def test_all_that_tcpdump_sees_of_a_real_cluster_is_shown_and_decoded(tmp_path: 
     assert figures.by_tcpdump > 300
     assert figures.largest > 50_000
     assert figures.fragments > 500
+
+
+def test_a_logger_that_ends_does_not_end_the_capture(lab) -> None:
+    reading, writing = os.pipe()
+    running = lab.start("sniff", "-i e1", wait=False, stderr=writing)
+    os.read(reading, 1000)
+    os.close(reading), os.close(writing)
+    running.process.send_signal(signal.SIGUSR1)
+    time.sleep(1)
+    lab.send(SYN)
+    assert running.says("cluster=c")

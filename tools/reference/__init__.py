@@ -9,7 +9,18 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tools.reference import alerts, columns, exit_codes, findings, json_keys, link_types, metrics, options, wireshark
+from tools.reference import (
+    alerts,
+    columns,
+    exit_codes,
+    findings,
+    json_keys,
+    link_types,
+    metrics,
+    options,
+    state_checks,
+    wireshark,
+)
 
 FOLDER = Path(__file__).parents[2] / "docs" / "reference"
 
@@ -21,6 +32,7 @@ PAGES = {
     "json.md": json_keys.page,
     "columns.md": columns.page,
     "findings.md": findings.page,
+    "state-checks.md": state_checks.page,
     "metrics.md": metrics.page,
     "alerts.md": alerts.page,
     "wireshark-fields.md": wireshark.page,
