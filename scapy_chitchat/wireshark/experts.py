@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The expert items of the dissectors: the findings of the decoder, and two that only Wireshark has."""
+"""The expert items of the dissectors: the findings of the decoder, and those that only Wireshark has."""
 
 from __future__ import annotations
 
@@ -17,6 +17,8 @@ class Expert(NamedTuple):
     """As Wireshark names it: Error, Warning or Note."""
     summary: str
     meaning: str
+    flag: str
+    """What stands at the start of the Info column, with its brackets and a space."""
 
     @property
     def level(self) -> str:
@@ -57,7 +59,9 @@ _SUMMARIES = {
 def finding_expert(code: str, severity: str, meaning: str) -> Expert:
     """Return the expert item of a finding. ``severity``: error, warning or note."""
     summary = _SUMMARIES.get(code, title(code.replace("-", "_")))
-    return Expert("MALFORMED" if severity == "error" else "PROTOCOL", severity.title(), summary, meaning)
+    if severity == "error":
+        return Expert("MALFORMED", "Error", summary, meaning, f"[Malformed: {code}] ")
+    return Expert("PROTOCOL", severity.title(), summary, meaning, "[Reset] " if code == "reset" else f"[{code}] ")
 
 
 UNSEEN = {"unusual-blocks"}
@@ -72,9 +76,26 @@ FINDINGS = {code: (known.severity, known.text) for code, known in CODES.items() 
 """Severity and text of each finding of the dissectors."""
 
 EXPERTS = {code: finding_expert(code, *known) for code, known in FINDINGS.items()} | {
-    "no-response": Expert("SEQUENCE", "Warning", "Response missing", "The capture has no response to this message."),
-    "bad-cluster": Expert(
-        "RESPONSE_CODE", "Warning", "Cluster ID rejected", "The sender is in another cluster than the Syn named."
+    "no-response": Expert(
+        "SEQUENCE", "Warning", "Response missing", "The capture has no response to this message.", "[No response] "
     ),
+    "destination-silent": Expert(
+        "SEQUENCE",
+        "Warning",
+        "Destination silent",
+        "The destination has answered none of the requests sent to it for more than a second.",
+        "[Destination silent] ",
+    ),
+    "bad-cluster": Expert(
+        "RESPONSE_CODE", "Warning", "Cluster ID rejected", "The sender is in another cluster than the Syn named.", ""
+    ),
+    "restart": Expert(
+        "SEQUENCE",
+        "Warning",
+        "Node restarted",
+        "A known node ID has a new generation: the node has restarted, or a second node has its name.",
+        "[Restart] ",
+    ),
+    "deletion": Expert("PROTOCOL", "Note", "Key deleted", "The delta deletes at least one key.", "[Deleted] "),
 }
 """All expert items, by their codes."""

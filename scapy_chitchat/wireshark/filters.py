@@ -18,54 +18,83 @@ class DisplayFilter(NamedTuple):
     shows: str
     like_selected: str = ""
     """The filter with references to fields of the selected message in place of the example names."""
+    tooltip: str = ""
+    """What the button shows, if it has ``like_selected``."""
 
     @property
     def button(self) -> str:
-        """Return the filter for a button or a menu, where example names would match nothing."""
-        return self.like_selected or self.condition
+        """Return the filter for a button or a menu. It keeps the selected message, also if that lacks a field."""
+        return f"({self.like_selected}) || frame.number == ${{frame.number}}" if self.like_selected else self.condition
 
 
-_REFUSED = 'chitchat.finding.severity == "Error"'
+_UNANSWERED = "chitchat.no_response || chitchat.destination_silent"
+_PANIC = "chitchat.non_ascii_key || chitchat.lowered_max_version"
 
 FILTERS = (
     DisplayFilter("Gossip", "chitchat", "all chitchat messages"),
+    DisplayFilter("Findings", "chitchat.finding", "messages with at least one item in Expert Information"),
+    DisplayFilter("Unanswered", _UNANSWERED, "Syns and SynAcks that got no answer"),
+    DisplayFilter("Restarts", "chitchat.restart", "the first message that names a new generation of a known node"),
+    DisplayFilter("Resets", "chitchat.reset", "messages that make the receiver discard its copy of one node's keys"),
     DisplayFilter(
-        "Selected//Its cluster",
-        'chitchat.cluster_id == "prod"',
-        "the Syn messages of the cluster `prod`",
-        "chitchat.cluster_id == ${chitchat.cluster_id}",
-    ),
-    DisplayFilter(
-        "BadCluster",
-        'chitchat.type == "BadCluster"',
-        "answers that reject a Syn because it was sent to a node of a different cluster",
+        "Malformed",
+        "chitchat.malformed",
+        "messages that a node drops; a filter such as `chitchat.bad_utf8` selects one reason",
     ),
     DisplayFilter(
         "Refused",
-        _REFUSED,
-        "messages that a node rejects; a filter such as `chitchat.bad_utf8` selects one reason for rejection",
+        'chitchat.type == "BadCluster"',
+        "answers that refuse a Syn because it was sent to a node of a different cluster",
     ),
-    DisplayFilter("Findings", "chitchat.finding", "messages with at least one finding"),
-    DisplayFilter("Resets", "chitchat.reset", "messages that make the receiver discard its copy of one node's keys"),
-    DisplayFilter(
-        "More//Nodes may panic",
-        "chitchat.non_ascii_key || chitchat.lowered_max_version",
-        "messages that can cause a panic in the receiving node",
-    ),
+    DisplayFilter("Slow answers", "chitchat.response_time > 0.1", "answers that took more than 0.1 s"),
+    DisplayFilter("More//Deleted keys", "chitchat.deletion", "messages that delete a key"),
+    DisplayFilter("More//Nodes may panic", _PANIC, "messages that can cause a panic in the receiving node"),
     DisplayFilter(
         "More//Digests near the limit", "chitchat.digest_near_limit", "digests that are nearly too large for a datagram"
+    ),
+    DisplayFilter("More//Emptied nodes", "chitchat.set_max_version_op", "deltas that send a version instead of keys"),
+    DisplayFilter("More//Compressed blocks", "chitchat.block.type == 1", "messages with compressed data"),
+    DisplayFilter(
+        "Selected//Its exchange",
+        "chitchat.exchange_id == 417",
+        "the Syn in frame 417, its SynAck and its Ack",
+        "chitchat.exchange_id == ${chitchat.exchange_id}",
+        "the Syn, SynAck and Ack that are linked with the selected message",
+    ),
+    DisplayFilter(
+        "Selected//Its cluster",
+        'chitchat.cluster == "prod"',
+        "the messages of the cluster `prod`",
+        "chitchat.cluster == ${chitchat.cluster}",
+        "the messages of the same cluster",
+    ),
+    DisplayFilter(
+        "Selected//Its sender and receiver",
+        'chitchat.src_node == "indexer-0" && chitchat.dst_node == "searcher-1"',
+        "messages from the node `indexer-0` to the node `searcher-1`",
+        "chitchat.src == ${chitchat.src} && chitchat.dst == ${chitchat.dst}",
+        "messages with the same sender and the same receiver",
     ),
     DisplayFilter(
         "Selected//About its sender",
         'chitchat.node_id == "indexer-0"',
         "messages that have the node `indexer-0` as sender or receiver, or in their digest or delta",
-        "chitchat.node_id == ${chitchat.src_node}",
+        "chitchat.node_id == ${chitchat.src} || chitchat.src == ${chitchat.src} || chitchat.dst == ${chitchat.src}",
+        "messages that have the sender of the selected message as sender or receiver, or in their digest or delta",
     ),
     DisplayFilter(
-        "Selected//Its keys",
+        "Selected//Findings on its sender",
+        'chitchat.finding.detail contains "indexer-0"',
+        "messages with a finding that mentions the node `indexer-0`",
+        "(chitchat.finding && chitchat.dst == ${chitchat.src}) || chitchat.finding.detail contains ${chitchat.src}",
+        "messages with a finding that go to the sender of the selected message, or whose finding mentions it",
+    ),
+    DisplayFilter(
+        "Selected//Its keys, if it has any",
         'chitchat.key_value_op.key == "leader"',
         "messages that update the key `leader`, even if their delta is compressed",
         "chitchat.key_value_op.key == ${chitchat.key_value_op.key}",
+        "messages that update one of the same keys",
     ),
     DisplayFilter(
         "Selected//Its keys of the same nodes",
@@ -73,24 +102,8 @@ FILTERS = (
         "messages that update any key of `indexer-0`, and the key `leader` of any node",
         "chitchat.key_value_op.node_id == ${chitchat.key_value_op.node_id}"
         " && chitchat.key_value_op.key == ${chitchat.key_value_op.key}",
+        "messages that update one of the same keys, and a key of one of the same nodes",
     ),
-    DisplayFilter("More//Deleted keys", 'chitchat.key_value_op.status == "Delete"', "messages that delete a key"),
-    DisplayFilter("More//Emptied nodes", "chitchat.set_max_version_op", "deltas that send a version instead of keys"),
-    DisplayFilter(
-        "Selected//Findings on its sender",
-        'chitchat.finding.detail contains "indexer-0"',
-        "messages with a finding that mentions the node `indexer-0`",
-        "chitchat.finding.detail contains ${chitchat.src_node}",
-    ),
-    DisplayFilter(
-        "Selected//Its sender and receiver",
-        'chitchat.src_node == "indexer-0" && chitchat.dst_node == "searcher-1"',
-        "messages from the node `indexer-0` to the node `searcher-1`",
-        "chitchat.src == ${chitchat.src} && chitchat.dst == ${chitchat.dst}",
-    ),
-    DisplayFilter("Slow answers", "chitchat.response_time > 0.1", "answers that took more than 0.1 s"),
-    DisplayFilter("Unanswered", "chitchat.no_response", "Syns and SynAcks that got no answer (tshark needs `-2`)"),
-    DisplayFilter("More//Compressed blocks", "chitchat.block.type == 1", "messages with compressed data"),
 )
 """The table in docs/wireshark.md."""
 
@@ -102,10 +115,14 @@ def filter_lines() -> list[str]:
 
 
 COLOURS = (
-    ("refused by a node", _REFUSED, (65535, 40000, 40000)),
-    ("nodes may panic", "chitchat.non_ascii_key || chitchat.lowered_max_version", (65535, 50000, 30000)),
-    ("reset", "chitchat.reset", (65535, 60000, 36000)),
-    ("BadCluster", f"chitchat.type == {MessageType.BadCluster:d}", (60000, 50000, 65535)),
+    ("malformed", "chitchat.malformed", (65535, 40000, 40000)),
+    ("nodes may panic", _PANIC, (65535, 45000, 22000)),
+    ("restart", "chitchat.restart", (65535, 44000, 60000)),
+    ("no response", _UNANSWERED, (65535, 54000, 44000)),
+    ("reset", "chitchat.reset", (65535, 60000, 30000)),
+    ("refused", f"chitchat.type == {MessageType.BadCluster:d}", (56000, 48000, 65535)),
+    ("deletion", "chitchat.deletion", (53000, 53000, 53000)),
+    ("other findings", "chitchat.finding", (65535, 65535, 45000)),
     ("SynAck", f"chitchat.type == {MessageType.SynAck:d}", (52000, 62000, 65535)),
     ("chitchat", "chitchat", (60000, 65000, 60000)),
 )

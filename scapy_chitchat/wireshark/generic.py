@@ -5,13 +5,18 @@ from __future__ import annotations
 
 import importlib
 import os
+import subprocess
 import sys
+import tempfile
 from dataclasses import dataclass
+from pathlib import Path
 
 from scapy.packet import Packet
 
 from scapy_chitchat import __version__
+from scapy_chitchat.net.programs import find_program
 from scapy_chitchat.wireshark.dissector import COMMAND, DissectedProtocol, lua
+from scapy_chitchat.wireshark.names import protocol_title
 from scapy_chitchat.wireshark.stock.dissector import Ports, StockDissector, bound_ports, default_name
 from scapy_chitchat.wireshark.stock.recording import UnreadableError
 
@@ -28,6 +33,9 @@ class Written:
     ports: Ports
     not_expressed: list[str]
     """What it does not show as Scapy does, one line each."""
+    name: str = ""
+    """The first word of every filter."""
+    title: str = ""
 
 
 def find_layer(name: str) -> type[Packet]:
@@ -55,14 +63,43 @@ def dissector_of(layer: type[Packet], name: str = "", ports: Ports | None = None
     """
     name = name or default_name(layer)
     ports = ports or bound_ports(layer)
+    title = protocol_title(layer, name)
     whole_name = f"{layer.__module__}:{layer.__name__}"
     written_by = f"`{COMMAND} --layer {whole_name}` of scapy-chitchat {__version__}"
     try:
         if getattr(layer, "is_described", False):  # a WirePacket, as chitchat's layers are
-            title, udp = f"{layer.__name__} of {layer.__module__}", ",".join(map(str, ports.udp))
-            return Written(lua(DissectedProtocol(layer, name, title, name, udp, written_by)), ports, [])
+            udp = ",".join(map(str, ports.udp))
+            return Written(lua(DissectedProtocol(layer, name, title, name, udp, written_by)), ports, [], name, title)
         made = StockDissector(layer, name)
         made.write_layers()
-        return Written(made.text(written_by, ports), ports, made.not_expressed())
+        return Written(made.text(written_by, ports), ports, made.not_expressed(), name, title)
     except (UnreadableError, TypeError) as error:
         raise NoDissectorError(f"{whole_name} {error}") from None
+
+
+def try_in_tshark(dissector: Written) -> str:
+    """Load a dissector in tshark, and return a line that says what came of it. Raises NoDissectorError if it fails."""
+    tshark = find_program("tshark")
+    if tshark is None:
+        return "not tried: tshark is not installed"
+    with tempfile.TemporaryDirectory() as home:  # the user's own plugins may have an earlier copy
+        script = Path(home, "dissector.lua")
+        script.write_text(dissector.text, encoding="utf-8")
+        homes = dict.fromkeys(("HOME", "APPDATA", "XDG_CONFIG_HOME", "WIRESHARK_CONFIG_DIR"), home)
+        command = [tshark, "-G", "protocols", "-X", f"lua_script:{script}"]
+        try:
+            ran = subprocess.run(command, capture_output=True, env=os.environ | homes, timeout=60, errors="replace")
+        except (OSError, subprocess.SubprocessError) as error:
+            return f"not tried: tshark fails: {error}"
+    rows = [line.split("\t") for line in ran.stdout.splitlines()]  # title, short name, filter
+    others = [
+        row[0] for row in rows if dissector.name.lower() in map(str.lower, row[1:3]) and row[0] != dissector.title
+    ]
+    if others:
+        raise NoDissectorError(f"{dissector.name} is the name of {others[0]} in Wireshark: choose another with --name")
+    errors = [line.partition("dissector.lua:")[2] for line in ran.stderr.splitlines() if "dissector.lua:" in line]
+    if errors and "two protocols" not in errors[0]:  # that would be a copy among the global plugins
+        raise NoDissectorError(f"tshark cannot load the dissector: line {errors[0]}")
+    if errors or not any(row[0] == dissector.title for row in rows):
+        return "not tried: tshark did not run it (it has a copy already, has no Lua, or runs as root)"
+    return "tshark loads it"

@@ -20,16 +20,16 @@ NAME = "chitchat"
 """The name of the profile in Wireshark."""
 
 COLUMNS = (
-    ("No.", "%m", 65),
-    ("Time", "%t", 85),
+    ("No.", "%m", 80),
+    ("Time", "%t", 115),
     ("Source", "%s", 105),
     ("Source node", "%Cus:chitchat.src:0:R", 165),
     ("Destination", "%d", 105),
     ("Destination node", "%Cus:chitchat.dst:0:R", 165),
-    ("Protocol", "%p", 75),
+    ("Info", "%i", 760),
+    ("Response time", "%Cus:chitchat.response_time:0:R", 115),
+    ("Protocol", "%p", 85),
     ("Length", "%L", 60),
-    ("Info", "%i", 560),
-    ("Response time", "%Cus:chitchat.response_time:0:R", 105),
     ("Nodes", "%Cus:chitchat.node_op.node_id:0:R", 150),
     ("Keys", "%Cus:chitchat.key_value_op.key:0:R", 200),
 )
@@ -78,8 +78,8 @@ def files(data: Path | None = None) -> dict[str, str]:
     columns = ",\n".join(f'\t"{title}", "{format}"' for title, format, _ in COLUMNS)
     buttons = []
     for each in FILTERS:
-        condition = each.button.replace('"', "\\x22")
-        buttons.append(f'"TRUE","{each.label}","{condition}","{each.shows}"\n')
+        condition, tooltip = each.button.replace('"', "\\x22"), each.tooltip or each.shows.replace("`", "")
+        buttons.append(f'"TRUE","{each.label}","{condition}","{tooltip}"\n')
     decodings = [f"decode_as_entry: udp.port,{port},{usual},VXLAN\n" for port, usual in VXLAN_PORTS.items()]
     texts = {
         "preferences": f"gui.column.format:\n{columns}\n",

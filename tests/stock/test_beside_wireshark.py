@@ -8,6 +8,7 @@ Each field without one is named here, with the reason.
 from __future__ import annotations
 
 import importlib
+import re
 import xml.etree.ElementTree as ElementTree
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -193,7 +194,7 @@ def test_leaf_by_leaf(case: Case, tshark: Tshark, tmp_path: Path) -> None:
     wrpcap(str(capture), packets)
     header = 40 if case.tcp else 28
     shown = leaves(tshark.run(capture, "-T", "pdml", script=script), header)
-    ours = [[leaf for leaf in message if leaf.name.startswith("made.")] for message in shown]
+    ours = [[leaf for leaf in message if re.match(r"made\.(?!flags\.)", leaf.name)] for message in shown]
     theirs = list(leaves(tshark.run(capture, "-T", "pdml", script=nothing), header))
     alone = {
         leaf.name.removeprefix("made.")

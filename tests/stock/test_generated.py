@@ -6,6 +6,7 @@ from __future__ import annotations
 import random
 import subprocess
 import sys
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -47,12 +48,13 @@ from scapy.fields import (
 from scapy.layers.inet import TCP, UDP
 from scapy.packet import Packet, bind_layers
 
-from scapy_chitchat.wireshark.generic import dissector_of
+from scapy_chitchat.wireshark.generic import NoDissectorError, dissector_of, try_in_tshark
 from scapy_chitchat.wireshark.stock.dissector import Ports, StockDissector, bound_ports
 from scapy_chitchat.wireshark.stock.recording import UnreadableError
 from tests.cli.test_choosing import run
 from tests.support import ROOT
 from tests.support.readings import differences, forms_of, scapy_readings, shown
+from tests.support.tools import want
 from tests.support.toys import PORT, toy
 from tests.support.tsharks import Tshark, every_tshark, write_capture
 
@@ -324,7 +326,7 @@ def test_the_command(tmp_path: Path) -> None:
     command = [*GENERATE, "--layer", "scapy.layers.vxlan:VXLAN", "-o", str(target)]
     ran = subprocess.run([*command, "--port", "4789", "--port", "99/tcp"], capture_output=True, text=True)
     assert (ran.returncode, ran.stderr) == (0, "")
-    assert ran.stdout.splitlines() == [f"{target} written", "claims UDP 4789 and TCP 99"]
+    assert ran.stdout.splitlines()[:2] == [f"{target} written", "claims UDP 4789 and TCP 99"]
     assert "chitchat" not in target.read_text().partition("Names and fields")[2]
 
 
@@ -334,11 +336,42 @@ def test_the_example_of_the_page(tshark: Tshark, tmp_path: Path) -> None:
     (tmp_path / "station.py").write_text(page.partition("```python\n")[2].partition("```")[0])
     command = [*GENERATE, "--layer", "station:Station", "-o", "station.lua"]
     ran = subprocess.run(command, capture_output=True, text=True, cwd=tmp_path)
-    assert ran.stdout.splitlines() == ["station.lua written", "claims UDP 5557"], ran.stderr
+    assert ran.stdout.splitlines()[:2] == ["station.lua written", "claims UDP 5557"], ran.stderr
     sent = [b"\x12\x02\x05north\x12\x34", b"\x10\x01\x01s"]
     capture = write_capture(tmp_path / "station.pcap", sent, port=5557)
     fields = ("-Y", "station.kind == 2", "-T", "fields", "-e", "station.name", "-e", "station.wind")
     assert tshark.run(capture, *fields, script=tmp_path / "station.lua") == "north\t0x1234\n"
+
+
+class Beacon(Packet):
+    name = 'Weather "beacon"'
+    fields_desc = [
+        BitField("version", 1, 3),
+        FlagsField("flags", 5, 5, ["up", "", "has wind", "wet"]),
+        StrLenField("text", b"", length_from=lambda _: 3),
+    ]
+
+
+@every_tshark
+def test_binary_strings_flags_and_the_name(tshark: Tshark, tmp_path: Path) -> None:
+    (script := tmp_path / "made.lua").write_text(dissector_of(Beacon, "made", Ports([5557])).text)
+    texts = {b"\0\xff\x10": r"\x00\xff\x10", b"a\0b": r"a\x00b", b"\0\0\0": r"\x00" * 3, "é\0".encode(): "é"}
+    capture = write_capture(tmp_path / "made.pcap", [bytes(Beacon(text=text)) for text in texts], port=5557)
+    lines = [line.strip() for line in tshark.run(capture, "-P", "-O", "made", script=script).splitlines()]
+    assert [line[6:].replace("\\\\", "\\") for line in lines if line.startswith("text: ")] == list(texts.values())
+    assert lines[0].endswith('Weather "beacon"')
+    assert {'Weather "beacon"', ".... .1.. = has wind: True", ".... 0... = wet: False"} <= set(lines)
+    assert not tshark.run(capture, "-Y", "_ws.expert || made.flags.has_wind == 0 || made.flags.wet == 1", script=script)
+
+
+def test_the_file_is_tried_in_tshark() -> None:
+    want("tshark")
+    with pytest.raises(NoDissectorError, match=r"Bluetooth Mesh Beacon .* --name"):
+        try_in_tshark(dissector_of(Beacon))
+    made = dissector_of(Beacon, "made")
+    assert try_in_tshark(made) == "tshark loads it"
+    with pytest.raises(NoDissectorError, match="cannot load"):
+        try_in_tshark(replace(made, text=made.text + "error('no')"))
 
 
 @pytest.mark.parametrize(

@@ -185,7 +185,7 @@ def shown(pdml: str, protocols: Mapping[str, Mapping[str, str]], header: int = 2
 def _leaves(tree: ElementTree.Element, protocol: str, forms: Mapping[str, str], header: int) -> Iterator[Shown]:
     for each in tree:
         name = each.get("name", "")
-        if name.startswith(protocol) and forms.get(name) != "none":
+        if name.startswith(protocol) and forms.get(name) not in ("none", "bool"):
             start = int(each.get("pos", 0)) - header
             yield Shown(name, start, start + int(each.get("size", 0)), each.get("show", ""), forms.get(name, ""))
         yield from _leaves(each, protocol, forms, header)

@@ -1,17 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What makes the dissector a good citizen: preferences, heuristic, Decode As, Info, responses, data sources."""
+"""What makes the dissector a good citizen: preferences, heuristic, Decode As, Info, data sources."""
 
 from __future__ import annotations
 
-import random
-import struct
-from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
 from scapy.layers.inet import ICMP, IP, UDP, fragment
 from scapy.packet import Packet, Raw
-from scapy.utils import RawPcapReader, RawPcapWriter, wrpcap
+from scapy.utils import wrpcap
 
 from scapy_chitchat import (
     Block,
@@ -125,7 +122,7 @@ def test_a_first_fragment_alone_is_cut_and_not_malformed(tshark: Tshark, tmp_pat
     first, _, last = column(tshark, capture, *fields, options=("-o", "ip.defragment:FALSE"))
     assert first[0]
     assert first[1] == "6291456"  # a warning
-    assert first[2].startswith("Syn V0 [cut], at least ")
+    assert first[2].startswith("[cut] Syn V0, at least ")
     assert last[0] == ""
     assert column(tshark, capture, *fields)[-1][:2] == ("", "")
 
@@ -142,18 +139,25 @@ def info_of(tshark: Tshark) -> str:
 def test_info_says_what_is_in_a_message(tshark: Tshark, tmp_path: Path) -> None:
     delta = [NodeOp(node_id="a"), *(KeyValueOp(key=f"k{each}", version=each) for each in (1, 2)), NodeOp(node_id="b")]
     more = [NodeOp(node_id="d"), KeyValueOp(key="x"), NodeOp(node_id="e"), NodeOp(node_id="f")]
+    long = KeyValueOp(key="y", value="v" * 41, version=2)
     own = NodeDigest(node_id="a", ip="10.0.0.1")
     messages = {
         bytes(Chitchat() / ChitchatSyn(cluster_id="日本")): "Syn V0, cluster 日本, 0 nodes",
         bytes(Chitchat() / ChitchatSyn(cluster_id="prod", digest=[own])): "Syn V0, cluster prod, 1 node, a → ?",
         bytes(Chitchat(version=1) / ChitchatSynAck(digest=[own] * 5, delta=delta)):
-            "SynAck V1, 5 nodes, 2 keys of 2 nodes (k1, ...), a → ?",
-        bytes(Chitchat(version=1) / ChitchatAck(delta=more)): "Ack V1, 1 key of 3 nodes (x), a → ?",
+            "[duplicate-digest] SynAck V1, 5 nodes, k1=, k2= of a, a → ?",
+        bytes(Chitchat(version=1) / ChitchatAck(delta=more)): "Ack V1, x= of d, a → ?",
+        bytes(Chitchat() / ChitchatAck(delta=[*delta, *more])): "Ack V0, k1=, k2= of a, x= of d, a → ?",
+        bytes(Chitchat() / ChitchatAck(delta=[*delta, *more, long])): "Ack V0, 4 keys of 5 nodes (k1, ...), a → ?",
+        bytes(Chitchat() / ChitchatAck(delta=[more[0], long])): "Ack V0, y=... of d, a → ?",
+        bytes(Chitchat() / ChitchatAck(delta=[more[0], KeyValueOp(key="z", value="1", status=9), long])):
+            "[Malformed: bad-status] Ack V0, y=... of d, a → ?",
+        bytes(Chitchat() / ChitchatAck()) + b"?": "[trailing-bytes] Ack V0, no changes, a → ?",
         bytes(Chitchat(version=1) / ChitchatAck()): "Ack V1, no changes, a → ?",
         bytes(Chitchat() / ChitchatBadCluster()): "BadCluster V0, a → ?",
-        SYN[:-1]: "Syn V0 [Malformed: string-short], 1 node, a → ?",
-        b"nonsense": "Chitchat [Malformed: bad-magic]",
-        b"\x53": "Chitchat [Malformed: too-short]",
+        SYN[:-1]: "[Malformed: string-short] Syn V0, 1 node, a → ?",
+        b"nonsense": "[Malformed: bad-magic]",
+        b"\x53": "[Malformed: too-short]",
         bytes(Chitchat() / ChitchatSyn(cluster_id="a\x1b[2J\n\u202eb\\")):
             r"Syn V0, cluster a\x1b[2J\x0a\xe2\x80\xaeb\, 0 nodes, a → ?",
         bytes(Chitchat() / ChitchatSyn(cluster_id="x" * 79 + "日本")): f"Syn V0, cluster {'x' * 79}..., 0 nodes, a → ?",
@@ -197,79 +201,7 @@ def test_of_a_list_that_the_capture_cut_no_number_is_said(tshark: Tshark, tmp_pa
     messages = [bytes(Chitchat(version=1) / ChitchatSynAck(digest=[NodeDigest()])), SYN]
     capture = write_capture(tmp_path / "cut.pcap", messages, cut=12)
     infos = [info for (info,) in column(tshark, capture, info_of(tshark))]
-    assert infos == ["SynAck V1 [cut]", "Syn V0 [cut]"]
-
-
-# --- requests and answers ---
-
-
-def conversation(path: Path) -> Path:
-    """Between A and B: Syn, Syn, SynAck, Ack, BadCluster; from C: a SynAck that nothing asked for."""
-    syn_ack, ack = bytes(Chitchat() / ChitchatSynAck()), bytes(Chitchat() / ChitchatAck())
-    sent = [
-        (1, 2, 0, SYN), (1, 2, 1, SYN), (2, 1, 3_000_001, syn_ack), (1, 2, 4_000_000, ack),
-        (2, 1, 1_000_000_000, bytes(Chitchat() / ChitchatBadCluster())), (3, 1, 1_000_000_001, syn_ack),
-    ]  # fmt: skip
-    with path.open("wb") as file:
-        file.write(struct.pack("<IHHiIII", 0xA1B23C4D, 2, 4, 0, 0, 262144, 101))
-        for source, target, nanoseconds, data in sent:
-            size = 28 + len(data)
-            ip = struct.pack(">BBHHHBBHII", 0x45, 0, size, 0, 0, 64, 17, 0, 0x0A000000 + source, 0x0A000000 + target)
-            frame = ip + struct.pack(">HHHH", 7280, 7280, 8 + len(data), 0) + data
-            file.write(struct.pack("<IIII", 1800000000 + nanoseconds // 10**9, nanoseconds % 10**9, size, size) + frame)
-    return path
-
-
-@every_dissector
-def test_what_came_together_is_answered_in_its_order(tshark: Tshark, tmp_path: Path) -> None:
-    capture = conversation(tmp_path / "conversation.pcap")
-    fields = ("chitchat.response_in", "chitchat.response_to", "chitchat.response_time")
-    two_passes = column(tshark, capture, *fields, options=("-2",))
-    assert two_passes == [
-        ("3", "", ""), ("5", "", ""), ("4", "1", "0.003000001"),
-        ("", "3", "0.000999999"), ("", "2", "0.999999999"), ("", "", ""),
-    ]  # fmt: skip
-    one_pass = column(tshark, capture, *fields)
-    assert [row[1:] for row in one_pass] == [row[1:] for row in two_passes]
-
-
-@every_dissector
-def test_every_captured_handshake_is_paired(tshark: Tshark) -> None:
-    rows = column(
-        tshark, PCAPS / "v1-five-nodes.pcap", "chitchat.type", "chitchat.response_to", "chitchat.response_time"
-    )
-    answers = [row for row in rows if row[0] != "0"]
-    assert answers
-    assert all(row[1] and 0 <= float(row[2]) < 1 for row in answers)
-
-
-def without_some(path: Path, share: float) -> list[int]:
-    """A capture of which each message is missing with this probability; gives the numbers that the others had."""
-    kept, packets = [], []
-    draw = random.Random(5)
-    for number, packet in enumerate(RawPcapReader(str(PCAPS / "v1-five-nodes.pcap")), 1):
-        if draw.random() > share:
-            kept.append(number)
-            packets.append(packet)
-    with RawPcapWriter(str(path), linktype=1) as writer:
-        writer.write_header(None)
-        for data, at in packets:
-            writer.write_packet(data, sec=at.sec, usec=at.usec)
-    return kept
-
-
-@every_dissector
-def test_pairing_recovers_behind_what_was_lost(tshark: Tshark, tmp_path: Path) -> None:
-    def pairs(capture: Path, numbers: Sequence[int]) -> set[tuple[int, int]]:
-        rows = column(tshark, capture, "frame.number", "chitchat.response_to")
-        return {(numbers[int(request)], numbers[int(frame)]) for frame, request in rows if request}
-
-    whole = pairs(PCAPS / "v1-five-nodes.pcap", range(2000))
-    kept = without_some(tmp_path / "lossy.pcap", 0.1)
-    found = pairs(tmp_path / "lossy.pcap", [0, *kept])
-    possible = {pair for pair in whole if set(pair) <= set(kept)}
-    assert len(found & possible) > 0.98 * len(possible) > 700
-    assert len(found - possible) < 0.05 * len(possible)
+    assert infos == ["[cut] SynAck V1", "[cut] Syn V0"]
 
 
 # --- broken and expensive input ---

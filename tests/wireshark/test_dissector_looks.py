@@ -18,6 +18,7 @@ from scapy_chitchat.records.sections import delta_of, digest_of
 from scapy_chitchat.wireshark.experts import EXPERTS
 from tests.support import PCAPS
 from tests.support.tsharks import Tshark, every_compiled, every_dissector, write_capture
+from tests.wireshark.test_dissector_names import capture_of
 
 pytestmark = pytest.mark.long
 
@@ -40,7 +41,7 @@ STORY = PCAPS / "story.pcap.gz"
 def test_the_tree_and_the_info_column_summarise(tshark: Tshark, tmp_path: Path) -> None:
     capture = write_capture(tmp_path / "a.pcap", [bytes(SYN_ACK)])
     shown = tshark.run(capture, "-P", "-O", "chitchat")
-    assert "SynAck V1 [Reset] [Deleted], 6 nodes, 3 keys of 2 nodes (leader, ...), n0 → ?\n" in shown
+    assert " [Reset] [Deleted] SynAck V1, 6 nodes, leader=n1, old [deleted], lease=x of n0, n0 → ?\n" in shown
     lines = [line.strip() for line in shown.splitlines()]
     assert lines[lines.index("Type: SynAck (1)") + 1] == "[Exchange: n0 → 10.0.0.2:7280]"
     assert {
@@ -74,17 +75,15 @@ def test_only_decompressed_streams_get_a_tab(tshark: Tshark, tmp_path: Path) -> 
 
 
 @every_dissector
-def test_rejections_and_missing_responses_are_expert_items(tshark: Tshark, tmp_path: Path) -> None:
+def test_every_expert_item_is_a_finding(tshark: Tshark, tmp_path: Path) -> None:
     messages = [ChitchatSyn(), ChitchatBadCluster(), ChitchatSyn(cluster_id=b"\xff")]
-    capture = write_capture(tmp_path / "a.pcap", [bytes(Chitchat() / body) for body in messages])
-    fields = ["_ws.expert.message", "chitchat.finding", "chitchat.finding.severity"]
-    shown = tshark.run(capture, "-2", "-Tfields", *(f"-e{name}" for name in fields))
-    assert shown.replace("Invalid UTF-8,Response missing", "Response missing,Invalid UTF-8").splitlines() == [
-        "Response missing\t\t",
-        "Cluster ID rejected\t\t",
-        "Response missing,Invalid UTF-8\tbad-utf8\tError",
+    capture = capture_of(tmp_path / "a.pcap", [("9.9.9.1", "9.9.9.2", Chitchat() / body) for body in messages])
+    fields = ["_ws.expert.message", "chitchat.finding", "chitchat.finding.severity", "chitchat.malformed"]
+    assert tshark.run(capture, "-2", "-Tfields", *(f"-e{name}" for name in fields)).splitlines() == [
+        "Response missing\tno-response\tWarning\t",
+        "Cluster ID rejected\tbad-cluster\tWarning\t",
+        "Invalid UTF-8\tbad-utf8\tError\tbad-utf8",
     ]
-    assert not tshark.run(capture, "-Y", "chitchat.no_response"), "a single pass cannot know it"
     assert max(len(expert.summary) for expert in EXPERTS.values()) <= 35
 
 
@@ -123,8 +122,8 @@ def test_a_snap_length_loses_neither_names_nor_responses(tshark: Tshark, tmp_pat
         tshark.run(capture, "-2", "-Y", 'chitchat.no_response && chitchat.type == "Syn"').count("\n")
         for capture in (STORY, cut)
     ]
-    assert unanswered[0] == 74
-    assert 70 <= unanswered[1] <= 74
+    assert unanswered[0] == 73
+    assert 70 <= unanswered[1] <= 73
     assert tshark.run(cut, "-2", "-Y", "chitchat.cut && chitchat.src_node && chitchat.response_to").count("\n") > 1000
 
 

@@ -158,8 +158,9 @@ def test_tshark_is_found_where_installers_put_it(home: Path, platform: str, monk
     tshark.write_text(f"#!/bin/sh\necho 'Personal Lua Plugins:\t{home}/told'\n")
     tshark.chmod(0o755)
     usual = {"darwin": "/Applications/Wireshark.app/Contents/MacOS", "win32": str(home / "Programs" / "Wireshark")}
+    monkeypatch.setenv("PROGRAMFILES", str(home / "Programs"))
     monkeypatch.setattr(
-        setup.shutil, "which", lambda name, path=None: str(tshark) if path == usual.get(platform, "none") else None
+        shutil, "which", lambda _, path="": str(tshark) if usual.get(platform, "none") in path else None
     )
     assert setup.folders().asked == (platform != "linux")
     assert (setup.folders().personal == home / "told") == (platform != "linux")

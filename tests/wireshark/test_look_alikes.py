@@ -23,7 +23,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_only_copies_of_the_dissector_are_removed() -> None:
     ours = DISSECTOR.read_text()
-    for layer, name in (("scapy.layers.vxlan:VXLAN", "vxlan"), ("scapy_chitchat:Chitchat", "second")):
+    for layer, name in (("scapy.layers.vxlan:VXLAN", "tunnel"), ("scapy_chitchat:Chitchat", "second")):
         assert not run("wireshark", "generate", "--layer", layer, "--name", name, "-o", f"plugins/{name}.lua")[0]
     Path("plugins/notes.lua").write_text("-- see `scapy-chitchat wireshark generate`\n")
     Path("plugins/fork.lua").write_text(ours.replace('Proto(PROTOCOL_NAME, "Chitchat Gossip")', 'Proto("A", "B")'))

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 from pathlib import Path
 
@@ -18,6 +19,7 @@ from scapy_chitchat.cli.common import CommandFailed
 from scapy_chitchat.wireshark import profile
 from scapy_chitchat.wireshark.c import compiled
 from scapy_chitchat.wireshark.filters import COLOURS, FILTERS
+from tests.support import PCAPS
 from tests.support.tsharks import DISSECTOR, Tshark, every_compiled, every_tshark, open_folder
 from tests.wireshark.test_install import run
 
@@ -141,13 +143,36 @@ def test_filters_select_what_their_buttons_say(tshark: Tshark, tmp_path: Path) -
     capture = tmp_path / "filters.pcap"
     wrpcap(str(capture), [datagram / ChitchatAck(delta=delta) for delta in deltas])
     buttons = {each.label: each.button for each in FILTERS}
-    for label, frame in (("More//Deleted keys", "2"), ("Findings", "4"), ("Refused", "4")):
+    for label, frame in (("More//Deleted keys", "2"), ("Findings", "2 4"), ("Malformed", "4")):
         options = ("-o", "udp.check_checksum:TRUE", "-T", "fields", "-e", "frame.number", "-Y", buttons[label])
-        assert tshark.run(capture, *options).split() == [frame], label
+        assert tshark.run(capture, *options).split() == frame.split(), label
 
 
 def test_no_button_has_an_example_name() -> None:
-    assert not [each.label for each in FILTERS if any(name in each.button for name in ("indexer", "prod", "leader"))]
+    assert not re.search("indexer|prod|leader|417|`", profile.files()["dfilter_buttons"].partition("\n")[2])
+
+
+@every_tshark
+def test_a_button_for_the_selected_message_works_on_each_type(tshark: Tshark, tmp_path: Path) -> None:
+    subprocess.run(
+        ["editcap", "-r", PCAPS / "v0-bad-cluster.pcap", capture := tmp_path / "a.pcapng", "1-60"], check=True
+    )
+    rows = tshark.run(capture, "-2", "-Tfields", "-echitchat.type", "-echitchat.response_in", "-echitchat.cluster")
+    kinds, responses, clusters = zip(("", "", ""), *(row.split("\t") for row in rows.splitlines()), strict=True)
+
+    def shown(label: str, frame: int) -> list[int]:
+        (button,) = (each.button for each in FILTERS if each.label == f"Selected//{label}")
+        options = ("-2", f"--selected-frame={frame}", "-Y", button, "-Tfields", "-eframe.number")
+        return [int(number) for number in tshark.run(capture, *options).split()]
+
+    syn = next(frame for frame, each in enumerate(responses) if each and responses[int(each)])
+    exchange = [syn, int(responses[syn]), int(responses[int(responses[syn])])]
+    assert len(set(clusters[1:])) == 2
+    for frame in exchange:
+        assert shown("Its exchange", frame) == exchange
+        assert shown("Its cluster", frame) == [number for number, each in enumerate(clusters) if each == clusters[syn]]
+    for label in (each.label.partition("//")[2] for each in FILTERS if each.like_selected):
+        assert kinds.index("3") in shown(label, kinds.index("3")), label
 
 
 @every_compiled

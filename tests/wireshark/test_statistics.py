@@ -14,6 +14,7 @@ import pytest
 from scapy_chitchat import Chitchat, ChitchatSynAck, Cluster, layers, read_messages
 from scapy_chitchat.formatting.moments import generation_text
 from scapy_chitchat.records.classes import KeyValueOp, NodeOp
+from scapy_chitchat.wireshark.experts import EXPERTS, FINDINGS
 from tests.support import PCAPS
 from tests.support.tsharks import DISSECTOR, Tshark, every_tshark
 from tests.wireshark.test_dissector_names import capture_of, syn
@@ -99,7 +100,7 @@ def test_answers(tshark: Tshark) -> None:
     for row in rows:
         key = row["Request"], row["Source"]
         assert int(row["Sent"]) == sent[key]
-        assert int(row["Answered"]) + int(row["Refused"]) + int(row["Unanswered"]) == sent[key]
+        assert sum(int(row[name]) for name in ("Answered", "Refused", "Unanswered", "Unknown")) == sent[key]
     assert all(float(row["Median"]) <= float(row["90%"]) <= float(row["Max"]) for row in times)
     of_one = statistic(tshark, capture, "answers=node-2")
     assert of_one == [row for row in times if "node-2" in (row["Source"], row["Request"].split()[-1])] != []
@@ -220,11 +221,42 @@ def test_resets_and_findings(tshark: Tshark) -> None:
             if isinstance(part, NodeOp) and part.last_gc_version and not part.from_version_excluded
         )
     rows = statistic(tshark, capture, "findings")
-    assert {(re.split("[()]", row["Finding"])[1], row["Destination"]): int(row["Count"]) for row in rows} == by_receiver
+    shown = {(re.split("[()]", row["Finding"])[1], row["Destination"]): int(row["Count"]) for row in rows}
+    assert {key: count for key, count in shown.items() if key[0] in FINDINGS} == by_receiver
     counted = Counter[tuple[str, str]]()
     for row in statistic(tshark, capture, "resets"):
         counted[row["Node"], row["Destination"].removeprefix("to ")] += int(row["Count"])
     assert counted == resets != {}
+
+
+@every_tshark
+@pytest.mark.parametrize("name", ["quickwit-rolling-restart.pcap.gz", "v0-bad-cluster.pcap"])
+def test_findings_and_unanswered_requests_agree_with_expert_information(tshark: Tshark, name: str) -> None:
+    codes, expected = {each.summary: code for code, each in EXPERTS.items()}, Counter[str]()
+    for line in tshark.run(PCAPS / name, "-2", "-Tfields", "-e_ws.expert.message").splitlines():
+        expected.update({codes[summary] for summary in line.split(",") if summary in codes})
+    counted = Counter[str]()
+    for row in statistic(tshark, PCAPS / name, "findings"):
+        counted[re.split("[()]", row["Finding"])[1]] += int(row["Count"])
+    assert counted == expected != {}
+    requests, _ = tables(tshark.run(PCAPS / name, "-q", "-z", "chitchat,answers"))
+    assert sum(int(row["Unanswered"]) for row in requests) == expected["no-response"] + expected["destination-silent"]
+
+
+@every_tshark
+def test_members_and_keys_have_their_first_frames(tshark: Tshark) -> None:
+    capture = PCAPS / "quickwit-rolling-restart.pcap.gz"
+    members, keys = {}, {}
+    for each in read_messages(capture):
+        for entry in getattr(each.message, "digest", ()):
+            members.setdefault((entry.node_id, entry.generation_id), each.frame)
+        for change in (part for part in getattr(each.message, "delta", ()) if isinstance(part, KeyValueOp)):
+            keys.setdefault((change.node_id, change.generation_id, change.key), {}).setdefault(
+                change.version, each.frame
+            )
+    assert sorted(int(row["Frame"]) for row in statistic(tshark, capture, "members")) == sorted(members.values())
+    last = sorted(frames[max(frames)] for frames in keys.values())
+    assert sorted(int(row["Frame"]) for row in statistic(tshark, capture, "keys")) == last
 
 
 @every_tshark

@@ -12,7 +12,7 @@ from scapy_chitchat.cli.common import CommandFailed, WrongUsage
 from scapy_chitchat.cli.declaring import Command, Option
 from scapy_chitchat.cli.wireshark.files import Force, remarks_beside, write_ours
 from scapy_chitchat.wireshark.dissector import lua
-from scapy_chitchat.wireshark.generic import NoDissectorError, Written, dissector_of, find_layer
+from scapy_chitchat.wireshark.generic import NoDissectorError, Written, dissector_of, find_layer, try_in_tshark
 from scapy_chitchat.wireshark.stock.dissector import Ports
 
 
@@ -66,7 +66,11 @@ def generate(
     else:
         print(f"{output} {write_ours(Path(output), dissector.text, force)}", file=remarks)
     if another.layer:
-        print("\n".join(_limits(dissector)), file=remarks)
+        print("\n".join(_limits(dissector)), file=remarks, flush=True)
+        try:
+            print(try_in_tshark(dissector), file=remarks)
+        except NoDissectorError as error:
+            raise CommandFailed(str(error)) from None
 
 
 def _limits(dissector: Written) -> list[str]:
@@ -81,7 +85,8 @@ def _limits(dissector: Written) -> list[str]:
 
 COMMAND = Command(
     generate,
-    more="""With --layer, it writes a dissector for another Scapy layer, and lists what cannot be translated.""",
+    more="""With --layer, it writes a dissector for another Scapy layer, lists what cannot be translated,
+and tries the file in tshark.""",
     examples=(
         "scapy-chitchat wireshark generate -o chitchat.lua",
         "scapy-chitchat wireshark generate --layer scapy.layers.vxlan:VXLAN -o vxlan.lua",

@@ -37,7 +37,7 @@ def install(
         bool,
         Option("--filters", "After installing, print examples of display filters; --profile installs filter buttons."),
     ] = False,
-    compiled: Annotated[bool, Option("--compiled", "Also build and install the much faster dissector in C.")] = False,
+    compiled: Annotated[bool, Option("--compiled", "Use the much faster dissector in C, without statistics.")] = False,
 ) -> None:
     """Install the dissector in Lua for Wireshark and tshark, in the folder that ``place`` selects.
 
@@ -77,7 +77,12 @@ def install(
     print("\n".join(_how_to_check([*files][-1], custom=custom)))
     if filters:
         print("\n".join(filter_lines()))
-    if not compiled and sys.platform == "linux":
+    if compiled:
+        print(
+            "The dissector in C has no statistics: Tools > Chitchat and `-z chitchat,...` are gone while it is in use. "
+            "`scapy-chitchat wireshark install` without --compiled brings them back."
+        )
+    elif sys.platform == "linux":
         print(
             "For captures of 100,000 messages and more, `scapy-chitchat wireshark install --compiled` adds a much "
             "faster dissector. It needs gcc, pkg-config and the headers of Wireshark, GLib and zstd."

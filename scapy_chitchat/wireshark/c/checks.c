@@ -4,22 +4,24 @@
  * each item in which nothing was wrong; its branch of the tree is the reader's.
  */
 
-/* The operations about one node. */
+#define MOST_CHANGES @MOST_CHANGES@ /* that Info shows */
+
+/* A key-value, and the name of its node. */
 typedef struct {
-    identity_t identity;
-    uint64_t from; /* the version that it starts behind */
-} delta_section_t;
+    text_t section, key, value;
+    bool is_deleted;
+} change_t;
 
 struct checks {
     identity_t last; /* of the entries of the digest */
     wmem_array_t *entries;
     wmem_array_t *identities;
     wmem_map_t *seen; /* from the first entry on that is out of order: the identities of all */
-    wmem_array_t *sections; /* of the delta */
+    wmem_array_t *sections; /* of the delta: the names of their nodes */
     wmem_map_t *nodes; /* the identities that these are of */
     unsigned keys; /* in all sections */
-    text_t first_key;
-    bool has_reset, has_deletion;
+    change_t changes[MOST_CHANGES];
+    bool has_deletion;
     uint64_t version; /* the highest of the present section */
     code_t trouble; /* the first thing that a node refuses of the delta as a whole */
     proto_item *item;
@@ -76,7 +78,7 @@ static void note_entry(const message_t *message, const node_digest_t *entry, con
         return;
     if (!checks->entries)
         checks->entries = wmem_array_new(message->pinfo->pool, sizeof(entry_t));
-    const entry_t noted = { meet_run(message, identity), entry->heartbeat, entry->max_version };
+    const entry_t noted = { meet_generation(message, identity), entry->heartbeat };
     wmem_array_append_one(checks->entries, noted);
 }
 
@@ -139,22 +141,20 @@ static void check_node_op(reader_t *reader, unsigned start, const node_op_t *op)
                                            printable(message, op->node_id), where(reader, start)));
     checks->version = 0;
     if (!checks->sections)
-        checks->sections = wmem_array_new(message->pinfo->pool, sizeof(delta_section_t));
-    const delta_section_t section = { .identity = identity, .from = op->from_version_excluded };
-    wmem_array_append_one(checks->sections, section);
+        checks->sections = wmem_array_new(message->pinfo->pool, sizeof(text_t));
+    wmem_array_append_one(checks->sections, op->node_id);
     if (op->from_version_excluded == 0 && op->last_gc_version > 0) {
-        checks->has_reset = true;
         message->section.flag = " [Reset]";
         remark(message, CODE_RESET, reader->tree, "node '%s', collected up to version %" PRIu64 "%s",
                printable(message, op->node_id), op->last_gc_version, where(reader, start));
     }
 }
 
-/* The section that an operation is in, or NULL. */
-static delta_section_t *section_around(reader_t *reader, struct checks *checks, unsigned start)
+/* The name of the node in whose section an operation is, or NULL. */
+static const text_t *section_around(reader_t *reader, struct checks *checks, unsigned start)
 {
     if (checks->sections)
-        return (delta_section_t *)wmem_array_index(checks->sections, wmem_array_get_count(checks->sections) - 1);
+        return (text_t *)wmem_array_index(checks->sections, wmem_array_get_count(checks->sections) - 1);
     if (checks->trouble == NO_TROUBLE)
         out_of_sequence(checks, CODE_NO_NODE, reader->tree,
                         wmem_strdup_printf(reader->message->pinfo->pool, "there is no Node operation before this one%s",
@@ -167,10 +167,14 @@ static void check_key_value_op(reader_t *reader, unsigned start, const key_value
 {
     message_t *message = reader->message;
     struct checks *checks = checks_of(message);
-    delta_section_t *section = section_around(reader, checks, start);
-    if (section && checks->keys++ == 0)
-        checks->first_key = op->key;
-    checks->has_deletion |= section && op->status == STATUS_DELETE;
+    const text_t *section = section_around(reader, checks, start);
+    if (section && checks->keys++ < MOST_CHANGES)
+        checks->changes[checks->keys - 1] = (change_t){ *section, op->key, op->value, op->status == STATUS_DELETE };
+    if (section && op->status == STATUS_DELETE && !checks->has_deletion) {
+        checks->has_deletion = true;
+        remark(message, CODE_DELETION, reader->tree, "key '%s' of node '%s'", printable(message, op->key),
+               printable(message, *section));
+    }
     if (section && op->version <= checks->version && checks->trouble == NO_TROUBLE)
         out_of_sequence(checks, CODE_VERSION_ORDER, reader->tree,
                         wmem_strdup_printf(message->pinfo->pool, "version %" PRIu64 " of key '%s' does not rise%s",

@@ -3,9 +3,12 @@
  * Fields that are computed from the lists of a message. Each is declared in OWN_FIELDS of dissector.py.
  */
 
+/* A count is hidden, because the line of its list has it. */
 static void show_count(const message_t *message, int field, unsigned count)
 {
-    show_generated(message->root, proto_tree_add_uint(message->root, field, message->tvb, 0, 0, count));
+    proto_item *item = proto_tree_add_uint(message->root, field, message->tvb, 0, 0, count);
+    if (item != message->root)
+        proto_item_set_hidden(item);
 }
 
 static void show_node_id_once(const message_t *message, wmem_map_t *seen, const text_t *name)
@@ -33,5 +36,5 @@ static void show_computed(const message_t *message, const text_t *source, const 
         show_node_id_once(message, seen, &((identity_t *)wmem_array_index(identities, index))->node_id);
     wmem_array_t *sections = message->checks ? message->checks->sections : NULL;
     for (unsigned index = 0; sections && index < wmem_array_get_count(sections); index++)
-        show_node_id_once(message, seen, &((delta_section_t *)wmem_array_index(sections, index))->identity.node_id);
+        show_node_id_once(message, seen, (text_t *)wmem_array_index(sections, index));
 }

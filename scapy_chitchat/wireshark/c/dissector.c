@@ -59,7 +59,7 @@ static int dissect(tvbuff_t *tvb, packet_info *pinfo, proto_tree *tree, void *da
         return 0;
     col_set_str(pinfo->cinfo, COL_PROTOCOL, PROTOCOL_NAME);
     message_t message = {
-        .pinfo = pinfo, .tvb = inside, .parent = tree, .trouble = NO_TROUBLE, .budget = MOST_TREE_ITEMS,
+        .pinfo = pinfo, .tvb = inside, .parent = tree, .trouble = NO_TROUBLE, .budget = MOST_TREE_ITEMS, .flags = "",
         .values = { .version = UINT64_MAX, .type = UINT64_MAX }, /* not read yet */
     };
     message.last_remark = &message.remarks;

@@ -165,7 +165,7 @@ static bool read_items(reader_t *reader, list_id_t list, uint64_t count)
     const char *words = branch && message->is_visible ? count_words(message, list, NULL) : "";
     if (*words)
         proto_item_append_text(branch, " (%s)", words);
-    message->was_read_whole[list] = is_whole && !(reader->stream && message->trouble != NO_TROUBLE);
+    message->was_read_whole[list] = is_whole;
     if (!reader->stream)
         message->ends[list] = reader->at;
     return is_whole;
@@ -174,7 +174,7 @@ static bool read_items(reader_t *reader, list_id_t list, uint64_t count)
 /* Whether all items of a list were read, so that counted() is their number. */
 static bool is_complete(const message_t *message, list_id_t list)
 {
-    return message->was_read[list] && (message->trouble == NO_TROUBLE || message->was_read_whole[list]);
+    return message->was_read_whole[list];
 }
 
 /* How many items of a list were read. */

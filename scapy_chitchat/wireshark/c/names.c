@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * Which node speaks at an address, as the digests on the first pass tell it.
+ * Which node speaks at an address, and which nodes restart, as the digests in the first pass tell it.
  *
- * An entry of a digest says where its node is reached: who sends from there is that node, and of several runs it is the
- * youngest, since a restarted node has the address of its earlier run. Behind address translation no entry has the source
+ * An entry of a digest says where its node is reached: who sends from there is that node, and of several generations it is
+ * the youngest, since a restarted node may have its earlier address. Behind address translation no entry has the source
  * address. Then it is the only entry (a node's first digest), or the only one whose heartbeat rises with each statement.
  */
 
@@ -19,18 +19,18 @@ typedef struct {
 
 typedef struct speaker speaker_t;
 
-/* A run of a node. */
+/* A generation of a node. */
 typedef struct {
     identity_t identity;
     speaker_t *speaker; /* at the address of its identity */
     bool is_home; /* it has spoken */
-} run_t;
+    const text_t *cluster; /* in which it was last met, or NULL */
+} generation_t;
 
 /* What an entry of a digest says. */
 typedef struct {
-    run_t *run;
+    generation_t *generation;
     uint64_t heartbeat;
-    uint64_t max_version;
 } entry_t;
 
 typedef struct {
@@ -38,11 +38,11 @@ typedef struct {
     entry_t *entries;
 } digest_t;
 
-/* The name that a speaker had from a frame on. */
+/* A history: a text from a frame on, and what was before. */
 typedef struct told {
     struct told *before;
     uint32_t frame;
-    text_t name;
+    text_t text;
 } told_t;
 
 typedef struct {
@@ -53,16 +53,20 @@ typedef struct {
 
 struct speaker {
     place_t place;
-    run_t *run;
-    told_t *told;
+    generation_t *generation;
+    told_t *names, *clusters;
+    uint32_t has_read; /* the latest request that it has answered */
+    unsigned unanswered; /* requests to it since its last answer; the first of them: */
+    uint32_t asked_in;
+    nstime_t asked_at;
     bool has_spoken;
     digest_t candidates; /* those entries that have risen with each statement */
     text_t heard; /* its last message with a digest */
     int own; /* the place of its own entry there, or -1 */
 };
 
-static run_t stranger = { .is_home = true }; /* all runs behind MOST_KEPT */
-static wmem_map_t *runs, *speakers;
+static generation_t stranger = { .is_home = true }; /* all generations behind MOST_KEPT */
+static wmem_map_t *generations, *speakers, *youngest;
 static size_t bytes_kept;
 
 static unsigned hash_identity(const void *identity)
@@ -95,8 +99,9 @@ static gboolean is_same_place(const void *left, const void *right)
 
 static void forget_names(void)
 {
-    runs = wmem_map_new(wmem_file_scope(), hash_identity, is_same_identity);
+    generations = wmem_map_new(wmem_file_scope(), hash_identity, is_same_identity);
     speakers = wmem_map_new(wmem_file_scope(), hash_place, is_same_place);
+    youngest = wmem_map_new(wmem_file_scope(), hash_identity, is_same_identity);
     bytes_kept = 0;
 }
 
@@ -115,20 +120,34 @@ static speaker_t *speaker_at(const uint8_t *ip, unsigned size, unsigned port)
     return speaker;
 }
 
-static void tell(speaker_t *speaker, run_t *run, uint32_t frame)
-{
-    speaker->run = run;
-    if (speaker->told && is_same_text(speaker->told->name, run->identity.node_id))
-        return;
-    told_t *told = wmem_new(wmem_file_scope(), told_t);
-    *told = (told_t){ speaker->told, frame, run->identity.node_id };
-    speaker->told = told;
-}
-
 /* A copy that stays, with a NUL behind it. */
 static text_t kept(text_t text)
 {
-    return (text_t){ (const uint8_t *)wmem_strndup(wmem_file_scope(), (const char *)text.bytes, text.size), text.size };
+    uint8_t *bytes = (uint8_t *)wmem_alloc0(wmem_file_scope(), text.size + 1);
+    return (text_t){ (const uint8_t *)memcpy(bytes, text.bytes, text.size), text.size };
+}
+
+static void tell(told_t **history, text_t text, uint32_t frame)
+{
+    if (*history && is_same_text((*history)->text, text))
+        return;
+    told_t *told = wmem_new(wmem_file_scope(), told_t);
+    *told = (told_t){ *history, frame, kept(text) };
+    *history = told;
+}
+
+/* The text at the time of a frame, or NULL; one that was not known yet is taken from later. */
+static const text_t *told_at(const told_t *told, uint32_t frame)
+{
+    while (told && told->before && told->frame > frame)
+        told = told->before;
+    return told ? &told->text : NULL;
+}
+
+static void name_speaker(speaker_t *speaker, generation_t *generation, uint32_t frame)
+{
+    speaker->generation = generation;
+    tell(&speaker->names, generation->identity.node_id, frame);
 }
 
 /* Copies what a digest says, to be dropped later; nothing where there is no room for it. */
@@ -147,32 +166,23 @@ static void drop_digest(const digest_t *digest)
     wmem_free(wmem_file_scope(), digest->entries);
 }
 
-/* The run of a node that an entry of a digest is about. */
-static run_t *meet_run(const message_t *message, const identity_t *identity)
+/* The generation of a node that an entry of a digest is about. */
+static generation_t *meet_generation(const message_t *message, const identity_t *identity)
 {
-    run_t *run = (run_t *)wmem_map_lookup(runs, identity);
-    if (run || bytes_kept > MOST_KEPT)
-        return run ? run : &stranger;
-    bytes_kept += sizeof(run_t) + sizeof(speaker_t) + identity->node_id.size;
-    run = wmem_new0(wmem_file_scope(), run_t);
-    run->identity = *identity;
-    run->identity.node_id = kept(identity->node_id);
-    run->speaker = speaker_at(identity->ip.bytes, identity->ip.size, (unsigned)identity->port);
-    run->identity.ip.bytes = run->speaker->place.ip;
-    wmem_map_insert(runs, &run->identity, run);
-    speaker_t *speaker = run->speaker;
-    if (!speaker->run || (!speaker->has_spoken && identity->generation_id > speaker->run->identity.generation_id))
-        tell(speaker, run, message->pinfo->num);
-    return run;
-}
-
-/* The name of the node at an address at the time of a frame; one that was not known yet is taken from later. */
-static const text_t *name_at(const speaker_t *speaker, uint32_t frame)
-{
-    const told_t *told = speaker->told;
-    while (told && told->before && told->frame > frame)
-        told = told->before;
-    return told ? &told->name : NULL;
+    generation_t *generation = (generation_t *)wmem_map_lookup(generations, identity);
+    if (generation || bytes_kept > MOST_KEPT)
+        return generation ? generation : &stranger;
+    bytes_kept += sizeof(generation_t) + sizeof(speaker_t) + identity->node_id.size;
+    generation = wmem_new0(wmem_file_scope(), generation_t);
+    generation->identity = *identity;
+    generation->identity.node_id = kept(identity->node_id);
+    generation->speaker = speaker_at(identity->ip.bytes, identity->ip.size, (unsigned)identity->port);
+    generation->identity.ip.bytes = generation->speaker->place.ip;
+    wmem_map_insert(generations, &generation->identity, generation);
+    speaker_t *speaker = generation->speaker;
+    if (!speaker->generation || (!speaker->has_spoken && identity->generation_id > speaker->generation->identity.generation_id))
+        name_speaker(speaker, generation, message->pinfo->num);
+    return generation;
 }
 
 /* The place of the only entry that rose with each statement from here, of a node that speaks nowhere else, or -1. */
@@ -181,13 +191,13 @@ static int only_rising(const message_t *message, speaker_t *speaker, const diges
     const digest_t before = speaker->candidates;
     wmem_map_t *heartbeats = wmem_map_new(message->pinfo->pool, g_direct_hash, g_direct_equal);
     for (unsigned index = 0; index < before.count; index++)
-        wmem_map_insert(heartbeats, before.entries[index].run, &before.entries[index]);
+        wmem_map_insert(heartbeats, before.entries[index].generation, &before.entries[index]);
     digest_t now = { 0, wmem_alloc_array(message->pinfo->pool, entry_t, digest->count) };
     int last = -1;
     for (unsigned index = 0; index < digest->count; index++) {
         const entry_t *entry = &digest->entries[index];
-        const entry_t *earlier = (const entry_t *)wmem_map_lookup(heartbeats, entry->run);
-        if (entry->run->is_home || (before.count && !(earlier && entry->heartbeat > earlier->heartbeat)))
+        const entry_t *earlier = (const entry_t *)wmem_map_lookup(heartbeats, entry->generation);
+        if (entry->generation->is_home || (before.count && !(earlier && entry->heartbeat > earlier->heartbeat)))
             continue;
         now.entries[now.count++] = *entry;
         last = (int)index;
@@ -201,17 +211,17 @@ static int own_entry(const message_t *message, speaker_t *speaker, const digest_
 {
     int best = -1;
     for (unsigned index = 0; index < digest->count; index++) {
-        const run_t *run = digest->entries[index].run;
-        if (run->speaker == speaker) {
-            if (best < 0 || run->identity.generation_id > digest->entries[best].run->identity.generation_id)
+        const generation_t *generation = digest->entries[index].generation;
+        if (generation->speaker == speaker) {
+            if (best < 0 || generation->identity.generation_id > digest->entries[best].generation->identity.generation_id)
                 best = (int)index;
-        } else if (run == speaker->run) {
+        } else if (generation == speaker->generation) {
             return (int)index;
         }
     }
     if (best >= 0 || message->trouble != NO_TROUBLE) /* the sender's entry may be among those that were not read */
         return best;
-    return digest->count == 1 && digest->entries[0].run != &stranger ? 0 : only_rising(message, speaker, digest);
+    return digest->count == 1 && digest->entries[0].generation != &stranger ? 0 : only_rising(message, speaker, digest);
 }
 
 /* Learns from a digest who sends it. Gives the sender's own entry, or NULL. Nodes send the same Syn to several others in a
@@ -225,10 +235,49 @@ static const entry_t *hear_digest(const message_t *message, speaker_t *speaker, 
         speaker->heard = (text_t){ (const uint8_t *)wmem_memdup(wmem_file_scope(), heard.bytes, size), size };
         speaker->own = own_entry(message, speaker, digest);
         if (speaker->own >= 0) {
-            run_t *run = digest->entries[speaker->own].run;
-            tell(speaker, run, message->pinfo->num);
-            speaker->has_spoken = run->is_home = true;
+            generation_t *generation = digest->entries[speaker->own].generation;
+            name_speaker(speaker, generation, message->pinfo->num);
+            speaker->has_spoken = generation->is_home = true;
         }
     }
     return speaker->own >= 0 && (unsigned)speaker->own < digest->count ? &digest->entries[speaker->own] : NULL;
+}
+
+#define MOST_RESTARTS @MOST_RESTARTS@ /* of one message */
+
+/* The youngest generation of a node in a cluster, and the frame that had it first. */
+typedef struct {
+    identity_t node; /* its name, with the cluster in place of generation and address */
+    uint64_t generation_id;
+    uint32_t frame;
+} youngest_t;
+
+/* The identities in a digest that are new for a node that an earlier frame had in this cluster, or NULL. An older one is
+ * new only if it is the sender's `own`, as after a clock was set back: others may just remember it. */
+static wmem_array_t *restarts_in(const digest_t *digest, const text_t *cluster, uint32_t frame, const generation_t *own)
+{
+    wmem_array_t *found = NULL;
+    for (unsigned index = 0; index < digest->count; index++) {
+        generation_t *generation = digest->entries[index].generation;
+        if (!generation->speaker || (generation->cluster && is_same_text(*generation->cluster, *cluster)))
+            continue;
+        generation->cluster = cluster;
+        const identity_t *identity = &generation->identity;
+        const identity_t node = { identity->node_id, wmem_strong_hash(cluster->bytes, cluster->size), *cluster, 0 };
+        const youngest_t met = { node, identity->generation_id, frame };
+        youngest_t *known = (youngest_t *)wmem_map_lookup(youngest, &met.node);
+        if (!known && bytes_kept <= MOST_KEPT) {
+            bytes_kept += sizeof met;
+            known = (youngest_t *)wmem_memdup(wmem_file_scope(), &met, sizeof met);
+            wmem_map_insert(youngest, &known->node, known);
+        } else if (known && met.generation_id != known->generation_id
+                   && (met.generation_id > known->generation_id || generation == own)) {
+            if (known->frame < frame && !found)
+                found = wmem_array_new(wmem_file_scope(), sizeof(identity_t));
+            if (known->frame < frame && wmem_array_get_count(found) < MOST_RESTARTS)
+                wmem_array_append(found, identity, 1);
+            *known = met;
+        }
+    }
+    return found;
 }

@@ -51,15 +51,15 @@ typedef struct {
     expert_field expert;
     const char *code;
     bool is_error;
-    bool is_finding; /* of the decoder: it follows from the bytes of the message alone */
     const char *severity;
     const char *meaning;
+    const char *flag;
 } finding_t;
-#define FINDING(key, code, name, group, level, severity, summary, meaning) \
-    { EI_INIT, code, level == PI_ERROR, group == PI_MALFORMED || group == PI_PROTOCOL, severity, meaning },
+#define FINDING(key, code, name, group, level, severity, summary, meaning, flag) \
+    { EI_INIT, code, level == PI_ERROR, severity, meaning, flag },
 static finding_t FINDINGS[] = { EACH_FINDING };
 #undef FINDING
-#define FINDING(key, code, name, group, level, severity, summary, meaning) \
+#define FINDING(key, code, name, group, level, severity, summary, meaning, flag) \
     { &FINDINGS[CODE_##key].expert, { name, group, level, summary, EXPFILL } },
 static ei_register_info EXPERTS[] = { EACH_FINDING };
 

@@ -30,9 +30,11 @@ static const char *plural(const message_t *message, unsigned count, const char *
     return wmem_strdup_printf(message->pinfo->pool, "%u %s%s", count, noun, count == 1 ? "" : "s");
 }
 
-/* Puts a finding on an item of the tree. What is special about this one stands below it: Wireshark groups by text. */
-static void report(message_t *message, code_t code, proto_item *item, const char *detail)
+/* Puts a finding on an item of the tree, and its flag into Info. The detail stands below: Wireshark groups by text. */
+static void report_as(message_t *message, code_t code, proto_item *item, const char *detail, const char *flag)
 {
+    if (!strstr(message->flags, flag))
+        message->flags = wmem_strdup_printf(message->pinfo->pool, "%s%s", message->flags, flag);
     proto_item *on = item ? item : message->root;
     finding_t *known = &FINDINGS[code];
     expert_add_info(message->pinfo, on, &known->expert);
@@ -41,13 +43,18 @@ static void report(message_t *message, code_t code, proto_item *item, const char
     proto_tree *below = proto_item_get_subtree(on);
     if (!below)
         below = proto_item_add_subtree(on, branch_finding);
-    if (known->is_finding) {
-        show_hidden(message, below, field_finding, known->code);
-        show_hidden(message, below, field_finding_severity, known->severity);
-    }
+    show_hidden(message, below, field_finding, known->code);
+    show_hidden(message, below, field_finding_severity, known->severity);
+    if (known->is_error)
+        show_hidden(message, below, field_malformed, known->code);
     show_generated(below, proto_tree_add_string(below, field_finding_meaning, message->tvb, 0, 0, known->meaning));
     if (detail)
         show_generated(below, proto_tree_add_string(below, field_finding_detail, message->tvb, 0, 0, detail));
+}
+
+static void report(message_t *message, code_t code, proto_item *item, const char *detail)
+{
+    report_as(message, code, item, detail, FINDINGS[code].flag);
 }
 
 /* What makes a node refuse the message. Only the first thing counts: a node stops there. */

@@ -65,6 +65,8 @@ static bool read_held(reader_t *reader, list_id_t list)
     if (!decompress_streams)
         return true;
     message->was_read[list] = true;
+    const bool has_all = held->is_closed && !held->is_stopped;
+    message->was_read_whole[list] = has_all;
     if (held->size == 0)
         return true;
     reader_t within = {
@@ -82,7 +84,7 @@ static bool read_held(reader_t *reader, list_id_t list)
                 message->pinfo, within.tvb, wmem_strdup_printf(message->pinfo->pool, "%s %s", made, within.stream));
         }
     }
-    read_items(&within, list, ALL_ITEMS);
+    message->was_read_whole[list] = read_items(&within, list, ALL_ITEMS) && has_all;
     return true;
 }
 
@@ -115,6 +117,7 @@ static bool read_blocks(reader_t *reader, const field_t *blocks)
     reader->tree = tree;
     close_branch(reader, branch, start);
     reader->message->ends[blocks->holds] = reader->at;
+    reader->message->held[blocks->holds].is_closed = is_whole;
     if (!is_whole)
         read_held(reader, blocks->holds);
     return is_whole;

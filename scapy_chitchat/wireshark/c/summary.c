@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * The text of the Info column, without the two ends of the message.
+ * The text of the Info column, without the flags before it and the two ends of the message behind it.
  */
 
 static bool has_header(const message_t *message)
@@ -9,7 +9,21 @@ static bool has_header(const message_t *message)
         && try_val_to_str((uint32_t)message->values.version, NAMES_version) && message->trouble != CODE_BAD_MAGIC;
 }
 
-/* ", 3 keys of node-0 (readiness, ...)", ", 57 keys of 10 nodes (readiness, ...)" */
+#define LONGEST_VALUE @LONGEST_VALUE@
+
+/* ", leader=node-1, lease [deleted] of node-0, readiness=READY of node-2" */
+static void add_changes_words(const message_t *message, wmem_strbuf_t *line, const change_t *changes, unsigned count)
+{
+    for (const change_t *change = changes; change < changes + count; change++) {
+        const char *value = change->value.size > LONGEST_VALUE ? "..." : printable(message, change->value);
+        wmem_strbuf_append_printf(line, ", %s%s%s", printable(message, change->key),
+                                  change->is_deleted ? " [deleted]" : "=", change->is_deleted ? "" : value);
+        if (change + 1 == changes + count || !is_same_text(change[1].section, change->section))
+            wmem_strbuf_append_printf(line, " of %s", printable(message, change->section));
+    }
+}
+
+/* The changes if they are few, else ", 5 keys of node-0 (readiness, ...)" or ", 57 keys of 10 nodes (readiness, ...)" */
 static void add_delta_words(const message_t *message, wmem_strbuf_t *line, const char *at_least)
 {
     const struct checks *checks = message->checks;
@@ -17,24 +31,17 @@ static void add_delta_words(const message_t *message, wmem_strbuf_t *line, const
         wmem_strbuf_append(line, *at_least ? "" : ", no changes");
         return;
     }
+    if (!*at_least && checks->keys > 0 && checks->keys <= MOST_CHANGES) {
+        add_changes_words(message, line, checks->changes, checks->keys);
+        return;
+    }
     const unsigned count = wmem_array_get_count(checks->sections);
-    const delta_section_t *first = (delta_section_t *)wmem_array_index(checks->sections, 0);
-    const char *whose = count == 1 ? printable(message, first->identity.node_id) : plural(message, count, "node");
+    const text_t *first = (text_t *)wmem_array_index(checks->sections, 0);
+    const char *whose = count == 1 ? printable(message, *first) : plural(message, count, "node");
     wmem_strbuf_append_printf(line, ", %s%s of %s", at_least, plural(message, checks->keys, "key"), whose);
     if (checks->keys)
-        wmem_strbuf_append_printf(line, " (%s%s)", printable(message, checks->first_key), checks->keys > 1 ? ", ..." : "");
-}
-
-/* Whether a node refuses the message or nothing can be said of that; otherwise, what the delta does to a node's state. */
-static void add_flags(const message_t *message, wmem_strbuf_t *line)
-{
-    if (message->trouble != NO_TROUBLE) {
-        const finding_t *finding = &FINDINGS[message->trouble];
-        wmem_strbuf_append_printf(line, finding->is_error ? " [Malformed: %s]" : " [%s]", finding->code);
-    } else if (message->checks) {
-        wmem_strbuf_append(line, message->checks->has_reset ? " [Reset]" : "");
-        wmem_strbuf_append(line, message->checks->has_deletion ? " [Deleted]" : "");
-    }
+        wmem_strbuf_append_printf(
+            line, " (%s%s)", printable(message, checks->changes[0].key), checks->keys > 1 ? ", ..." : "");
 }
 
 /* The words before the count of a list: none if it is complete; NULL if nothing is known of it. */
@@ -43,18 +50,12 @@ static const char *qualifier(const message_t *message, list_id_t list)
     return is_complete(message, list) ? "" : counted(message, list) > 0 ? "at least " : NULL;
 }
 
-/* "SynAck V1 [Deleted], 5 nodes, 3 keys of node-0 (readiness, ...)" */
+/* "SynAck V1, 5 nodes, readiness=READY of node-0" */
 static const char *summary(const message_t *message)
 {
     wmem_strbuf_t *line = wmem_strbuf_new(message->pinfo->pool, "");
-    if (!has_header(message)) {
-        wmem_strbuf_append(line, "Chitchat");
-        add_flags(message, line);
-        return wmem_strbuf_get_str(line);
-    }
     wmem_strbuf_append_printf(line, "%s %s", try_val_to_str((uint32_t)message->values.type, NAMES_type),
                               try_val_to_str((uint32_t)message->values.version, NAMES_version));
-    add_flags(message, line);
     if (message->values.cluster_id.bytes)
         wmem_strbuf_append_printf(line, ", cluster %s", printable(message, message->values.cluster_id));
     const char *digest = qualifier(message, LIST_DIGEST), *delta = qualifier(message, LIST_DELTA);

@@ -85,6 +85,7 @@ typedef struct {
     size_t room;
     unsigned blocks;
     bool is_stopped; /* nothing more is unpacked */
+    bool is_closed; /* the last block was read */
     bool is_compressed; /* at least one block is */
     unsigned raw_at; /* where the data of the last block are in the message */
 } held_t;
@@ -100,6 +101,7 @@ typedef struct {
     bool is_cut; /* there is only the first part of it */
     bool is_done; /* read to its end, and a node would have */
     code_t trouble; /* the first thing that a node refuses, or NO_TROUBLE */
+    const char *flags; /* for the start of Info */
     unsigned refusals; /* how many there were */
     remark_t *remarks;
     remark_t **last_remark;

@@ -12,7 +12,7 @@ end
 
 computed("digest_entries", function(message, show)
   show(is_complete(message, "digest") and counted(message, "digest"))
-end)
+end, true)
 
 computed("node_id", function(message, show)
   local seen = {}
@@ -24,11 +24,11 @@ computed("node_id", function(message, show)
   end
   show_once(message.source)
   show_once(message.destination)
-  for _, run in ipairs(message.notes.digest and message.notes.digest.runs or {}) do
-    show_once(run.name)
+  for _, generation in ipairs((message.lists.digest or NOTHING).entries or NOTHING) do
+    show_once(generation.name)
   end
-  for _, section in ipairs(message.notes.delta and message.notes.delta.sections or {}) do
-    show_once(section.name)
+  for _, name in ipairs((message.lists.delta or NOTHING).sections or NOTHING) do
+    show_once(name)
   end
 end, true)
 

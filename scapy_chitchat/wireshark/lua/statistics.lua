@@ -12,8 +12,8 @@ local function register_statistics() -- a function, because Lua allows only 200 
 -- the name of a filter for the messages concerned, or `by_node`: they can be had of one node.
 --
 -- start(node) gives functions: `on`, by name of a field, called when it comes; `finish`, called behind each message; and `text`.
--- They get the message: frame, time (seconds in the capture), size, speakers (the addresses `from` and `to`, as names.lua has
--- them), pair (both as a key), node (the one that is asked for, if any), and `last`, the fields that came so far by name.
+-- They get the message: frame, time (seconds in the capture), size, link (exchanges.lua), speakers (its `from` and
+-- `to`), pair (both as a key), node (the one that is asked for, if any), and `last`, the fields that came so far by name.
 -- Fields come in the order of the tree: an item is complete with its last one, and what a Node operation says holds for the
 -- operations up to the next.
 local STATISTICS = {}
@@ -38,10 +38,6 @@ local function key_of(...)
   return concat({ ... }, "\0")
 end
 
-local function socket_address(address, port)
-  return format(find(address, ":", 1, true) and "[%s]:%s" or "%s:%s", address, port)
-end
-
 -- A generation_id, as a date where it counts seconds since 1970, or thousandths and so on.
 local function generation_text(generation_id)
   local digits = tostring(generation_id)
@@ -58,14 +54,14 @@ local function with_names(rows, node)
   local chosen, first_at, has_moved = {}, {}, {}
   for _, row in pairs(rows) do
     for _, speaker in pairs(row.speakers) do
-      local name = name_at(speaker, math.huge) or speaker
+      local name = told_at(speaker.names, math.huge) or speaker
       first_at[name] = first_at[name] or speaker
       has_moved[name] = has_moved[name] or first_at[name] ~= speaker
     end
   end
   for key, row in pairs(rows) do
     for column, speaker in pairs(row.speakers) do
-      local name, address = name_at(speaker, math.huge), socket_address(string.match(speaker, "(.*)|(.*)"))
+      local name, address = told_at(speaker.names, math.huge), speaker.address
       row[column] = has_moved[name] and format("%s (%s)", name, address) or name or address
       if not node or node == (name or address) then
         chosen[key] = row
@@ -189,13 +185,8 @@ end
 
 ---------------------------------------------------------------------------------------------------------------------------
 
-local answers = statistic("answers", "Answers and response times", { "type", "response_to", "response_time" })
+local answers = statistic("answers", "Answers and response times", { "type" })
 answers.by_node, answers.show = true, "Unanswered"
-
-local IS_REQUEST = {}
-for _, pair in ipairs(ANSWERS) do
-  IS_REQUEST[pair[1]] = true
-end
 
 -- The times that half, 90 % and 99 % of the answers took at most, and the longest, in milliseconds.
 local function add_times(row)
@@ -205,29 +196,35 @@ local function add_times(row)
   end
 end
 
+-- Counts what has become of a row's requests by now.
+local function count_outcomes(row, refusals)
+  local link = row.link
+  row.times, row.Sent, row.Answered, row.Refused, row.Unanswered, row.Unknown = {}, #row.frames, 0, 0, 0, 0
+  for _, frame in ipairs(row.frames) do
+    local response, outcome = link.responses[frame], verdict(link, frame) and "Unanswered" or "Unknown"
+    if response and response ~= IN_DOUBT then
+      outcome = refusals[response] and "Refused" or "Answered"
+      row.times[#row.times + 1] = math.floor((link.back.times[response] - link.times[frame]) * 1e9 + 0.5) / 1e6
+    end
+    row[outcome] = row[outcome] + 1
+  end
+end
+
 function answers.start(node)
-  local rows, waiting = {}, {} -- waiting: the rows of messages that have no answer yet, by frame
+  local rows, refusals = {}, {}
   return {
     finish = function(message)
-      local kind, request = value(message, "type"), value(message, "response_to")
-      local asked = waiting[request or 0]
-      if asked then
-        waiting[request] = nil
-        local how = NAMES.type[kind] == "BadCluster" and "Refused" or "Answered"
-        asked.Unanswered, asked[how] = asked.Unanswered - 1, asked[how] + 1
-        asked.times[#asked.times + 1] = value(message, "response_time"):tonumber() * 1000
-      end
-      if IS_REQUEST[kind] then
-        local row = row_of(rows, kind .. message.pair, {
-          type = NAMES.type[kind], speakers = message.speakers, times = {}, Sent = 0, Answered = 0, Refused = 0, Unanswered = 0,
-        })
-        row.Sent, row.Unanswered = row.Sent + 1, row.Unanswered + 1
-        waiting[message.frame] = row
+      local kind = value(message, "type")
+      refusals[message.frame] = kind == @BAD_CLUSTER@ or nil
+      if IS_REQUEST[kind] and message.link.times[message.frame] then
+        local new = { type = NAMES.type[kind], speakers = message.speakers, link = message.link, frames = {} }
+        table.insert(row_of(rows, kind .. message.pair, new).frames, message.frame)
       end
     end,
     text = function()
       local chosen, timed, missed = with_names(rows, node), {}, {} -- missed: unanswered requests by destination
       for _, row in pairs(chosen) do
+        count_outcomes(row, refusals)
         missed[row.to] = (missed[row.to] or 0) + row.Unanswered
       end
       for key, row in pairs(chosen) do
@@ -240,7 +237,8 @@ function answers.start(node)
         end)
       end
       return text(
-        "Requests (Refused: answered with BadCluster)", { "Sent", "Answered", "Refused", "Unanswered" },
+        "Requests (Refused: answered with BadCluster; Unknown: in doubt, or too recent)",
+        { "Sent", "Answered", "Refused", "Unanswered", "Unknown" },
         tables.sorted(chosen, "-missed", "to", "type", "-Unanswered", "from")
       ) .. text("Response times (ms)", { "Median", "90%", "99%", "Max" }, tables.sorted(timed, "to", "type", "from"))
     end,
@@ -263,9 +261,10 @@ local function take_entry(runs, message)
   if message.node and node ~= message.node then
     return
   end
-  local address = socket_address(tostring(told(told("ip_version") == 4 and "ip" or "ipv6")), told("port"))
+  local is_v4 = told("ip_version") == 4
+  local address = format(is_v4 and "%s:%s" or "[%s]:%s", tostring(told(is_v4 and "ip" or "ipv6")), told("port"))
   local row = row_of(runs, key_of(node, tostring(run), address), {
-    node = node, run = run, address = address, cluster = "", Heartbeat = heartbeat,
+    node = node, run = run, address = address, cluster = "", Frame = message.frame, Heartbeat = heartbeat,
     ["Last Beat"] = message.time,
   })
   message.entries = message.entries or {}
@@ -294,8 +293,8 @@ function members.start()
       end,
     },
     text = function()
-      local title = "Nodes in digests (Last Beat: when the heartbeat last rose, in seconds)"
-      local columns = { "Heartbeat", "Last Beat", "Max Version", "GC Version" }
+      local title = "Nodes in digests (Frame: the first; Last Beat: when the heartbeat last rose, s)"
+      local columns = { "Frame", "Heartbeat", "Last Beat", "Max Version", "GC Version" }
       local sorted = tables.sorted(runs, "cluster", "node", "run", "address")
       return tree_text(title, "Cluster / Node / Generation", columns, sorted, function(row)
         local cluster = row.cluster == "" and "(cluster unknown)" or shortened(row.cluster)
@@ -341,7 +340,7 @@ function keys.start()
     local row = row_of(rows, key_of(node, tostring(run), key), { node = node, run = run, key = key, Changes = 0, Sent = 0 })
     row.Sent = row.Sent + 1
     if not row.Version or row.Version < version then
-      row.Version, row.Changes = version, row.Changes + 1
+      row.Frame, row.Version, row.Changes = message.frame, version, row.Changes + 1
       row.value = words(message, "key_value_op.value")
       row.status = NAMES.key_value_op_status[value(message, "key_value_op.status")]
     end
@@ -349,8 +348,9 @@ function keys.start()
   return {
     on = on_key_value(take),
     text = function()
-      local columns, sorted = { "Version", "Changes", "Sent" }, tables.sorted(rows, "node", "run", "key")
-      return tree_text("Last value of each key", "Node (Generation) / Key", columns, sorted, function(row)
+      local columns, sorted = { "Frame", "Version", "Changes", "Sent" }, tables.sorted(rows, "node", "run", "key")
+      local title = "Last value of each key (Frame: the first with this value)"
+      return tree_text(title, "Node (Generation) / Key", columns, sorted, function(row)
         return format("%s (%s)", shortened(row.node), generation_text(row.run)), key_text(row)
       end)
     end,
@@ -368,7 +368,8 @@ function prefixes.start()
     local key = words(message, "key_value_op.key")
     local prefix = string.match(key, "^[^:/]*[:/]") or key
     local row = row_of(rows, prefix, { prefix = prefix, Keys = 0, Sent = 0, Bytes = 0, known = {} })
-    row.Sent, row.Bytes = row.Sent + 1, row.Bytes + message.last.key_value_op.len
+    local last = message.last["key_value_op.status"]
+    row.Sent, row.Bytes = row.Sent + 1, row.Bytes + last.offset + last.len - message.last.key_value_op.offset
     if not row.known[key_of(node, key)] then
       row.known[key_of(node, key)] = true
       row.Keys = row.Keys + 1
@@ -419,36 +420,49 @@ end
 
 ---------------------------------------------------------------------------------------------------------------------------
 
-local findings = statistic("findings", "Findings by receiver", {})
+local findings = statistic("findings", "Findings by receiver", { "type", "finding" })
 findings.show = "Findings"
-local FINDINGS = {} -- without the expert items about exchanges, which `answers` counts
-for code, known in pairs(EXPERTS) do
-  FINDINGS[code] = known.is_finding and known or nil
-end
-for code in pairs(FINDINGS) do
-  findings.fields[#findings.fields + 1] = (gsub(code, "-", "_"))
-end
 
-local SEVERITIES = { ERROR = { 1, "Error" }, WARN = { 2, "Warning" }, NOTE = { 3, "Note" }, CHAT = { 4, "Chat" } }
+local RANKS = { Error = 1, Warning = 2, Note = 3 }
+local VERDICTS = { ["no-response"] = true, ["destination-silent"] = true } -- later frames change them
 
 function findings.start()
-  local rows = {}
+  local found, requests = {}, {} -- the frames with a finding, by code and receiver; those of requests, by link
+  local function note(rows, code, speaker, frame)
+    local new = { code = code, rank = RANKS[EXPERTS[code].severity], speakers = { to = speaker }, Count = 0 }
+    local row = row_of(rows, key_of(code, speaker.address), new)
+    row.Count, row.last = row.Count + (row.last == frame and 0 or 1), frame
+  end
   return {
-    finish = function(message)
-      for code, known in pairs(FINDINGS) do
-        if message.last[gsub(code, "-", "_")] then
-          local row = row_of(rows, key_of(code, message.speakers.to), {
-            code = code, rank = SEVERITIES[known.severity][1], speakers = { to = message.speakers.to }, Count = 0,
-          })
-          row.Count = row.Count + 1
+    on = {
+      finding = function(message)
+        if not VERDICTS[value(message, "finding")] then
+          note(found, value(message, "finding"), message.link.to, message.frame)
         end
+      end,
+    },
+    finish = function(message)
+      if IS_REQUEST[value(message, "type")] then
+        table.insert(row_of(requests, message.link, {}), message.frame)
       end
     end,
     text = function()
+      local rows = {}
+      for key, row in pairs(found) do
+        rows[key] = row
+      end
+      for link, frames in pairs(requests) do
+        for _, frame in ipairs(frames) do
+          local code = verdict(link, frame)
+          if code then
+            note(rows, code, link.to, frame)
+          end
+        end
+      end
       local sorted = tables.sorted(with_names(rows), "rank", "code", "-Count", "to")
       return tree_text("Messages with findings", "Finding / Destination", { "Count" }, sorted, function(row)
         local known = EXPERTS[row.code]
-        return format("%s (%s): %s", SEVERITIES[known.severity][2], row.code, known.text), row.to
+        return format("%s (%s): %s", known.severity, row.code, known.meaning), row.to
       end)
     end,
   }
@@ -496,10 +510,10 @@ local function gather(statistic, node, filter, show)
   local gathered = statistic.start(node)
   local changed = true
   function tap.packet(pinfo)
-    local from, to = format("%s|%d", pinfo.src, pinfo.src_port), format("%s|%d", pinfo.dst, pinfo.dst_port)
+    local link = link_of(pinfo)
     local message = {
-      frame = pinfo.number, time = pinfo.rel_ts, node = node, last = {}, speakers = { from = from, to = to },
-      pair = key_of(from, to),
+      frame = pinfo.number, time = pinfo.rel_ts, node = node, last = {}, link = link,
+      speakers = { from = link.from, to = link.to }, pair = key_of(link.from.address, link.to.address),
     }
     walk(message, gathered.on or {})
     message.size = message.last[""].len

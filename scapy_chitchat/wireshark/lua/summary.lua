@@ -1,52 +1,47 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
--- The text of the Info column, without the two ends of the message.
+-- The text of the Info column, without the flags before it and the two ends of the message behind it.
 
 local summary
 
 do
-  -- "3 keys of node-0 (readiness, ...)", "57 keys of 10 nodes (readiness, ...)"
-  local function delta_words(delta, at_least)
-    local sections = delta and delta.sections or {}
-    if #sections == 0 then
-      return "no changes"
+  local LONGEST_VALUE = @LONGEST_VALUE@
+
+  -- "leader=node-1, lease [deleted] of node-0, readiness=READY of node-2"
+  local function changes_words(changes)
+    local words = {}
+    for index, change in ipairs(changes) do
+      local value = #change.value > LONGEST_VALUE and "..." or printable(change.value)
+      local is_last = not changes[index + 1] or changes[index + 1].section ~= change.section
+      words[index] = printable(change.key) .. (change.is_deleted and " [deleted]" or "=" .. value)
+        .. (is_last and " of " .. printable(change.section) or "")
     end
-    local whose = #sections == 1 and printable(sections[1].name) or plural(#sections, "node")
-    local keys = delta.first_key and " (" .. printable(delta.first_key) .. (delta.keys > 1 and ", ...)" or ")") or ""
-    return at_least .. plural(delta.keys, "key") .. " of " .. whose .. keys
+    return concat(words, ", ")
   end
 
-  -- Whether a node refuses the message or nothing can be said of that; otherwise, what the delta does to a node's state.
-  local function flags(message)
-    local code, delta = message.trouble, message.notes.delta
-    if code then
-      return format(EXPERTS[code].is_error and " [Malformed: %s]" or " [%s]", code)
+  -- The changes if they are few, else "5 keys of node-0 (readiness, ...)" or "57 keys of 10 nodes (readiness, ...)".
+  local function delta_words(delta)
+    local sections, changes = delta.sections, delta.changes
+    if not sections or #sections == 0 then
+      return delta.is_complete and ", no changes" or ""
+    elseif delta.is_complete and delta.keys > 0 and delta.keys == #changes then
+      return ", " .. changes_words(changes)
     end
-    return delta and (delta.has_reset and " [Reset]" or "") .. (delta.has_deletion and " [Deleted]" or "") or ""
+    local whose = #sections == 1 and printable(sections[1]) or plural(#sections, "node")
+    local keys = changes[1] and " (" .. printable(changes[1].key) .. (delta.keys > 1 and ", ...)" or ")") or ""
+    return (delta.is_complete and ", " or ", at least ") .. plural(delta.keys, "key") .. " of " .. whose .. keys
   end
 
-  -- Gives the words before the count of a list: none if it is complete; nil if nothing is known of it.
-  local function qualifier(message, list)
-    return is_complete(message, list) and "" or (counted(message, list) or 0) > 0 and "at least " or nil
-  end
-
-  -- "SynAck V1 [Deleted], 5 nodes, 3 keys of node-0 (readiness, ...)"
+  -- "SynAck V1, 5 nodes, readiness=READY of node-0"
   function summary(message)
-    local values = message.values
-    if not message.has_header then
-      return "Chitchat" .. flags(message)
-    end
-    local line = NAMES.type[values.type] .. " " .. NAMES.version[values.version] .. flags(message)
+    local values, digest, delta = message.values, message.lists.digest, message.lists.delta
+    local line = NAMES.type[values.type] .. " " .. NAMES.version[values.version]
     if values.cluster_id then
       line = line .. ", cluster " .. printable(values.cluster_id)
     end
-    local digest, delta = qualifier(message, "digest"), qualifier(message, "delta")
-    if digest then
-      line = line .. ", " .. digest .. plural(counted(message, "digest"), "node")
+    if digest and (digest.is_complete or (digest.total or 0) > 0) then
+      line = line .. (digest.is_complete and ", " or ", at least ") .. plural(digest.total, "node")
     end
-    if delta and (delta == "" or message.notes.delta and #message.notes.delta.sections > 0) then
-      line = line .. ", " .. delta_words(message.notes.delta, delta)
-    end
-    return line
+    return delta and line .. delta_words(delta) or line
   end
 end

@@ -17,8 +17,9 @@ function PROTOCOL.dissector(tvb, pinfo, tree)
   if size == 0 then
     return 0
   end
-  pinfo.cols.protocol = PROTOCOL.name
+  pinfo.cols.protocol, pinfo.cols.info = PROTOCOL.name, NAME
   local root = tree:add(PROTOCOL, tvb:range(0, size))
+  root:set_text(NAME)
   local r = {
     bytes = tvb:raw(0, size), tvb = tvb, at = 0, start = 0, stop = size, tree = root, pinfo = pinfo, root = tree, depth = 0,
     values = {},

@@ -173,13 +173,36 @@ local function available(r, size)
   return size >= 0 and size or math.max(0, left + size)
 end
 
+local function escaped(character)
+  return string.format("\\x%02x", byte(character))
+end
+
+-- Shows a text that zeros may follow. Other bytes, of which Wireshark would lose some, are written as \x00\xff.
+local function show_text(r, field, range, encoding)
+  local raw = string.sub(r.bytes, r.at + 1, r.at + range:len())
+  local text = string.match(raw, "^[^%z]*")
+  local is_text = #text == 0 and #raw == 1 or #text > 0 and r.tvb(r.at, #text):string(encoding) == text
+  if is_text and not find(raw, "[^%z]", #text + 1) then
+    add_packet_field(r.tree, field, range, encoding)
+  else
+    add(r.tree, field, range, (string.gsub(raw, "[^ -~]", escaped)))
+  end
+end
+
+-- Shows each of the `bits` of a field of flags below its `item`.
+local function show_flags(item, show, range, bits)
+  for _, bit in ipairs(bits) do
+    show(item, bit, range)
+  end
+end
+
 -- Reads `size` bytes. `encoding`: of text.
 local function span(r, field, size, encoding)
   size = available(r, size)
   if size > 0 then
     local range = r.tvb(r.at, size)
     if encoding then
-      add_packet_field(r.tree, field, range, encoding)
+      show_text(r, field, range, encoding)
     else
       add(r.tree, field, range)
     end

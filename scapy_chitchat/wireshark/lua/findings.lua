@@ -1,0 +1,114 @@
+-- SPDX-License-Identifier: GPL-2.0-or-later
+--
+-- How findings are reported, and what is wrong with single fields.
+--
+-- There are two kinds of trouble. Where only a value is refused, refuse() notes it and reading goes on. Where the framing
+-- is lost, break_off() also notes the place in reader.at, and the function of the layer returns nil.
+
+local MOST_REMARKS = 1000 -- of one message: each takes several items of the tree
+
+-- Puts a finding on an item of the tree, and its flag into Info. The detail stands below: Wireshark groups by text.
+local function report(message, code, item, detail, flag)
+  local on, known = item or message.root, EXPERTS[code]
+  on:add_proto_expert_info(known.expert)
+  set_hidden(add(on, F.finding, code), true)
+  set_hidden(add(on, F.finding_severity, known.severity), true)
+  if known.severity == "Error" then
+    set_hidden(add(on, F.malformed, code), true)
+  end
+  set_generated(add(on, F.finding_meaning, known.meaning), true)
+  if detail then
+    set_generated(add(on, F.finding_detail, detail), true)
+  end
+  flag = flag or known.flag
+  if not find(message.flags, flag, 1, true) then
+    message.flags = message.flags .. flag
+  end
+end
+
+-- What makes a node refuse the message. Only the first thing is reported: a node stops there.
+local function refuse(message, code, item, detail)
+  message.refusals = message.refusals + 1
+  if not message.trouble then
+    message.trouble = code
+    report(message, code, item, detail)
+  end
+end
+
+-- Something to know of a message that a node takes. It is held back until the message has been read to its end. The detail
+-- is a format and what goes into it.
+local function remark(message, code, item, detail, ...)
+  local remarks = message.remarks or {}
+  message.remarks = remarks
+  if #remarks < MOST_REMARKS then
+    remarks[#remarks + 1] = { code = code, item = item, detail = format(detail, ...) }
+  end
+end
+
+local function report_remarks(message)
+  for _, held in ipairs(message.remarks) do
+    report(message, held.code, held.item, held.detail)
+  end
+end
+
+local function where(reader, at)
+  return reader.stream and format(" (at byte %d of the decompressed %s)", at, reader.stream) or ""
+end
+
+local function break_off(reader, at, tree, code, detail)
+  refuse(reader.message, code, tree, detail .. where(reader, at))
+  reader.at = at
+  return nil
+end
+
+-- Whether there is only the first part of a message. An ICMP error quotes the start of what it is about; the first fragment
+-- is all there is where IP does not reassemble.
+local function is_cut(message)
+  return message.is_captured_short or message.pinfo.in_error_pkt or message.pinfo.fragmented
+end
+
+-- A field ends behind the message. When there is only the first part of it, that says nothing about the message.
+function too_short(reader, at, tree, name, size, code)
+  local detail = format("%s needs %d bytes, %d are left", name, size, reader.stop - at)
+  return break_off(reader, at, tree, is_cut(reader.message) and not reader.stream and "cut" or code or "field-short", detail)
+end
+
+-- A node wants to see `room` bytes before it looks at the magic number.
+function need_room(reader, at, tree, room, code)
+  if reader.stop - at < room and not is_cut(reader.message) then
+    refuse(reader.message, code, tree, format("%d bytes, a header has at least %d", reader.stop - at, room))
+  end
+end
+
+function wrong_magic(reader, leaf, name, value, expected, code)
+  refuse(reader.message, code, leaf, format("%s is %d, not %d", name, value, expected))
+end
+
+function check_text(reader, at, leaf, name, text)
+  local wrong = not IS_PLAIN[text] and text_error(text)
+  if wrong then
+    refuse(reader.message, "bad-utf8", leaf, format("%s is no UTF-8%s", name, where(reader, at + wrong)))
+  end
+end
+
+-- "type is 9; a node knows 0 (Syn), 1 (SynAck)"
+local function not_among(reader, at, what, names)
+  local known = {}
+  for value, name in pairs(names) do
+    known[#known + 1] = value .. " (" .. name .. ")"
+  end
+  table.sort(known)
+  return format("%s %d; a node knows %s", what, byte(reader.bytes, at + 1), concat(known, ", "))
+end
+
+function unknown_value(reader, at, leaf, name, names, code)
+  refuse(reader.message, code, leaf, not_among(reader, at, name .. " is", names) .. where(reader, at))
+end
+
+function break_at_value(reader, at, tree, name, names, code)
+  return break_off(reader, at, tree, code, not_among(reader, at, name .. " is", names))
+end
+
+function break_at_ip_version(reader, at, tree, name, code)
+  return break_off(reader, at, tree, code, format("%s is %d, not 4 or 6", name, byte(reader.bytes, at + 1)))
+end

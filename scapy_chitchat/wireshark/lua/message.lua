@@ -1,0 +1,87 @@
+-- SPDX-License-Identifier: GPL-2.0-or-later
+--
+-- A whole message: its header, its body, and what follows them.
+
+-- Wireshark gives up on a frame with more than 1,000,000 items (its preference gui.max_tree_items), and a hundred thousand can
+-- take half a second (benchmarks/wireshark_mutations.py). A message of real nodes has fewer.
+local MOST_TREE_ITEMS = 100000
+
+local NEED_LISTS = {} -- the fields that are computed from lists: see computed.lua
+local MESSAGE_FIELDS = @MESSAGE_FIELDS@
+local reported_len = Tvb.reported_len
+local handle -- PROTOCOL.dissector, which is slow to read
+local MESSAGE = {} -- one table serves for all messages, so nothing may keep it: a new one of this size is slow to make
+
+local function read_layers(reader, tree)
+  local message = reader.message
+  local show = wanted(message, MESSAGE_FIELDS) or NOTHING
+  local at = DISSECT_HEADER(reader, 0, tree, show)
+  if not at or message.trouble then
+    reader.at = at or reader.at
+    return nil
+  elseif F.exchange and message.visible and not message.pinfo.in_error_pkt then -- filled in at the end
+    message.exchange = set_generated(add(tree, F.exchange, range(reader.tvb, 0, 0)), true)
+  end
+  local body = BODIES[message.values[SELECTS_BODY]]
+  if body then
+    return body(reader, at, tree, show)
+  end
+  return at
+end
+
+local function remark_on_trailing_bytes(message, tvb, at)
+  local bytes = message.bytes
+  local rest = add(message.root, F.trailing_data, range(tvb, at, #bytes - at))
+  local is_repeated = at >= 3 and sub(bytes, at + 1, at + 2) == sub(bytes, 1, 2)
+  local hint = is_repeated and "; they begin like a message, so Linux may have coalesced datagrams (GRO)" or ""
+  remark(message, "trailing-bytes", rest, "bytes: %d%s", #bytes - at, hint)
+end
+
+-- Gives the message in `bytes`, as far as it can be read. `is_whole`: a node would have read it to its end.
+local function read_message(bytes, tvb, pinfo, tree)
+  local size, visible = #bytes, tree.visible
+  handle = handle or PROTOCOL.dissector
+  local message, is_asked = MESSAGE, visible or referenced(tree, handle) -- whether any field is going to be looked at
+  for name in next, message do
+    message[name] = nil
+  end
+  message.bytes, message.pinfo, message.frame, message.visited = bytes, pinfo, pinfo.number, pinfo.visited
+  message.parent, message.root = tree, is_asked and add(tree, PROTOCOL, range(tvb, 0, size)) or tree
+  message.visible, message.is_asked, message.is_captured_short = visible, is_asked, reported_len(tvb) > size
+  message.room, message.refusals, message.flags = MOST_TREE_ITEMS, 0, ""
+  if message.is_asked and wanted(message, NEED_LISTS) then
+    message.needs_lists = true
+  else
+    recall(message)
+  end
+  if message.original and not message.is_asked then
+    message.values, message.lists = message.original.values, message.original.lists
+  else
+    message.values, message.lists = {}, {}
+    local reader, root = { message = message, bytes = bytes, tvb = tvb, stop = size }, message.is_asked and message.root
+    local at = read_layers(reader, root)
+    message.is_whole = at and not message.trouble
+    if not at then
+      show_rest(reader, root)
+    elseif at < size then
+      remark_on_trailing_bytes(message, tvb, at)
+    end
+  end
+  if message.is_captured_short and message.trouble ~= "cut" then
+    report(message, "cut", nil, format("%d bytes were captured", size))
+  end
+  return message
+end
+
+-- What follows the reading, and what shows a datagram without the magic number. A protocol may replace both.
+local function finish(message)
+  if message.remarks then
+    report_remarks(message)
+  end
+  message.description = @ROOT@
+  message.pinfo.cols.protocol, message.pinfo.cols.info = PROTOCOL_NAME, message.flags .. message.description
+end
+
+local function show_older_release()
+  return false
+end

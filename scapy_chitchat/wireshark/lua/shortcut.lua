@@ -1,0 +1,35 @@
+-- SPDX-License-Identifier: GPL-2.0-or-later
+--
+-- Most digests name the same nodes as a recent one, and differ only in the numbers behind each node. Numbers cannot be
+-- wrong, so such a digest needs no reading: it shares `entries` (checks.lua) with the recent one.
+
+local MOST_DIGESTS = 64
+
+function SHORTCUTS.digest(reader, start, count)
+  local bytes, digest = reader.bytes, reader.list
+  local entries = RECENT_DIGESTS[(count or #bytes) % MOST_DIGESTS]
+  if not entries or entries.version ~= reader.message.values.version or entries.stop > #bytes then
+    return nil
+  elseif count and count ~= #entries or not count and entries.stop < #bytes then
+    return nil
+  end
+  local at = start
+  for index = 1, #entries do
+    local stop = entries.heartbeats_at[index]
+    if sub(bytes, at + 1, stop) ~= entries[index].identity then
+      return nil
+    end
+    at = stop + NUMBERS_SIZE
+  end
+  digest.entries, digest.bytes, digest.total = entries, bytes, #entries
+  return at
+end
+
+-- Keeps a digest that was read entry by entry and has no findings.
+local function keep_digest(message, digest)
+  local entries = digest.entries
+  if entries and not entries.version and not entries.has_more and not digest.seen then
+    entries.version = message.values.version
+    RECENT_DIGESTS[(digest.bytes == message.bytes and #entries or #digest.bytes) % MOST_DIGESTS] = entries
+  end
+end

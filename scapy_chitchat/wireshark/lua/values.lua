@@ -1,0 +1,181 @@
+-- SPDX-License-Identifier: GPL-2.0-or-later
+--
+-- Numbers, texts, addresses and dates out of bytes.
+
+local LONGEST_LABEL = 80 -- bytes of a text in a label
+
+-- The little-endian number in `size` bytes, at most four, from offset `at`.
+function little_endian(bytes, at, size)
+  local a, b, c, d = byte(bytes, at + 1, at + size)
+  return a + (b or 0) * 256 + (c or 0) * 65536 + (d or 0) * 16777216
+end
+
+-- The big-endian number in `size` bytes, at most four, from offset `at`.
+local function big_endian(bytes, at, size)
+  local number = 0
+  for index = at + 1, at + size do
+    number = number * 256 + byte(bytes, index)
+  end
+  return number
+end
+
+-- The upper and the lower half of the eight bytes from offset `at`, little-endian: together too large for a Lua 5.2 number.
+local function halves(bytes, at)
+  local a, b, c, d, e, f, g, h = byte(bytes, at + 1, at + 8)
+  return e + f * 256 + g * 65536 + h * 16777216, a + b * 256 + c * 65536 + d * 16777216
+end
+
+-- Eight little-endian bytes as something that prints as decimal digits.
+function decimal(bytes, at)
+  local high, low = halves(bytes, at)
+  if high == 0 then
+    return low
+  elseif high < 2097152 then -- below 2^53
+    return format("%.0f", high * 4294967296 + low)
+  end
+  return tostring(UInt64.new(low, high))
+end
+
+-- Whether the bytes after a lead byte continue a UTF-8 sequence that Rust takes: no surrogates, nothing overlong. Gives the
+-- length of the sequence, or nil.
+local function sequence_length(lead, second, third, fourth)
+  local function continues(value)
+    return value and value >= 128 and value < 192
+  end
+  if lead < 194 or lead > 244 or not continues(second) then
+    return nil
+  elseif lead < 224 then
+    return 2
+  elseif not continues(third) or lead == 224 and second < 160 or lead == 237 and second > 159 then
+    return nil
+  elseif lead < 240 then
+    return 3
+  elseif not continues(fourth) or lead == 240 and second < 144 or lead == 244 and second > 143 then
+    return nil
+  end
+  return 4
+end
+
+-- The place of the first byte, counted from 0, that makes a text no UTF-8; nil for valid text.
+local function utf8_error(text)
+  local at = find(text, "[\128-\255]")
+  while at do
+    local length = sequence_length(byte(text, at, at + 3))
+    if not length then
+      return at - 1
+    end
+    at = find(text, "[\128-\255]", at + length)
+  end
+  return nil
+end
+
+local function escaped(text)
+  return (gsub(text, ".", function(one)
+    return format("\\x%02x", byte(one))
+  end))
+end
+
+local IS_PLAIN, plain_count = {}, 0 -- recent short texts of printable ASCII: the same names come again and again
+
+-- Gives the place of the first byte that is no UTF-8, like utf8_error(), and notes plain texts.
+local function text_error(text)
+  if find(text, "[^ -~]") then
+    return utf8_error(text)
+  elseif #text <= LONGEST_LABEL then
+    if plain_count == 10000 then
+      IS_PLAIN, plain_count = {}, 0
+    end
+    IS_PLAIN[text], plain_count = true, plain_count + 1
+  end
+end
+
+-- Text off the wire made fit for one line on a screen: control characters and what turns the reading direction escaped,
+-- bytes that are no UTF-8 as well, and not too long.
+function printable(text)
+  if IS_PLAIN[text] then
+    return text
+  end
+  local shortened = #text > LONGEST_LABEL
+  if shortened then
+    local last = LONGEST_LABEL
+    while last > 0 and byte(text, last + 1) >= 128 and byte(text, last + 1) < 192 do
+      last = last - 1
+    end
+    text = sub(text, 1, last)
+  end
+  if find(text, "[^ -~]") then
+    if utf8_error(text) then
+      text = gsub(text, "[\128-\255]", escaped)
+    end
+    text = gsub(text, "[%z\1-\31\127]", escaped)
+    text = gsub(text, "\194[\128-\159]", escaped) -- U+0080 to U+009F: control characters
+    text = gsub(text, "\226\128[\142\143\168-\174]", escaped) -- U+200E, U+200F, U+2028 to U+202E: marks, separators
+    text = gsub(text, "\226\129[\166-\169]", escaped) -- U+2066 to U+2069: isolates
+  end
+  return shortened and text .. "..." or text
+end
+
+-- "1 key", "2 keys"
+local function plural(count, noun)
+  return count .. " " .. noun .. (count == 1 and "" or "s")
+end
+
+local ADDRESS_TEXTS = { count = 0 } -- by the bytes of an address, which are never five
+
+-- An IP address of 4 or 16 bytes as it is written before a port: 10.0.0.1 or [::1].
+function address_text(raw)
+  local text = ADDRESS_TEXTS[raw]
+  if not text then
+    if #raw == 4 then
+      text = format("%d.%d.%d.%d", byte(raw, 1, 4))
+    else
+      text = ":" .. gsub(raw, "..", function(group)
+        return format("%x:", big_endian(group, 0, 2))
+      end)
+      for zeros = 8, 2, -1 do -- the longest run of zeros is left out
+        local first, last = find(text, string.rep(":0", zeros) .. ":", 1, true)
+        if first then
+          text = sub(text, 1, first) .. sub(text, last)
+          break
+        end
+      end
+      text = "[" .. gsub(gsub(text, "^:(%x)", "%1"), "(%x):$", "%1") .. "]"
+    end
+    ADDRESS_TEXTS = ADDRESS_TEXTS.count < 10000 and ADDRESS_TEXTS or { count = 0 }
+    ADDRESS_TEXTS[raw], ADDRESS_TEXTS.count = text, ADDRESS_TEXTS.count + 1
+  end
+  return text
+end
+
+-- Shows a text. Without a value Wireshark takes the bytes for ASCII; a value ends at its first NUL; and only its own
+-- decoder makes something of invalid UTF-8.
+function add_text(tree, field, span, text)
+  if not IS_PLAIN[text] and find(text, "[%z\128-\255]") then
+    return (add_packet_field(tree, field, span, ENC_UTF_8))
+  end
+  return add(tree, field, span, text)
+end
+
+local TIMES = { count = 0 } -- by the eight bytes of a number: the same come again and again
+
+-- The moment that a number is; false where it has not as many digits as seconds or nanoseconds since 1970 have now.
+local function time_of(number)
+  local digits = tostring(decimal(number, 0))
+  local is_time = #digits == 10 or #digits == 19
+  local time = is_time and NSTime.new(tonumber(sub(digits, 1, 10)), tonumber(sub(digits, 11)) or 0)
+  TIMES = TIMES.count < 1000 and TIMES or { count = 0 }
+  TIMES[number], TIMES.count = time, TIMES.count + 1
+  return time
+end
+
+-- Shows a number of eight bytes as a date, if it may be one.
+function add_time(tree, field, bytes, at)
+  local number = sub(bytes, at + 1, at + 8)
+  local time = TIMES[number]
+  if time == nil then
+    time = time_of(number)
+  end
+  if time then
+    set_generated(add(tree, field, time), true)
+  end
+end

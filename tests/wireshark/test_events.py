@@ -1,0 +1,124 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""What other messages tell about a message: its request and response, that it has none, and restarts."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+from collections import Counter
+from pathlib import Path
+
+import pytest
+
+from scapy_chitchat import Chitchat, ChitchatAck, ChitchatBadCluster, ChitchatSyn, ChitchatSynAck, NodeDigest
+from tests.support import PCAPS
+from tests.support.links import judge, links, without_a_tenth
+from tests.support.tsharks import Tshark, every_dissector
+from tests.wireshark.test_dissector_behaviour import column, info_of
+from tests.wireshark.test_dissector_names import capture_of, syn
+
+KILLED = PCAPS / "quickwit-metastore-killed.pcap.gz"
+A, B = "9.9.9.1", "9.9.9.2"
+
+
+def story(path: Path, text: str) -> Path:
+    """A message between a and b for each word, which has its type, the heartbeat of a, and @milliseconds."""
+    sent, at = [], []
+    for kind, heartbeat, time in re.findall(r"([A-Za-z]+)(\d*)@(\d+)", text):
+        digest = syn(a=int(heartbeat or 0), b=1).payload.digest
+        body = {"Syn": ChitchatSyn(digest=digest), "SynAck": ChitchatSynAck(digest=digest), "Ack": ChitchatAck()}
+        sent.append(
+            (*((A, B) if kind in ("Syn", "Ack") else (B, A)), Chitchat() / body.get(kind, ChitchatBadCluster()))
+        )
+        at.append(int(time))
+    return capture_of(path, sent, at)
+
+
+def frames(tshark: Tshark, capture: Path, condition: str, *options: str) -> list[int]:
+    return [int(each) for each in tshark.run(capture, *options, "-Y", condition, "-Tfields", "-eframe.number").split()]
+
+
+@every_dissector
+@pytest.mark.parametrize(
+    ("text", "expected", "unanswered"),
+    [
+        ("Syn1@0 Syn1@0 SynAck1@1 Ack@2 SynAck1@3 Ack@4", {3: 1, 4: 3, 5: 2, 6: 5}, []),  # two Syns of one round
+        ("Syn1@0 Syn1@0 SynAck1@1 SynAck1@2 Ack@3", {3: 1, 4: 2}, []),  # which Ack is missing?
+        ("Syn1@0 SynAck1@1 SynAck1@2", {}, [2, 3]),  # which Syn is missing?
+        ("Syn1@0 SynAck2@1000 Ack@1001", {}, []),  # the SynAck of the first round, and the Syn of the second
+        ("Syn1@0 SynAck1@1 Syn2@1000 Ack@1002", {2: 1}, [3]),  # the Ack of the first round, and the next SynAck
+        ("Syn1@0 Syn2@1000 Syn3@2000 SynAck2@2500 SynAck3@2501", {4: 2, 5: 3}, [1, 4, 5]),  # a paused node
+        ("Syn1@0 SynAck1@1 Ack@3000", {2: 1, 3: 2}, []),  # slow, and nothing else fits
+        ("Syn1@0 Syn2@1000 Syn3@2000 BadCluster@2001", {4: 3}, [1, 2]),  # another cluster takes the address
+    ],
+)
+@pytest.mark.long
+def test_doubtful_answers_have_no_link_and_cause_no_verdict(
+    tshark: Tshark, tmp_path: Path, text: str, expected: dict[int, int], unanswered: list[int]
+) -> None:
+    capture = story(tmp_path / "story.pcap", f"{text} Syn99@9000")
+    assert links(tshark, capture) == expected
+    assert frames(tshark, capture, "chitchat.no_response", "-2") == unanswered
+
+
+@every_dissector
+def test_a_slow_answer_has_its_exact_time(tshark: Tshark, tmp_path: Path) -> None:
+    capture = story(tmp_path / "slow.pcap", "Syn1@0 Syn2@1000 SynAck1@2345")
+    assert column(tshark, capture, "chitchat.response_to", "chitchat.response_time")[2] == ("1", "2.345000000")
+
+
+@pytest.mark.long
+@every_dissector
+def test_links_with_a_tenth_of_the_frames_missing(tshark: Tshark, tmp_path: Path) -> None:
+    counts = Counter[str]()
+    for capture in (KILLED, PCAPS / "v1-five-nodes.pcap"):
+        whole = links(tshark, capture)
+        assert sorted(whole) == frames(tshark, capture, 'chitchat.type != "Syn" && !icmp')
+        for seed in range(3):
+            kept = without_a_tenth(capture, lossy := tmp_path / f"{seed}-{capture.stem}.pcap", seed)
+            counts += judge(whole, links(tshark, lossy), kept)
+    assert counts["wrong"] <= counts["links"] / 500
+    assert counts["right"] >= 0.9 * counts["possible"] > 3000
+
+
+@pytest.mark.long
+@every_dissector
+def test_a_live_capture_accuses_only_the_dead_node(tshark: Tshark, tmp_path: Path) -> None:
+    """A live window draws a row when the capture ends somewhere behind it; a filter sees only the first pass."""
+    dead = frames(tshark, KILLED, "chitchat.no_response", "-2")
+    assert len(dead) == 22
+    assert not frames(tshark, KILLED, "chitchat.no_response")
+    silent = frames(tshark, KILLED, "chitchat.destination_silent")
+    assert set(dead[4:]) <= set(silent) <= set(dead)
+    for last in (*range(400, 404), dead[-1]):
+        subprocess.run(["editcap", "-r", KILLED, start := tmp_path / f"{last}.pcapng", f"1-{last}"], check=True)
+        accused = frames(tshark, start, "chitchat.no_response || chitchat.destination_silent", "-2")
+        assert accused == [frame for frame in dead if frame <= last]
+
+
+def entries(*nodes: str) -> list[NodeDigest]:
+    """Entries for words such as b2: the generation 2 of the node b."""
+    return [NodeDigest(node_id=each[0], generation_id=int(each[1]), ip=f"9.9.9.{ord(each[0]) - 96}") for each in nodes]
+
+
+@every_dissector
+def test_a_new_generation_of_a_known_node_is_a_restart(tshark: Tshark, tmp_path: Path) -> None:
+    sent = [
+        (A, "prod", "a5 b5 b6", ""),  # it restarted before the capture
+        (A, "prod", "a5 b4 b5 b6 c1", ""),  # an earlier generation, and a new node
+        (B, "prod", "b7", "b"),
+        (A, "prod", "a5 b6 b7", ""),
+        (A, "prod", "a5 b7 c2", "c"),
+        ("9.9.9.3", "test", "c9", ""),  # a namesake in another cluster
+        (B, "prod", "b1", "b"),  # its clock was set back
+    ]
+    messages = [
+        (source, "9.9.9.9", Chitchat() / ChitchatSyn(cluster_id=cluster, digest=entries(*digest.split())))
+        for source, cluster, digest, _ in sent
+    ]
+    capture = capture_of(tmp_path / "restarts.pcap", messages, range(len(sent)))
+    for options in ((), ("-2",)):
+        rows = column(tshark, capture, info_of(tshark), "chitchat.restart", options=options)
+        assert [(info.partition("Syn")[0], bool(restart)) for info, restart in rows] == [
+            (name and f"[Restart: {name}] ", bool(name)) for *_, name in sent
+        ]
