@@ -48,6 +48,7 @@ def frames(tshark: Tshark, capture: Path, condition: str, *options: str) -> list
         ("Syn1@0 SynAck2@1000 Ack@1001", {}, []),  # the SynAck of the first round, and the Syn of the second
         ("Syn1@0 SynAck1@1 Syn2@1000 Ack@1002", {2: 1}, [3]),  # the Ack of the first round, and the next SynAck
         ("Syn1@0 Syn2@1000 Syn3@2000 SynAck2@2500 SynAck3@2501", {4: 2, 5: 3}, [1, 4, 5]),  # a paused node
+        ("Syn1@0 Syn2@200 SynAck1@300 Ack@301 SynAck2@500 Ack@501", {3: 1, 4: 3, 5: 2, 6: 5}, []),  # a far node
         ("Syn1@0 SynAck1@1 Ack@3000", {2: 1, 3: 2}, []),  # slow, and nothing else fits
         ("Syn1@0 Syn2@1000 Syn3@2000 BadCluster@2001", {4: 3}, [1, 2]),  # another cluster takes the address
     ],

@@ -17,6 +17,7 @@ from typer.testing import CliRunner
 
 from scapy_chitchat.cli.common import CommandFailed
 from scapy_chitchat.cli.framework import application
+from scapy_chitchat.net import programs
 from scapy_chitchat.wireshark import install as setup
 from tests.support import ROOT
 from tests.support.tsharks import (
@@ -141,9 +142,10 @@ def platform(request: pytest.FixtureRequest, home: Path, monkeypatch: pytest.Mon
     """A platform without tshark on PATH."""
     monkeypatch.setenv("PATH", str(home))
     monkeypatch.setenv("APPDATA", str(home / "Roaming"))
-    monkeypatch.setenv("ProgramFiles", str(home / "Programs"))
+    monkeypatch.setenv("PROGRAMFILES", str(home / "Programs"))
     monkeypatch.delenv("WIRESHARK_CONFIG_DIR", raising=False)
-    monkeypatch.setattr(setup, "sys", SimpleNamespace(platform=request.param))
+    for module in (setup, programs):
+        monkeypatch.setattr(module, "sys", SimpleNamespace(platform=request.param))
     return request.param
 
 
@@ -158,7 +160,6 @@ def test_tshark_is_found_where_installers_put_it(home: Path, platform: str, monk
     tshark.write_text(f"#!/bin/sh\necho 'Personal Lua Plugins:\t{home}/told'\n")
     tshark.chmod(0o755)
     usual = {"darwin": "/Applications/Wireshark.app/Contents/MacOS", "win32": str(home / "Programs" / "Wireshark")}
-    monkeypatch.setenv("PROGRAMFILES", str(home / "Programs"))
     monkeypatch.setattr(
         shutil, "which", lambda _, path="": str(tshark) if usual.get(platform, "none") in path else None
     )

@@ -35,7 +35,7 @@ typedef struct {
 typedef struct {
     direction_t direction;
     exchange_t *first, *first_answer, *last_answer;
-    unsigned count, answers;
+    unsigned count, answers, candidates;
     bool is_answered;
 } queue_t;
 
@@ -127,11 +127,15 @@ static unsigned candidates(
     return first;
 }
 
-/* How many of its own Syns the sender of an Ack has open. Their SynAcks may be missing in the capture. */
-static unsigned open_syns(const exchange_t *answer, uint64_t syn)
+/* How many of its own Syns the sender of an Ack has open. Their SynAcks may be missing in the capture. For a prompt Ack
+ * only the round counts that was just answered: later Syns may be on their way to a far node. */
+static unsigned open_syns(const exchange_t *answer, uint64_t syn, bool is_prompt)
 {
     const queue_t *queue = syn == NO_TYPE ? NULL : queue_of(answer->from, answer->to, syn);
-    return queue && queue->count > queue->answers ? queue->count - queue->answers : 0;
+    if (!queue)
+        return 0;
+    const unsigned count = is_prompt && queue->answers ? queue->candidates : queue->count;
+    return count > queue->answers ? count - queue->answers : 0;
 }
 
 static void note_answer(exchange_t *answer, uint64_t asked, const entry_t *repeated)
@@ -154,7 +158,9 @@ static void note_answer(exchange_t *answer, uint64_t asked, const entry_t *repea
     *(queue->last_answer ? &queue->last_answer->next_answer : &queue->first_answer) = answer;
     queue->last_answer = answer;
     queue->answers++;
-    const unsigned count = end - first, expected = count + open_syns(answer, answered_type(asked));
+    const unsigned count = queue->candidates = end - first;
+    const bool is_prompt = seconds_between(&requests[end - 1]->time, &answer->time) <= TOGETHER;
+    const unsigned expected = count + open_syns(answer, answered_type(asked), is_prompt);
     const bool is_certain = queue->answers == count && count == expected;
     exchange_t *each = queue->first_answer;
     for (unsigned index = first; index < end || each; index++, each = each ? each->next_answer : NULL) {

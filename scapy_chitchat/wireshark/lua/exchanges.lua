@@ -91,10 +91,11 @@ local function candidates(queue, link, kind, time, heartbeat)
   return first, last
 end
 
--- How many of its own Syns the sender of an Ack has open. Their SynAcks may be missing in the capture.
-local function open_syns(link, kind)
+-- How many of its own Syns the sender of an Ack has open. Their SynAcks may be missing in the capture. For a prompt Ack
+-- only the round counts that was just answered: later Syns may be on their way to a far node.
+local function open_syns(link, kind, is_prompt)
   local queue = link.queues[ANSWERED_TYPE[ANSWERED_TYPE[kind]]]
-  return queue and math.max(#queue - #queue.answers, 0) or 0
+  return queue and math.max((is_prompt and queue.answers[1] and queue.candidates or #queue) - #queue.answers, 0) or 0
 end
 
 local function note_answer(link, kind, frame, time, heartbeat)
@@ -114,8 +115,8 @@ local function note_answer(link, kind, frame, time, heartbeat)
     drop(queue, first - 1)
   end
   local answers, count = queue.answers, last - first + 1
-  answers[#answers + 1], queue.answered_at = frame, time
-  local expected = count + open_syns(link, kind)
+  answers[#answers + 1], queue.answered_at, queue.candidates = frame, time, count
+  local expected = count + open_syns(link, kind, time - queue[count].time <= TOGETHER)
   local is_certain = #answers == count and count == expected
   for index = 1, math.max(count, #answers) do
     if index <= count then

@@ -25,11 +25,11 @@ local function halves(bytes, at)
   return e + f * 256 + g * 65536 + h * 16777216, a + b * 256 + c * 65536 + d * 16777216
 end
 
--- Eight little-endian bytes as something that prints as decimal digits.
+-- Eight little-endian bytes as a text of decimal digits.
 function decimal(bytes, at)
   local high, low = halves(bytes, at)
-  if high == 0 then
-    return low
+  if high == 0 and low < 2147483648 then
+    return format("%d", low)
   elseif high < 2097152 then -- below 2^53
     return format("%.0f", high * 4294967296 + low)
   end
@@ -160,7 +160,7 @@ local TIMES = { count = 0 } -- by the eight bytes of a number: the same come aga
 
 -- The moment that a number is; false where it has not as many digits as seconds or nanoseconds since 1970 have now.
 local function time_of(number)
-  local digits = tostring(decimal(number, 0))
+  local digits = decimal(number, 0)
   local is_time = #digits == 10 or #digits == 19
   local time = is_time and NSTime.new(tonumber(sub(digits, 1, 10)), tonumber(sub(digits, 11)) or 0)
   TIMES = TIMES.count < 1000 and TIMES or { count = 0 }
