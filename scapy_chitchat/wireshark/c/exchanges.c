@@ -138,6 +138,22 @@ static unsigned open_syns(const exchange_t *answer, uint64_t syn, bool is_prompt
     return count > queue->answers ? count - queue->answers : 0;
 }
 
+/* Links the first `count` requests of a queue with its answers, in their order; or else leaves them in doubt. */
+static void settle(const queue_t *queue, unsigned count, bool is_certain)
+{
+    exchange_t *request = queue->first, *answer = queue->first_answer;
+    for (unsigned index = 0; index < count || answer; index++) {
+        if (answer)
+            answer->request = is_certain ? request : NULL;
+        if (index < count) {
+            request->may_be_answered = true;
+            request->response = is_certain ? answer : NULL;
+            request = request->next;
+        }
+        answer = answer ? answer->next_answer : NULL;
+    }
+}
+
 static void note_answer(exchange_t *answer, uint64_t asked, const entry_t *repeated)
 {
     queue_t *queue = queue_of(answer->to, answer->from, asked);
@@ -153,6 +169,8 @@ static void note_answer(exchange_t *answer, uint64_t asked, const entry_t *repea
             requests[end - 1]->may_be_answered = true;
         return;
     }
+    if (first > 0 && queue->answers == first && queue->candidates > first) /* a paused node catches up */
+        settle(queue, first, true);
     if (first > 0)
         drop(queue, first);
     *(queue->last_answer ? &queue->last_answer->next_answer : &queue->first_answer) = answer;
@@ -161,16 +179,7 @@ static void note_answer(exchange_t *answer, uint64_t asked, const entry_t *repea
     const unsigned count = queue->candidates = end - first;
     const bool is_prompt = seconds_between(&requests[end - 1]->time, &answer->time) <= TOGETHER;
     const unsigned expected = count + open_syns(answer, answered_type(asked), is_prompt);
-    const bool is_certain = queue->answers == count && count == expected;
-    exchange_t *each = queue->first_answer;
-    for (unsigned index = first; index < end || each; index++, each = each ? each->next_answer : NULL) {
-        if (index < end) {
-            requests[index]->may_be_answered = true;
-            requests[index]->response = is_certain ? each : NULL;
-        }
-        if (each)
-            each->request = is_certain ? requests[index] : NULL;
-    }
+    settle(queue, count, queue->answers == count && count == expected);
     queue->is_answered = queue->answers >= expected;
     answer->from->has_read = MAX(answer->from->has_read, requests[first]->frame);
     if (queue->answers > MOST_WAITING)

@@ -98,6 +98,19 @@ local function open_syns(link, kind, is_prompt)
   return queue and math.max((is_prompt and queue.answers[1] and queue.candidates or #queue) - #queue.answers, 0) or 0
 end
 
+-- Links the first `count` requests of a queue with its answers, in their order; or else leaves them in doubt.
+local function settle(link, queue, count, is_certain)
+  local answers = queue.answers
+  for index = 1, math.max(count, #answers) do
+    if index <= count then
+      link.back.responses[queue[index].frame] = is_certain and answers[index] or IN_DOUBT
+    end
+    if answers[index] then
+      link.requests[answers[index]] = is_certain and queue[index].frame or nil
+    end
+  end
+end
+
 local function note_answer(link, kind, frame, time, heartbeat)
   local queue, responses = link.back.queues[ANSWERED_TYPE[kind]], link.back.responses
   link.from.unanswered = 0
@@ -112,20 +125,15 @@ local function note_answer(link, kind, frame, time, heartbeat)
     end
     return
   elseif first > 1 then
+    if #queue.answers == first - 1 and queue.candidates > #queue.answers then -- a paused node catches up
+      settle(link, queue, first - 1, true)
+    end
     drop(queue, first - 1)
   end
   local answers, count = queue.answers, last - first + 1
   answers[#answers + 1], queue.answered_at, queue.candidates = frame, time, count
   local expected = count + open_syns(link, kind, time - queue[count].time <= TOGETHER)
-  local is_certain = #answers == count and count == expected
-  for index = 1, math.max(count, #answers) do
-    if index <= count then
-      responses[queue[index].frame] = is_certain and answers[index] or IN_DOUBT
-    end
-    if answers[index] then
-      link.requests[answers[index]] = is_certain and queue[index].frame or nil
-    end
-  end
+  settle(link, queue, count, #answers == count and count == expected)
   queue.is_answered = #answers >= expected
   link.from.has_read = math.max(link.from.has_read, queue[1].frame)
   if #answers > MOST_WAITING then
