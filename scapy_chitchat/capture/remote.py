@@ -65,4 +65,9 @@ def _errors_in_one_line() -> Iterator[None]:
     except FileNotFoundError:
         raise OSError("No such file") from None
     except Exception as error:
-        raise OSError(" ".join(str(error).split()) or type(error).__name__) from None
+        raise OSError(cause_of(error)) from None
+
+
+def cause_of(error: Exception) -> str:
+    """Return the text of a storage's error in one line. Such an error often has no ``strerror``."""
+    return " ".join(str(getattr(error, "strerror", None) or error).split()) or type(error).__name__

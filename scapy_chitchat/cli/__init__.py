@@ -72,7 +72,8 @@ def main() -> None:
         if not name and error.errno in (ENOSPC, EDQUOT, EFBIG):  # errors about other files have a name
             name = "standard output"
             common.stop_writing()
-        common.complain(f"{name}: {error.strerror}" if name else str(error.strerror))
+        cause = error.strerror or str(error) or type(error).__name__
+        common.complain(f"{name}: {cause}" if name else cause)
         sys.exit(common.BAD_INPUT)
     except KeyboardInterrupt:
         sys.exit(common.INTERRUPTED)

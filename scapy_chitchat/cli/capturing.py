@@ -33,7 +33,8 @@ def _check_way(value: str) -> str:
     return value
 
 
-def _say(line: str) -> None:
+def say(line: str) -> None:
+    """Print a line on standard error, also if nobody reads that any more."""
     try:
         complain(line)
     except BrokenPipeError:  # a logger that has ended is no reason to end the capture
@@ -131,7 +132,7 @@ class LiveOptions:
         if words and self.write:
             raise WrongUsage("-w saves what -i captures, and cannot be used with files")
 
-    def open(self, reading: ReadingOptions, say: Callable[[str], None] = _say) -> LiveSource:
+    def open(self, reading: ReadingOptions, say: Callable[[str], None] = say) -> LiveSource:
         """Begin to capture on the ports of ``reading``, and drop privileges. ``say``: gets lines for the user."""
         ports = reading.ports
         _ = reading.unwrapper  # an error in the user's module must show before the file of -w is replaced

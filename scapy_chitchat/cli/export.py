@@ -8,6 +8,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Annotated, ClassVar
 
+from scapy_chitchat.capture.remote import is_remote
 from scapy_chitchat.cli.clusters import DetectorOptions, EngineReader
 from scapy_chitchat.cli.common import WrongUsage, complain, counted, want_extra, worker_errors
 from scapy_chitchat.cli.declaring import Command, Option
@@ -33,7 +34,9 @@ class ExportOptions(FileOptions, DetectorOptions):
     """The options of the command ``export``."""
 
     PANEL: ClassVar[str] = OUTPUT
-    output: Annotated[str, Option("-o, --output DIR", "A new or empty folder for the tables.", role="folder")]
+    output: Annotated[
+        str, Option("-o, --output DIR", "A new or empty folder for the tables, or its URL.", role="folder")
+    ]
     tables: Annotated[
         list[str],
         Option(
@@ -79,10 +82,10 @@ class ExportOptions(FileOptions, DetectorOptions):
 def export(files: Files, options: ExportOptions) -> int:
     """Write the messages and events in captures as tables. Return the exit code."""
     want_extra("an export", "export", "pyarrow")
-    if options.scheduler:
-        from scapy_chitchat.cli.scheduled import export_with_dask
+    if options.scheduler or is_remote(options.output):
+        from scapy_chitchat.cli.scheduled import export_in_steps
 
-        return export_with_dask(files, options)
+        return export_in_steps(files, options)
     reader = EngineReader(files, options, options.settings())
     os.makedirs(options.output, exist_ok=True)
     if not options.force and os.listdir(options.output):
@@ -119,7 +122,7 @@ def _exporter(writer: Writer, reader: EngineReader, options: ExportOptions, exit
     tables = options.tables or tuple(TABLES)
     jobs, sources = options.jobs, reader.sources
     if not jobs:
-        is_small = not sources.has_pipes and sum(map(os.path.getsize, sources.files)) < WORKERS_FROM
+        is_small = all(map(os.path.isfile, sources.files)) and sum(map(os.path.getsize, sources.files)) < WORKERS_FROM
         jobs = 1 if is_small else min(2, cores())  # the rows of messages take about as long as the events
     if jobs == 1 or set(tables) == {"events"}:
         return TableExporter(writer, tables, reader.cluster, sources.files)

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Annotated, ClassVar
 
@@ -14,6 +15,8 @@ from scapy_chitchat.net.addresses import split_address
 
 if TYPE_CHECKING:
     from prometheus_client.metrics_core import Metric as Family
+
+    from scapy_chitchat.cluster import Cluster, Event
 
 _LOOPBACK = "127.0.0.1"
 
@@ -82,6 +85,10 @@ class MetricsExporter:
         self._server.start()
         if not self._server.is_loopback:
             complain(f"other machines can read the metrics, too: {self.url}")
+
+    def poll_with(self, poll: Callable[[Cluster], list[Event]]) -> None:
+        """Pass the engine to ``poll`` after each message, to tell it what a probe has learned."""
+        self._tally.poll = poll
 
     def take(self, sighting: CapturedMessage) -> None:
         """Take a captured message. Count it a little later, because earlier messages may still arrive after it."""

@@ -229,9 +229,9 @@ class History:
         numbers = self.keys.get(key)
         return self.versions[numbers[-1]] if numbers else None
 
-    def is_current(self, version: Version, max_version: int) -> bool:
-        """Return whether no message that the capture lacks can have replaced a version, up to ``max_version``."""
-        unknown = add_range((), version.alive_at, max_version)
+    def is_current(self, version: Version | None, max_version: int) -> bool:
+        """Return whether no uncaptured message up to ``max_version`` can have replaced a version (None: no key)."""
+        unknown = add_range((), version.alive_at if version else 0, max_version)
         for after, up_to, _ in self.covered:
             unknown = subtract_range(unknown, after, up_to)
         return not unknown

@@ -150,7 +150,7 @@ class Owners:
             for name in self._names_of(run):
                 self._owner_of.setdefault(name, run)
             if why := why_unreachable(self._ids[run]):
-                self._emit("odd-address", run, why=why)
+                self._emit("odd-address", run, addresses=[self._ids[run].gossip_advertise_addr], why=why)
 
     def _names_of(self, run: int) -> tuple[str, str]:
         """Return the two names that only one living run may have, such as ``("node-1", " 10.0.0.1:7280")``.
@@ -306,7 +306,9 @@ class Owners:
             addresses = [two.gossip_advertise_addr, one.gossip_advertise_addr]
             self._emit("same-name", run, earlier_generation_id=two.generation_id, addresses=addresses)
         else:
-            self._emit("odd-address", run, why=f"{two.node_id} advertises it, too")
+            self._emit(
+                "odd-address", run, addresses=[one.gossip_advertise_addr], why=f"{two.node_id} advertises it, too"
+            )
 
     # --- the numbers that a run states of itself ---
 

@@ -17,6 +17,7 @@ from scapy_chitchat.cluster.contents import MessageContents, Roster
 from scapy_chitchat.cluster.exchanges import Pair
 from scapy_chitchat.cluster.inbox import Inbox
 from scapy_chitchat.cluster.replicas import Digest, Numbers
+from scapy_chitchat.cluster.troubles import is_loopback
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.records.outlines import outline
 from scapy_chitchat.wire.headers import type_of
@@ -132,9 +133,13 @@ class Peers:
 
     # --- the sender of a digest ---
 
-    def identify(self, peer: Peer, digest: Digest) -> int | None:
-        """Return the run that sends this digest from an address; None if it is unknown, or a probe with heartbeat 0."""
-        known = peer.run
+    def identify(self, pair: Pair, digest: Digest) -> int | None:
+        """Return the run that sends this digest in a pair; None if it is unknown, or a probe with heartbeat 0."""
+        peer, known = pair.source, pair.source.run
+        if pair.back is pair and is_loopback(peer.address):
+            others = (self._ids[run].gossip_advertise_addr for run in digest.places)
+            if not all(map(is_loopback, others)):
+                return None  # each node of several hosts reaches itself there, whoever advertises the address
         if known is not None and known in digest.places and self._ids[known].gossip_advertise_addr != peer.address:
             return known
         advertising, places = self._runs_advertising.get(peer.address, ()), digest.places

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scapy_chitchat.cluster.coverage import PairCoverage, RunPair, pair_coverage
 from scapy_chitchat.cluster.exchanges import Loss, Outcomes, Pair
 from scapy_chitchat.cluster.figures import node_figures, runs_named_by, speaking_observers
+from scapy_chitchat.cluster.history import History
 from scapy_chitchat.cluster.lifetimes import Absence, longest_pause, longest_silence
 from scapy_chitchat.cluster.liveness import SECOND
 from scapy_chitchat.cluster.outages import Split
@@ -25,8 +26,8 @@ if TYPE_CHECKING:
 
 _LEAVING = frozenset(("retiring", "decommissioning", "decommissioned"))
 """The values of Quickwit's key ``ingester.status`` after SIGTERM."""
-_CRASH_LOOP = 5
-"""The number of generations of one node in the digests that may be a crash loop."""
+CRASH_LOOP = 4
+"""The number of restarts of one node, as the digests show them, that may be a crash loop."""
 LEAST_ANSWERS = 3
 """The smallest number of answers from which a response time is known."""
 
@@ -117,6 +118,12 @@ class Reach(NamedTuple):
     """Whether the digest of a living node nearly fills a datagram."""
     not_ready: dict[str, int] = {}
     """The live nodes whose key ``readiness`` is NOT_READY, and when the capture first showed that."""
+    failed: dict[str, int] = {}
+    """The same for the value ``failed`` of the key ``ingester.status``."""
+    unknown_readiness: Sequence[str] = ()
+    """The live nodes that have set keys which the capture lacks, so that it cannot tell their readiness."""
+    knows_nobody: frozenset[str] = frozenset()
+    """The live nodes whose digests name only themselves."""
     generations: dict[str, list[int]] = {}
     """The nodes with many generations in the digests, and when each started; 0 if that is unknown."""
 
@@ -164,7 +171,10 @@ def reach(tracker: Tracker, pairs: list[RunPair]) -> Reach:
             for source, destination, pair in living_pairs
             if len(pair.response_times) >= LEAST_ANSWERS
         ],
-        not_ready={ids[run].node_id: since for run in living if (since := _not_ready_since(tracker, run))},
+        not_ready=_since(tracker, living, "readiness", "not_ready"),
+        failed=_since(tracker, living, "ingester.status", "failed"),
+        unknown_readiness=sorted(ids[run].node_id for run in living if not _is_known(tracker, run, "readiness")),
+        knows_nobody=frozenset(name for name, observer in speaking if len(observer.last_digest) == 1),
         generations=_generations(tracker),
         stuck={
             ids[run].node_id: node_figures(tracker, run, observers, tracker.time).behind
@@ -227,14 +237,17 @@ def _value(tracker: Tracker, run: int, key: str) -> str:
     return version.value if version else ""
 
 
-def _not_ready_since(tracker: Tracker, run: int) -> int:
-    """Return since when a run is known to be NOT_READY; 0 if it is not, or if the capture may lack a later value."""
-    if _value(tracker, run, "readiness") != "NOT_READY":
-        return 0
-    history, life = tracker.histories[run], tracker.lives[run]
-    is_on_its_way = tracker.time - life.claimed_at < longest_pause(tracker.interval)
-    version, highest = history.newest("readiness"), history.order[-1] if is_on_its_way else life.claimed_version
-    return version.since if version and history.is_current(version, highest) else 0
+def _is_known(tracker: Tracker, run: int, key: str) -> bool:
+    """Return whether the capture has the present value of a run's key, or proves that there is no such key."""
+    history, life = tracker.histories.get(run) or History(), tracker.lives[run]
+    is_on_its_way = history.order and tracker.time - life.claimed_at < longest_pause(tracker.interval)
+    return history.is_current(history.newest(key), history.order[-1] if is_on_its_way else life.claimed_version)
+
+
+def _since(tracker: Tracker, runs: set[int], key: str, value: str) -> dict[str, int]:
+    """Return the nodes whose key is known to have this value, and when the capture first showed that."""
+    found = (run for run in runs if _value(tracker, run, key).lower() == value and _is_known(tracker, run, key))
+    return {tracker.ids[run].node_id: each.since for run in found if (each := tracker.histories[run].newest(key))}
 
 
 def _generations(tracker: Tracker) -> dict[str, list[int]]:
@@ -242,8 +255,8 @@ def _generations(tracker: Tracker) -> dict[str, list[int]]:
     for run, life in tracker.lives.items():
         if life.heartbeat:
             runs_of[tracker.ids[run].node_id].append(run)
-    many = {name: runs for name, runs in runs_of.items() if len(runs) >= _CRASH_LOOP}
-    return {name: sorted(_start(tracker, run) for run in runs)[-_CRASH_LOOP:] for name, runs in many.items()}
+    many = {name: runs for name, runs in runs_of.items() if len(runs) > CRASH_LOOP}
+    return {name: sorted(_start(tracker, run) for run in runs) for name, runs in many.items()}
 
 
 def _loners(

@@ -388,8 +388,11 @@ class Tracker:
     def _gossips_uncaptured_with_itself(self, observer: Observer) -> bool:
         """Return whether a node probably sends messages to itself, which do not leave its host and are not captured.
 
-        A restarted node does so, because it gossips with its earlier run, which had the same address.
+        A restarted node does so, because it gossips with its earlier run, which had the same address. So do all
+        nodes that know one which advertises a loopback address.
         """
+        if any(run != observer.run and run in observer.last_digest for run in self.troubles.loopback):
+            return True
         others = self.roster.by_address[self.ids[observer.run].gossip_advertise_addr]
         return (
             len(others) > 1

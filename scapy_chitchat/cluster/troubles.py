@@ -36,6 +36,8 @@ class Troubles:
         """The runs whose last digest nearly fills a datagram."""
         self.fatal: dict[str, tuple[int, str]] = {}
         """By address: when it last got a section that makes nodes panic, and the finding and frame of that."""
+        self.loopback: set[int] = set()
+        """The runs on other hosts that advertise a loopback address."""
         self._from_elsewhere: dict[int, int] = {}
         """How many successive digests a run has sent from another address than the one that it advertises."""
 
@@ -69,6 +71,7 @@ class Troubles:
             self._from_elsewhere.pop(run, None)
             self.fatal.pop(self._ids[run].gossip_advertise_addr, None)
         self.near_limit -= runs
+        self.loopback -= runs
 
     def check_digest(self, run: int, digest: Digest, size: int) -> None:
         """Report a run whose digest of ``size`` bytes nearly fills a datagram."""
@@ -86,9 +89,12 @@ class Troubles:
                 self._from_elsewhere.pop(run, None)
             return
         count = self._from_elsewhere[run] = self._from_elsewhere.get(run, 0) + 1
-        is_remote = count == SILENT_ROUNDS and not (_ip(source).is_loopback or _ip(to).is_loopback)
-        if is_remote and _ip(advertised).is_loopback:
-            self._emit("odd-address", run, why=f"a loopback address, and it speaks from {source}")
+        if count <= SILENT_ROUNDS and is_loopback(advertised) and not (is_loopback(source) or is_loopback(to)):
+            self.loopback.add(run)
+            if count == SILENT_ROUNDS:
+                self._emit(
+                    "odd-address", run, addresses=[advertised], why=f"a loopback address; it sends from {source}"
+                )
 
 
 def why_unreachable(identity: ChitchatId) -> str | None:
@@ -96,11 +102,12 @@ def why_unreachable(identity: ChitchatId) -> str | None:
     address = identity.gossip_advertise_addr
     if address.endswith(":0"):
         return "port 0"
-    ip = _ip(address)
+    ip = ipaddress.ip_address(address.rpartition(":")[0].strip("[]"))
     if ip.is_unspecified:
         return "an unspecified address"
     return "a multicast address" if ip.is_multicast else None
 
 
-def _ip(address: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address:
-    return ipaddress.ip_address(address.rpartition(":")[0].strip("[]"))
+def is_loopback(address: str) -> bool:
+    """Return whether an address with a port is a loopback address."""
+    return address.startswith(("127.", "[::1]"))

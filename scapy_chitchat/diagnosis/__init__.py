@@ -12,6 +12,7 @@ from collections.abc import Iterator
 import msgspec
 
 from scapy_chitchat.cluster import Cluster, Event
+from scapy_chitchat.cluster.liveness import SECOND
 from scapy_chitchat.cluster.reachability import Reach
 from scapy_chitchat.deprecated import ProblemsInFigures
 from scapy_chitchat.diagnosis.facts import ClusterFacts, KeptEvents
@@ -71,10 +72,13 @@ class Diagnosis(ProblemsInFigures):
                 continue
             for problem in problems(ClusterFacts(now, events, cluster_reach, moved)):
                 if problem.until is None or problem.until >= self._forgotten_before:
-                    command = f"scapy-chitchat {problem.next} {self._capture}"
+                    later = (problem.since - min(each.began for each in reach.values())) // SECOND - 1
+                    since = f" --since +{later}" * (later > 0 and not problem.next.startswith("state"))
+                    command = f"scapy-chitchat {problem.next}{since} {self._capture}"
                     check = "" if problem.severity == "note" else f"Check {CHECKS.get(problem.kind, 'the logs')}."
                     added = {"cluster_id": cluster_id, "next": command, "decimals": events.decimals}
-                    yield msgspec.structs.replace(problem, check=problem.check or check, **added)
+                    severity = "warning" if problem.until and problem.severity == "problem" else problem.severity
+                    yield msgspec.structs.replace(problem, severity=severity, check=problem.check or check, **added)
 
 
 def _moved(cluster_id: str, reach: dict[str, Reach]) -> dict[str, set[str]]:

@@ -16,14 +16,8 @@ Run = tuple[str, int]
 _MOST = 1000
 """The number of replaced runs, and of nodes with a kind of event, that are remembered. The oldest are dropped first."""
 _KEPT = (
-    "restarted",
-    "same-name",
-    "address-taken",
-    "odd-address",
-    "stuck",
-    "oversized-answer",
-    "digest-near-limit",
-    "bad-cluster",
+    *("restarted", "same-name", "address-taken", "odd-address", "stuck", "oversized-answer", "digest-near-limit"),
+    *("bad-cluster", "dead"),
 )
 """The kinds of events from which problems follow."""
 _MOMENTARY = ("restarted", "bad-cluster")

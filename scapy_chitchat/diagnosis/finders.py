@@ -15,6 +15,7 @@ from msgspec import structs
 
 from scapy_chitchat.cluster import Event
 from scapy_chitchat.cluster.liveness import SECOND
+from scapy_chitchat.cluster.reachability import CRASH_LOOP
 from scapy_chitchat.diagnosis.facts import ClusterFacts, EventSeries
 from scapy_chitchat.diagnosis.links import late, lost
 from scapy_chitchat.diagnosis.missing import loners, missing, splits
@@ -40,7 +41,7 @@ def restarts(facts: ClusterFacts) -> Iterator[Problem]:
     looping = {problem.nodes[0]: problem for problem in _crash_loops(facts)}
     yield from looping.values()
     for node_id, series in facts.events.by_kind["restarted"].items():
-        if node_id in looping:
+        if node_id in looping or _has_come_back(node_id, facts):
             continue
         first = series.first
         earlier, generation_id = _number(first.earlier_generation_id), first.generation_id or 0
@@ -62,18 +63,28 @@ def restarts(facts: ClusterFacts) -> Iterator[Problem]:
 def _crash_loops(facts: ClusterFacts) -> Iterator[Problem]:
     """Yield a problem for each node with four earlier generations in the digests, unless they are far apart or old."""
     for node_id, (_, *starts) in facts.reach.generations.items():  # the first one may have run for weeks
-        if not all(starts) or goes_on(len(starts), starts[0], starts[-1], facts.now):
-            within = f", within {duration(starts[-1] - starts[0])}" if all(starts) else ""
-            yield Problem(
-                kind="restarted",
-                severity="problem" if within else "warning",
-                nodes=[node_id],
-                since=max(starts[0], facts.reach.began),
-                from_start=starts[0] < facts.reach.began,
-                text=f"{short(node_id)} is in a crash loop: it has restarted at least {len(starts)} times{within}.",
-                evidence=[f"the digests name at least {len(starts)} earlier generations"],
-                next=f"state --wide{only([node_id])}",
-            )
+        recent = starts[-CRASH_LOOP:]
+        if all(recent) and not goes_on(len(recent), recent[0], recent[-1], facts.now):
+            continue
+        for start in reversed(starts[:-CRASH_LOOP]):  # back to the last long pause
+            if all(recent) and not goes_on(len(recent), start, start, recent[0]):
+                break
+            recent.insert(0, start)
+        within = f", within {duration(recent[-1] - recent[0])}" if all(recent) else ""
+        from_start = recent[0] < facts.reach.began
+        yield Problem(
+            kind="restarted",
+            severity="problem" if within else "warning",
+            nodes=[node_id],
+            since=max(recent[0], facts.reach.began),
+            from_start=from_start,
+            text=(
+                f"{short(node_id)} is in a crash loop: it has restarted {'at least ' * from_start}{len(recent):,} "
+                f"times{within}."
+            ),
+            evidence=[f"the digests name {len(starts):,} earlier generations"],
+            next=f"{'state --wide' if from_start else 'timeline --kind restarted'}{only([node_id])}",
+        )
 
 
 def _restarted(group: Sequence[EventSeries], severity: Severity, until: int | None, why: str = "") -> Problem:
@@ -95,7 +106,7 @@ def _restarted(group: Sequence[EventSeries], severity: Severity, until: int | No
             f"{duration(series.first.time - _last_heard(series.first))} before"
             for series in group
         ],
-        next=f"timeline --kind restarted,joined{only(nodes)}",
+        next=f"timeline --kind restarted{only(nodes)}",
     )
 
 
@@ -126,7 +137,7 @@ def stuck(facts: ClusterFacts) -> Iterator[Problem]:
             until=None if lacking else series.last.time,
             text=text,
             evidence=[f"{_frame(series.first)}: others send nothing above version {sent:,}, although there is more"],
-            next=f"timeline --kind stuck,changed{only([node_id])}",
+            next=f"timeline --kind stuck{only([node_id])}",
         )
 
 
@@ -193,7 +204,7 @@ def digests(facts: ClusterFacts) -> Iterator[Problem]:
             severity="problem",
             nodes=sorted(unsent),
             since=first.time,
-            until=last.time,
+            until=last.time if last.time < facts.now - _OVER_AFTER else None,
             text=f"Answers of {names(sorted(unsent))} did not fit a datagram and were not sent.",
             evidence=[f"{_frame(first)}: the first of {sum(series.times for series in unsent.values()):,}"],
             next="timeline --kind oversized-answer",
@@ -203,16 +214,25 @@ def digests(facts: ClusterFacts) -> Iterator[Problem]:
 def same_names(facts: ClusterFacts) -> Iterator[Problem]:
     """Yield a problem for each node_id that two living nodes have."""
     for node_id, series in facts.events.by_kind["same-name"].items():
+        has_come_back = _has_come_back(node_id, facts)
+        why = " The first was silent and got a successor, but has come back." * has_come_back
         yield Problem(
             kind="same-name",
             severity="problem",
             nodes=[node_id],
             since=series.first.time,
             until=None if facts.reach.living.count(node_id) > 1 else series.last.time,
-            text=f"Two live nodes have the node_id {short(node_id)}: they are at {_addresses(series.last)}.",
+            text=f"Two live nodes have the node_id {short(node_id)}: they are at {_addresses(series.last)}.{why}",
             evidence=[f"{_frame(series.first)}: the heartbeats of both rise"],
-            next=f"timeline --kind same-name,joined{only([node_id])}",
+            check="Check whether the first one should still run." * has_come_back,
+            next=f"timeline --kind same-name{only([node_id])}",
         )
+
+
+def _has_come_back(node_id: str, facts: ClusterFacts) -> bool:
+    """Return whether a run that another had replaced lives again, so that the node has not restarted after all."""
+    both, restart = (facts.events.by_kind[kind].get(node_id) for kind in ("same-name", "restarted"))
+    return bool(both and restart and restart.times == 1 and restart.run == both.run)
 
 
 def addresses(facts: ClusterFacts) -> Iterator[Problem]:
@@ -224,8 +244,11 @@ def addresses(facts: ClusterFacts) -> Iterator[Problem]:
             nodes=[node_id],
             since=series.first.time,
             until=facts.events.replaced_at(series),
-            text=f"{short(node_id)} cannot be reached as it advertises itself: {short(series.last.why)}.",
-            evidence=[f"{_frame(series.first)}: the first digest that names it"],
+            text=(
+                f"{short(node_id)} advertises {_addresses(series.last)}, where others cannot reach it: "
+                f"{short(series.last.why)}."
+            ),
+            evidence=[f"{_frame(series.first)}: a digest with this address"],
             next=f"timeline --kind odd-address{only([node_id])}",
         )
     for stray in facts.reach.strays:
@@ -240,7 +263,7 @@ def addresses(facts: ClusterFacts) -> Iterator[Problem]:
                     "reaches it there."
                 ),
                 evidence=["it gets answers, and answers no request itself"],
-                next=f"read --from {shlex.quote(stray.node_id)}",
+                next=f"read --from {shlex.quote(stray.address)}",
             )
     if taken := sorted(facts.events.by_kind["address-taken"].values(), key=lambda series: series.first.time):
         nodes = [series.last.node_id or "" for series in taken]
@@ -259,30 +282,31 @@ def addresses(facts: ClusterFacts) -> Iterator[Problem]:
                 f"{_frame(series.first)}: {short(series.last.node_id)} sends from {_addresses(series.last)}"
                 for series in taken
             ],
-            next=f"timeline --kind address-taken,joined{only(nodes)}",
+            next="timeline --kind address-taken",
         )
 
 
 def other_clusters(facts: ClusterFacts) -> Iterator[Problem]:
     """Yield a problem for each other cluster whose nodes were asked by nodes of this cluster."""
-    by_cluster: dict[str, dict[str, EventSeries]] = {}
+    by_cluster: dict[tuple[str, bool], dict[str, EventSeries]] = {}
     own, moved = facts.reach.cluster_id, facts.moved
     for node_id, series in facts.events.by_kind["bad-cluster"].items():
         other = series.last.other_cluster
         if isinstance(other, str) and (other in moved.get(own, ()) or own in moved.get(other, ())):
             continue  # nodes have moved from one cluster to the other, which is a problem of its own
         name = f"cluster {short(other)}" if isinstance(other, str) else "another cluster"
-        by_cluster.setdefault(name, {})[node_id] = series
-    for name, asking in by_cluster.items():
+        by_cluster.setdefault((name, node_id in facts.reach.knows_nobody), {})[node_id] = series
+    for (name, is_alone), asking in by_cluster.items():
         first, last = _span(asking.values())
         nodes = sorted(asking)
+        alone = f", and know{'s' * (len(nodes) == 1)} no other node" * is_alone
         yield Problem(
             kind="other-cluster",
-            severity="warning",
+            severity="problem" if is_alone else "warning",
             nodes=nodes,
             since=first.time,
             until=last.time if last.time < facts.now - _OVER_AFTER else None,
-            text=f"{names(nodes)} of cluster {short(first.cluster_id)} sent Syns to nodes of {name}.",
+            text=f"{names(nodes)} of cluster {short(first.cluster_id)} sent Syns to nodes of {name}{alone}.",
             evidence=[f"{_frame(first)}: the first of {sum(series.times for series in asking.values()):,} refusals"],
             next=f"timeline --kind bad-cluster{only(nodes)}",
         )

@@ -8,6 +8,7 @@ problem, unless the capture shows its successor or its own announcement: a scale
 from __future__ import annotations
 
 import re
+import shlex
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TypeVar
@@ -21,9 +22,9 @@ from scapy_chitchat.cluster.reachability import Loner
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.problem import (
     OFTEN,
+    SEVERITIES,
     Problem,
     ProblemKind,
-    Severity,
     duration,
     goes_on,
     listed,
@@ -41,6 +42,8 @@ _TOGETHER_ROUNDS = 3
 _RANDOM = "[bcdfghjklmnpqrstvwxz2456789]"
 _POD = re.compile(rf"(?P<deployment>.+)-(?P<replica_set>{_RANDOM}{{6,10}})-{_RANDOM}{{5}}")
 """The name of a pod of a Deployment: the name of the Deployment, the hash of the ReplicaSet, and five characters."""
+_CUT_POD = re.compile(rf"(?=.{{63}}$)(?P<deployment>.+?)(-(?P<replica_set>{_RANDOM}{{,10}}))?{_RANDOM}{{5}}")
+"""The same if the name is long: Kubernetes cuts it to 58 characters before it adds the five."""
 _MEMBER = re.compile(r"(?P<set>.+)-(?P<number>\d+)")
 """The name of a pod of a StatefulSet. The pods with the highest numbers are removed first."""
 _STARTS_BEFORE = 45 * SECOND
@@ -49,8 +52,10 @@ _UPDATE_BEFORE = 600 * SECOND
 """The same during an update of the Deployment, when the successor has to be ready first."""
 _SIBLINGS = 10 * SECOND
 """The time within which the pods of one ReplicaSet start together. None of them is the successor of another."""
-_SLOW_START, _NOT_READY = 20 * SECOND, 60 * SECOND
-"""The times of NOT_READY that are worth a note, and that are a problem. Quickwit is ready after 2 to 5 s."""
+_SLOW_START, _SLOWER_START, _NOT_READY = 20 * SECOND, 30 * SECOND, 45 * SECOND
+"""The times of NOT_READY that are worth a note, a warning and a problem. Quickwit is ready after 2 to 5 s."""
+_STAYS_AWAY = 120 * SECOND
+"""The time after which a node that was gone before the capture counts like one that went during it."""
 _STARTS_AFTER = 600 * SECOND
 """The longest time from the end of a pod to its successor's start. Kubernetes waits five minutes for a lost machine."""
 
@@ -78,7 +83,7 @@ def _split(split: Split) -> Problem:
         from_start=split.from_start,
         text=text,
         evidence=[f"frame {split.frame}: the heartbeats of each side rise, but not in the digests of the other"],
-        next="timeline --kind split,dead,alive",
+        next="timeline --kind split",
         sides=split.sides,
     )
 
@@ -100,7 +105,7 @@ def _strangers(split: Split, facts: ClusterFacts) -> Problem:
         from_start=split.until is None,
         text=text,
         evidence=[f"frame {split.frame}: no digest named nodes of both"],
-        next="timeline --kind joined",
+        next="state" if split.until is None else f"timeline --kind alive{only(split.joined_by)}",
         sides=split.sides,
     )
 
@@ -110,7 +115,7 @@ def missing(facts: ClusterFacts) -> Iterator[Problem]:
     absences = list(facts.reach.missing)
     often = _often(absences, _TOGETHER_ROUNDS * facts.reach.interval)
     for node_id, spans in often.items():
-        yield _missing_often(node_id, spans, facts.now)
+        yield _missing_often(node_id, spans, facts)
     absences = [absence for absence in absences if absence.until is None or absence.node_id not in often]
     lasting = [absence for absence in absences if absence.until is None]
     explained = set()
@@ -119,7 +124,7 @@ def missing(facts: ClusterFacts) -> Iterator[Problem]:
             explained.update(problem.nodes)
             yield problem
     left = [absence for absence in absences if absence.until or absence.node_id not in explained]
-    not_ready = dict(facts.reach.not_ready)
+    not_ready = {name: since for name, since in facts.reach.not_ready.items() if name not in facts.reach.failed}
     for (kind, *_), group in _together(
         left, facts, lambda absence: (_kind(absence), absence.until is None, absence.lived, bool(absence.fatal))
     ):
@@ -136,12 +141,27 @@ def missing(facts: ClusterFacts) -> Iterator[Problem]:
 
 
 def _not_ready(since_by_node: dict[str, int], facts: ClusterFacts) -> Iterator[Problem]:
-    """Yield a problem for the live nodes that stay NOT_READY; before a minute, a note, or a warning if all do."""
-    nodes = sorted(name for name, since in since_by_node.items() if facts.now - since >= _NOT_READY)
-    severity: Severity = "problem"
-    if not nodes:
-        nodes = sorted(name for name, since in since_by_node.items() if facts.now - since >= _SLOW_START)
-        severity = "warning" if len(nodes) == len(facts.reach.started) else "note"
+    """Yield a problem for the live nodes whose ingester has failed, and one for those that stay NOT_READY.
+
+    For nodes that were NOT_READY before the capture, 10 s are a warning. A note is a warning if no node is ready.
+    """
+    if failed := sorted(facts.reach.failed):
+        yield Problem(
+            kind="not-ready",
+            severity="problem",
+            nodes=failed,
+            since=min(facts.reach.failed.values()),
+            from_start=min(facts.reach.failed.values()) <= facts.reach.began,
+            text=f"The ingester of {names(failed)} has failed: ingester.status is failed.",
+            evidence=["the newest version of the key ingester.status is failed"],
+            check="Check the log, and the disk of the write-ahead log.",
+            next=f"timeline --key ingester.status --key readiness{only(failed)}",
+        )
+    slower = max(facts.now - _SLOWER_START, min(facts.reach.began, facts.now - _SLOW_START // 2))
+    for severity, latest in zip(SEVERITIES, (facts.now - _NOT_READY, slower, facts.now - _SLOW_START), strict=True):
+        if nodes := sorted(name for name, since in since_by_node.items() if since <= latest):
+            severity = "warning" if severity == "note" and len(nodes) == len(facts.reach.started) else severity
+            break
     if nodes:
         since = max(since_by_node[name] for name in nodes)
         gossips = "gossips, but has" if len(nodes) == 1 else "gossip, but have"
@@ -150,6 +170,7 @@ def _not_ready(since_by_node: dict[str, int], facts: ClusterFacts) -> Iterator[P
             severity=severity,
             nodes=nodes,
             since=since,
+            from_start=since <= facts.reach.began,
             text=f"{names(nodes)} {gossips} been NOT_READY for {duration(facts.now - since)}.",
             evidence=["the newest version of the key readiness is NOT_READY"],
             next=f"timeline --key readiness{only(nodes)}",
@@ -174,7 +195,7 @@ def _often(absences: Iterable[Absence], gap: int) -> dict[str, list[Absence]]:
     return {node_id: known for node_id, known in spans.items() if len(known) >= OFTEN}
 
 
-def _missing_often(node_id: str, absences: Sequence[Absence], now: int) -> Problem:
+def _missing_often(node_id: str, absences: Sequence[Absence], facts: ClusterFacts) -> Problem:
     """Return the problem of a node that was missing several times."""
     stood_still = all(absence.stood_still for absence in absences)
     did = "stalled" if stood_still else "was not heard by the others"
@@ -185,23 +206,23 @@ def _missing_often(node_id: str, absences: Sequence[Absence], now: int) -> Probl
         severity="warning",
         nodes=[node_id],
         since=since,
-        until=None if goes_on(len(absences), since, last, now) else last,
+        until=None if goes_on(len(absences), since, last, facts.now) else last,
         text=f"{short(node_id)} {did} {len(absences):,} times, for up to {duration(longest)}.",
         evidence=[
             f"its heartbeat did not rise for {duration((absence.until or 0) - absence.since)}"
             for absence in absences[:3]
         ],
-        next=f"timeline --kind dead,alive,silent{only([node_id])}",
+        next=_command(absences, facts),
     )
 
 
 # --- nodes that are missing for a known reason ---
 
 
-def _told_to_end(absences: Iterable[Absence], _: ClusterFacts) -> Iterator[Problem]:
+def _told_to_end(absences: Iterable[Absence], facts: ClusterFacts) -> Iterator[Problem]:
     """Yield a note about the missing nodes that announced their end. That proves SIGTERM, and not why it was sent."""
     if leaving := sorted(absence for absence in absences if absence.was_told_to_end):
-        yield _note(leaving, f"{_was(leaving)} told to end", "the key ingester.status announced it")
+        yield _note(leaving, f"{_was(leaving)} told to end", "the key ingester.status announced it", facts)
 
 
 def _replaced(absences: Iterable[Absence], facts: ClusterFacts) -> Iterator[Problem]:
@@ -209,10 +230,10 @@ def _replaced(absences: Iterable[Absence], facts: ClusterFacts) -> Iterator[Prob
 
     If several pods ended together and fewer new ones started, nobody knows which were replaced. Then there is no note.
     """
-    free = sorted((started, name) for name, started in facts.reach.started.items() if started and _POD.fullmatch(name))
+    free = sorted((started, name) for name, started in facts.reach.started.items() if started and _pod(name))
     replaced: defaultdict[object, list[tuple[Absence, str]]] = defaultdict(list)
     for deployment, group in _together(
-        absences, facts, lambda absence: (pod := _POD.fullmatch(absence.node_id)) and pod["deployment"]
+        absences, facts, lambda absence: (pod := _pod(absence.node_id)) and pod["deployment"]
     ):
         taken: list[tuple[int, str]] = []
         for absence in group:
@@ -223,13 +244,17 @@ def _replaced(absences: Iterable[Absence], facts: ClusterFacts) -> Iterator[Prob
     for found in replaced.values():
         did = f"{_was(found)} replaced by {names([name for _, name in found])}"
         why = "they are pods of one Deployment, and the new ones started when the others ended"
-        yield _note([absence for absence, _ in found], did, why)
+        yield _note([absence for absence, _ in found], did, why, facts)
+
+
+def _pod(name: str) -> re.Match[str] | None:
+    return _POD.fullmatch(name) or _CUT_POD.fullmatch(name)
 
 
 def _succeeds(pod: tuple[int, str], gone: Absence) -> bool:
     """Return whether a new pod may have replaced a node that is gone. ``pod`` has the new one's start time and name."""
     (started, name), before = pod, _UPDATE_BEFORE
-    new, old = _POD.fullmatch(name), _POD.fullmatch(gone.node_id)
+    new, old = _pod(name), _pod(gone.node_id)
     if new is None or old is None or new["deployment"] != old["deployment"]:
         return False
     earliest = gone.started
@@ -257,11 +282,20 @@ def _moved(absences: Iterable[Absence], facts: ClusterFacts) -> Iterator[Problem
             )
 
 
+def _command(absences: Sequence[Absence], facts: ClusterFacts) -> str:
+    """Return the command that shows absences: the verdicts of others if there are any, or else the node's messages."""
+    first, nodes = absences[0], only(sorted({absence.node_id for absence in absences}))
+    verdicts = facts.events.by_kind["dead"].get(first.node_id)
+    if first.lived and verdicts and verdicts.last.time >= first.since:
+        return f"timeline --kind dead,silent{nodes}"
+    return f"read --from {shlex.quote(first.node_id)}" if first.until else f"state --wide{nodes}"
+
+
 def _was(nodes: Sequence[object]) -> str:
     return "was" if len(nodes) == 1 else "were"
 
 
-def _note(absences: Sequence[Absence], did: str, why: str) -> Problem:
+def _note(absences: Sequence[Absence], did: str, why: str, facts: ClusterFacts) -> Problem:
     """Return a note about nodes that are gone. Its text is their names and ``did``, and its evidence is ``why``."""
     nodes, since = [absence.node_id for absence in absences], min(absence.since for absence in absences)
     return Problem(
@@ -272,7 +306,7 @@ def _note(absences: Sequence[Absence], did: str, why: str) -> Problem:
         until=since,
         text=f"{names(nodes)} {did}.",
         evidence=[why],
-        next=f"timeline --kind joined,dead{only(nodes)}",
+        next=_command(absences, facts),
     )
 
 
@@ -315,7 +349,10 @@ def _missing(kind: ProblemKind, group: Sequence[Absence], facts: ClusterFacts) -
         f"{counted(len(facts.reach.started), 'node')} did"
     ]
     fatal = sorted({absence.fatal for absence in group} - {""})
-    is_urgent = until is None and lived and (fatal or not _may_be_scaled_down(nodes, facts))
+    pods = [(started, name) for name, started in facts.reach.started.items()]
+    may_be_replaced = all(any(_succeeds(pod, absence) for pod in pods) for absence in group)
+    is_certain = lived or (facts.now - since >= _STAYS_AWAY and not may_be_replaced)
+    is_urgent = until is None and is_certain and (fatal or not _may_be_scaled_down(nodes, facts))
     about = nodes
     if kind == "unreachable" and not fatal and _may_be_cut_off_itself(nodes, facts):
         about = list(facts.reach.speaking)
@@ -329,7 +366,7 @@ def _missing(kind: ProblemKind, group: Sequence[Absence], facts: ClusterFacts) -
         text=_describe_missing(kind, group, duration((until or facts.now) - since), facts),
         evidence=[*evidence, *fatal],
         check="Check the log for a panic: the process may still run, and needs a restart." if fatal else "",
-        next=f"timeline --kind dead,alive,silent{only(nodes)}" if lived else f"state --wide{only(nodes)}",
+        next=_command(group, facts),
     )
 
 
@@ -387,5 +424,5 @@ def loners(facts: ClusterFacts) -> Iterator[Problem]:
             since=min(loner.since for loner in found),
             text=text,
             evidence=[f"{counted(asked, 'message')} without an answer"] if seeds else ["all that it sends comes back"],
-            next=f"read --from {only(nodes).removeprefix(' --node ') or nodes[0]}",
+            next=f"read --from {shlex.quote(nodes[0])}",
         )

@@ -102,7 +102,9 @@ SENTENCES: dict[str, Callable[[Event], str]] = {
         f"has a digest of {event.bytes:,} bytes with {event.entries:,} entries; above {DIGEST_PANICS_ABOVE:,} bytes "
         "nodes can panic"
     ),
-    "odd-address": lambda event: f"cannot be reached as advertised: {printable(event.why)}",
+    "odd-address": lambda event: (
+        f"advertises {_addresses(event)}, where others cannot reach it: {printable(event.why)}"
+    ),
     "contested": lambda event: f"has two different values for version {event.version}, key {printable(event.key)}",
     "contradiction": lambda event: f"cannot be true: {printable(event.what)}",
     "split": _split,

@@ -21,6 +21,7 @@ from prometheus_client.registry import Collector
 from scapy_chitchat import __version__
 from scapy_chitchat.capture import Counters
 from scapy_chitchat.cluster import ClusterFigures, Coverage, NodeFigures
+from scapy_chitchat.cluster.lifetimes import longest_pause
 from scapy_chitchat.diagnosis import KINDS, Problem
 from scapy_chitchat.metrics.table import BUCKETS, TABLE, TROUBLES
 from scapy_chitchat.metrics.tally import EVENT_METRICS, DurationHistogram, Tally, label
@@ -58,7 +59,7 @@ def families(tally: Tally, counters: Counters, dropped: int, now: int, *, per_no
     result = [
         *_traffic(tally, counters, dropped),
         *_event_counters(tally),
-        *_cluster_gauges(clusters),
+        *_cluster_gauges(clusters, now),
         _family("chitchat_problems", _from_zero(possible_problems, problem_counts)),
         *_captured([(label_of(part.cluster_id), part) for part in tally.cluster.coverage()]),
         _family("chitchat_digest_limit_bytes", {(): MAX_DATAGRAM}),
@@ -160,14 +161,17 @@ def _captured(coverage: list[tuple[str, Coverage]]) -> Iterator[Family]:
     yield _by_cluster("chitchat_captured_ratio", shares)
 
 
-def state_of(node: NodeFigures) -> str:
-    """Return "dead" if at least half of the observers say so, or else "alive"; "unknown" if there is no observer."""
+def state_of(node: NodeFigures, lately: int = 0) -> str:
+    """Return "dead" if at least half of the observers say so, or else "alive"; "unknown" if there is no observer.
+
+    A node whose heartbeat has risen after the time ``lately`` is not dead, even if a partition hides that from most.
+    """
     if not (node.alive or node.dead):
         return "unknown"
-    return "dead" if node.dead >= node.alive else "alive"
+    return "dead" if node.dead >= node.alive and node.heard <= lately else "alive"
 
 
-def _cluster_gauges(clusters: list[tuple[str, ClusterFigures]]) -> Iterator[Family]:
+def _cluster_gauges(clusters: list[tuple[str, ClusterFigures]], now: int) -> Iterator[Family]:
     """Yield the gauges of whole clusters. ``clusters`` has each cluster with its label.
 
     If clusters share a label, their members, observers and missing versions are added up. For all other gauges, such as
@@ -177,7 +181,11 @@ def _cluster_gauges(clusters: list[tuple[str, ClusterFigures]]) -> Iterator[Fami
     for name, cluster in clusters:
         by_label[name].append(cluster)
     nodes = {name: [node for cluster in sharing for node in cluster.nodes] for name, sharing in by_label.items()}
-    states = Counter((name, state_of(node)) for name, members in nodes.items() for node in members)
+    states = Counter(
+        (name, state_of(node, now - longest_pause(round(cluster.interval * 1e9))))
+        for name, cluster in clusters
+        for node in cluster.nodes
+    )
     yield _family("chitchat_members", _from_zero(product(nodes, ("alive", "dead", "unknown")), states))
     for metric, value_of in _CLUSTER_GAUGES.items():
         yield _by_cluster(metric, {name: value_of(sharing, nodes[name]) for name, sharing in by_label.items()})

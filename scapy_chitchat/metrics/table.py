@@ -65,7 +65,12 @@ _METRICS = (
         _CLUSTER,
         "Share of the messages to these nodes that this exporter sees; below 1, some are missing.",
     ),
-    Metric("chitchat_members", "gauge", ("cluster", "state"), "Members, by what most other nodes consider them."),
+    Metric(
+        "chitchat_members",
+        "gauge",
+        ("cluster", "state"),
+        "Members, by their heartbeats and the verdicts of other nodes.",
+    ),
     Metric("chitchat_observers", "gauge", _CLUSTER, "Members that send messages past this exporter."),
     Metric("chitchat_digest_bytes", "gauge", _CLUSTER, "Size of the largest current Syn, which contains a digest."),
     Metric("chitchat_digest_limit_bytes", "gauge", (), "The largest possible message."),

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from scapy_chitchat.capture import CapturedMessage
@@ -122,6 +123,8 @@ class Tally:
         """Copies of messages, which are not counted as messages."""
         self.begun_anew = 0
         """The number of times that the engine was replaced by an empty one."""
+        self.poll: Callable[[Cluster], list[Event]] | None = None
+        """Gets the engine after each message, to tell it what a probe has learned."""
         self._last: CapturedMessage | None = None
         self._until_check = _MESSAGES_BETWEEN_CHECKS
         self._forgot = 0
@@ -136,6 +139,8 @@ class Tally:
         cluster, data = self.cluster, message.datagram.data
         unread = cluster.unread
         for event in cluster.feed(message):
+            self._count_event(event)
+        for event in self.poll(cluster) if self.poll else ():
             self._count_event(event)
         kind = type_of(data) if cluster.unread == unread else None  # message.type would decode the whole message
         traffic = self.traffic[UNREADABLE if kind is None else kind.name]

@@ -10,7 +10,7 @@ from __future__ import annotations
 import pickle
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from threading import Lock
@@ -107,6 +107,9 @@ def export_messages(work: Work, number: int) -> None:
 def export_events(work: Work, number: int) -> None:
     """Write the events in part ``number`` of the captures. The engine keeps its state from the part before."""
     store = Store(work.folder)
+    with suppress(FileNotFoundError):
+        store.read(f"{NOTES}/events-{number:06}")
+        return  # a worker died at the end of this step, and may have removed the engine that it began with
     with _ONE_AT_A_TIME, _writer(work, number, "events") as writer:
         finder: EventFinder = (
             pickle.loads(store.read(f"{NOTES}/engine-{number:06}"))

@@ -6,32 +6,52 @@ from __future__ import annotations
 import os
 import shutil
 import tempfile
-from collections.abc import Iterable
-from contextlib import suppress
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
+from errno import EIO, ENOENT
 from pathlib import Path
 from typing import Any
 
 from fsspec.core import url_to_fs
 
+from scapy_chitchat.capture.remote import cause_of
 from scapy_chitchat.export.folders import is_export_file
 from scapy_chitchat.export.tables import TABLES
 from scapy_chitchat.net.writing import whole_file
 
 
 class Store:
-    """The folder that all processes of an export share. The methods name its files by their path below the folder."""
+    """The folder that all processes of an export share. The methods name its files by their path below the folder.
+
+    Every error of the storage becomes an OSError whose ``filename`` is the URL, and whose ``strerror`` is the cause.
+    """
 
     def __init__(self, folder: str) -> None:
+        self._folder = folder
         self._files: Any
-        self._files, self._root = url_to_fs(folder)
+        with self._errors(""):
+            self._files, self._root = url_to_fs(folder)
         self._is_local = "file" in self._files.protocol
+
+    @contextmanager
+    def _errors(self, name: str) -> Iterator[None]:
+        url = f"{self._folder.rstrip('/')}/{name}".rstrip("/")
+        try:
+            yield
+        except FileNotFoundError as error:
+            cause = cause_of(error)  # some storages only repeat the path
+            raise FileNotFoundError(ENOENT, "No such file" if url.endswith(cause) else cause, url) from None
+        except Exception as error:
+            raise OSError(getattr(error, "errno", None) or EIO, cause_of(error), url) from None
 
     def _path(self, name: str) -> str:
         return f"{self._root}/{name}"
 
     def read(self, name: str) -> bytes:
         """Return the bytes of the file ``name`` in the shared folder. Raises FileNotFoundError if it does not exist."""
-        data: bytes = self._files.cat_file(self._path(name))
+        self._files.invalidate_cache()  # a listing from before says that files of other processes are missing
+        with self._errors(name):
+            data: bytes = self._files.cat_file(self._path(name))
         return data
 
     def write(self, name: str, data: bytes) -> None:
@@ -44,32 +64,36 @@ class Store:
     def put(self, path: str | os.PathLike[str], name: str) -> None:
         """Copy the file ``path`` of this machine to the shared folder as ``name``. An earlier file is replaced."""
         target = Path(self._path(name))
-        if not self._is_local:  # in a bucket, a file appears when it is complete
-            self._files.put_file(os.fspath(path), self._path(name))
-            return
-        target.parent.mkdir(parents=True, exist_ok=True)
-        with open(path, "rb") as source, whole_file(target) as file:
-            shutil.copyfileobj(source, file)
+        with self._errors(name):
+            if not self._is_local:  # in a bucket, a file appears when it is complete
+                self._files.put_file(os.fspath(path), self._path(name))
+                return
+            target.parent.mkdir(parents=True, exist_ok=True)
+            with open(path, "rb") as source, whole_file(target) as file:
+                shutil.copyfileobj(source, file)
 
     def names(self, folder: str) -> set[str]:
         """Return the names of the files in a folder below the shared one; an empty set if there is no such folder."""
         self._files.invalidate_cache()
         try:
-            paths = self._files.ls(self._path(folder), detail=False)
+            with self._errors(folder):
+                paths = self._files.ls(self._path(folder).rstrip("/"), detail=False)
         except FileNotFoundError:
             return set()
         return {str(path).rstrip("/").rpartition("/")[2] for path in paths}
 
     def clear(self, tables: Iterable[str] = TABLES) -> None:
         """Delete the files of these tables in the shared folder, including unfinished ones, and nothing else."""
+        self._files.invalidate_cache()
         for table in tables:
-            for path in self._files.glob(self._path(f"{table}/cluster=*/hour=*/*")):
-                if is_export_file(Path(path).name):
-                    self._files.rm_file(path)
+            with self._errors(table):
+                for path in self._files.glob(self._path(f"{table}/cluster=*/hour=*/*")):
+                    if is_export_file(Path(path).name):
+                        self._files.rm_file(path)
 
     def remove(self, name: str) -> None:
         """Delete a file of the shared folder, if it exists."""
-        with suppress(FileNotFoundError):
+        with suppress(FileNotFoundError), self._errors(name):
             self._files.rm_file(self._path(name))
 
     def remove_if_empty(self, folder: str) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
+from textwrap import wrap
 from typing import NamedTuple
 
 from rich.text import Text
@@ -123,16 +124,17 @@ def problems(found: Iterable[Problem], clock: Clock, names: ShortNames) -> list[
 def first_lines(lacking: str, current: Sequence[Problem], width: int, most: int, names: ShortNames) -> Text:
     """Return the text above the tables: ``lacking``, a sentence about missing traffic, and the ``current`` problems.
 
-    ``most`` limits the number of lines, and ``width`` their length. ``names``: short names for nodes with long ones.
+    ``width`` limits the length of lines, and ``most`` their number, but the worst problem is always whole. ``names``:
+    short names for nodes with long ones.
     """
-    lines = [Text(lacking, "dim")] if lacking else []
-    for problem in current:
-        lines.append(Text(f"{problem.severity:<9}{shorten(problem.text, names)}", SEVERITY_STYLES[problem.severity]))
-    if len(lines) > most:
-        left = len(lines) - most + 1
-        lines[most - 1 :] = [Text(f"{left:,} more: p shows all problems")]
-    for line in lines:
-        line.truncate(width, overflow="ellipsis")
+    lines = [Text(line, "dim") for line in wrap(lacking, width, break_on_hyphens=False)]
+    for number, problem in enumerate(current):
+        text, style = f"{problem.severity:<9}{shorten(problem.text, names)}", SEVERITY_STYLES[problem.severity]
+        more = wrap(text, max(width, 20), subsequent_indent=" " * 9, break_on_hyphens=False)
+        if number and len(lines) + len(more) + (number + 1 < len(current)) > most:
+            lines.append(Text(f"{len(current) - number:,} more: p shows all problems"))
+            break
+        lines += [Text(line, style) for line in more]
     return Text("\n").join(lines)
 
 

@@ -206,8 +206,10 @@ class Overview(TableScreen):
     def _rows_by_table(self, snapshot: Snapshot, state: ClusterState) -> Iterator[tuple[str, list[Row]]]:
         problems = _current_problems(snapshot, state)
         lacking = snapshot.lacking.get(state.cluster_id, "")
+        if all(problem.severity == "note" for problem in problems):
+            lacking = f"{lacking} {snapshot.caveats.get(state.cluster_id, '')}".strip()
         width, height = self.size
-        first_lines = rows.first_lines(lacking, problems, width, max(3, height // 6), self.short_names)
+        first_lines = rows.first_lines(lacking, problems, width, max(3, height // 4), self.short_names)
         self._above.show(first_lines)
         yield "members", rows.members(state, problems, self.short_names)
         entries = [entry for entry in snapshot.events if entry.events[0].cluster_id == state.cluster_id]

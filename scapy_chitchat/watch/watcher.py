@@ -22,6 +22,7 @@ from typing import NamedTuple
 from scapy_chitchat.capture import CapturedMessage, CaptureError, CaptureSet, Counters, Frame, notes
 from scapy_chitchat.cluster import Cluster, ClusterState, Event, Settings, Step
 from scapy_chitchat.diagnosis import Diagnosis, Problem
+from scapy_chitchat.formatting.nodes import unknown_readiness
 from scapy_chitchat.sightings import Sightings
 from scapy_chitchat.watch.log import Entry, Log
 
@@ -58,6 +59,8 @@ class Snapshot(NamedTuple):
     """Also past ones, the worst first."""
     lacking: Mapping[str | None, str] = MappingProxyType({})
     """The parts of the traffic that the capture lacks, by cluster_id."""
+    caveats: Mapping[str | None, str] = MappingProxyType({})
+    """What an all-clear leaves open, by cluster_id."""
     events: tuple[Entry, ...] = ()
     """The latest ones, the oldest first."""
     recent: tuple[CapturedMessage, ...] = ()
@@ -110,6 +113,8 @@ class Watcher:
         """Nanoseconds that a live frame may take to arrive."""
         self.news: Callable[[], str] = lambda: ""
         """Returns the latest line that the live source has for the user, such as that a link is down."""
+        self.poll: Callable[[Cluster], list[Event]] | None = None
+        """Gets the engine after each message, to tell it what a probe has learned."""
         self.can_rewind = True
         """False if the frames come from a pipe."""
         self.at_end = False
@@ -234,6 +239,8 @@ class Watcher:
         for message in messages:
             self._messages += 1
             self._add_events(self.cluster.feed(message))
+            if self.poll:
+                self._add_events(self.poll(self.cluster))
             self._recent.append(message)
 
     def _add_events(self, events: list[Event]) -> None:
@@ -309,6 +316,7 @@ class Watcher:
             states=tuple(self.cluster.at(now)),
             problems=tuple(self._diagnosis.problems(latest_time)),
             lacking={coverage.cluster_id: coverage.text for coverage in self.cluster.coverage()},
+            caveats={name: unknown_readiness([each]) for name, each in self.cluster.reach().items()},
             events=self._log.entries(),
             recent=tuple(self._recent),
             steps=tuple(self.cluster.followed()) if self._wants_steps else (),

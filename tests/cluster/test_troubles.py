@@ -42,7 +42,7 @@ def test_loopback_seen_from_another_host() -> None:
     for heartbeat in range(2, 8):
         told.syn(A, B, {A: (heartbeat, 0, 0)}, source="10.0.0.7:7280", destination="10.0.0.8:7280")
     (odd,) = told.of("odd-address")
-    assert odd.why == "a loopback address, and it speaks from 10.0.0.7:7280"
+    assert odd.why == "a loopback address; it sends from 10.0.0.7:7280"
 
 
 def test_on_one_host_a_loopback_address_can_be_reached() -> None:

@@ -53,11 +53,13 @@ def test_each_problem_has_a_command_that_shows_more() -> None:
         with redirect_stdout(io.TextIOWrapper(io.BytesIO())) as shown:
             assert run_here(arguments) == 0
         shown.flush()
-        assert shown.buffer.getvalue(), problem["next"]
+        first_line = shown.buffer.getvalue().decode().partition("\n")[0]
+        event = {"other-cluster": "bad-cluster", "paused": "dead"}.get(problem["kind"], problem["kind"])
+        assert first_line.split()[2] == event, problem["next"]
 
 
 def test_json_has_the_names_that_others_rely_on() -> None:
-    split, dead = map(json.loads, run("diagnose", "--json", SPLIT).stdout.splitlines())
+    dead, split = map(json.loads, run("diagnose", "--json", SPLIT).stdout.splitlines())
     names = {"kind", "severity", "cluster_id", "nodes", "since", "until", "text", "evidence", "next", "from_start"}
     assert dead.keys() == names | {"check"}
     assert split.keys() == names | {"check", "sides"}

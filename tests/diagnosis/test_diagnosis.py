@@ -50,8 +50,8 @@ def test_the_story_has_its_six_faults_and_no_other() -> None:
     ]
     assert found == [
         ("stuck", ["janitor-0"], 23, None),
-        ("split", ["indexer-0"], 33, 50),
         ("other-cluster", ["staging-searcher-0"], 0, None),
+        ("split", ["indexer-0"], 33, 50),
         ("paused", ["searcher-0"], 14, 30),
         ("paused", ["searcher-0"], 37, 54),
         ("restarted", ["searcher-1"], 41, 46),
@@ -59,12 +59,13 @@ def test_the_story_has_its_six_faults_and_no_other() -> None:
 
 
 def test_a_split_is_no_death_and_a_death_no_split() -> None:
-    first, (split, dead) = diagnosed(CAPTURES / "one-dead-and-a-split.pcap.xz")
+    first, (dead, split) = diagnosed(CAPTURES / "one-dead-and-a-split.pcap.xz")
     assert (dead.kind, dead.nodes, dead.until) == ("dead", ["quickwit-searcher-1"], None)
     assert (dead.since - first) / SECOND == pytest.approx(10, abs=1)
     assert dead.text.startswith("quickwit-searcher-1 (10.244.1.13:7280) has been gone for 69")
     assert (split.kind, sorted(map(len, split.sides))) == ("split", [2, 3])
     assert "was partitioned for 30.5 s" in split.text
+    assert split.severity == "warning", "it has healed"
 
 
 def test_two_living_nodes_with_one_name_are_one_problem() -> None:
@@ -119,7 +120,7 @@ def test_what_was_over_can_be_forgotten() -> None:
         diagnosis.see(event)
     end = messages[-1].datagram.nanoseconds
     diagnosis.forget(end - 12 * SECOND)
-    assert [each.kind for each in diagnosis.problems()] == ["stuck", "split", "other-cluster", "paused"]
+    assert [each.kind for each in diagnosis.problems()] == ["stuck", "other-cluster", "split", "paused"]
     diagnosis.forget(end + 1)
     assert not {"split", "other-cluster", "paused"} & {each.kind for each in diagnosis.problems()}
     assert diagnosis.problems()[0].kind == "stuck", "it lasts"

@@ -12,6 +12,8 @@ from scapy_chitchat.cluster.liveness import SECOND
 from scapy_chitchat.diagnosis import Diagnosis, Problem
 from tests.cli.test_cli import run
 from tests.cluster.telling import START, A, B, C, Telling, Who, kv
+from tests.diagnosis import CAPTURES
+from tests.diagnosis.test_diagnosis import diagnosed
 from tests.support import PCAPS
 
 METASTORE = Who(4, name="metastore-0")
@@ -80,8 +82,8 @@ def test_a_missing_node_has_its_address_and_something_to_check() -> None:
     assert problem.check.startswith("Check the process")
 
 
-@pytest.mark.parametrize(("seconds", "severities"), [(15, []), (30, ["note"]), (61, ["problem"])])
-def test_a_node_that_stays_not_ready_for_a_minute_is_a_problem(seconds: int, severities: list[str]) -> None:
+@pytest.mark.parametrize(("seconds", "severities"), [(15, []), (25, ["note"]), (35, ["warning"]), (46, ["problem"])])
+def test_a_node_that_stays_not_ready_is_a_problem(seconds: int, severities: list[str]) -> None:
     gossip = Gossip(A, B, C)
     gossip.run(3)
     gossip.set(C, "readiness", "NOT_READY")
@@ -166,3 +168,49 @@ def test_real_quickwit_gets_a_short_answer(name: str, code: int) -> None:
     assert done.returncode == code
     assert len((done.stdout + done.stderr).splitlines()) <= 20
     assert ("turned NOT_READY" in " ".join(done.stdout.split())) == (name == "metastore-killed")
+
+
+@pytest.mark.parametrize(
+    ("capture", "node", "words"),
+    [
+        ("quickwit-ingester-failed", "quickwit-indexer-1", "ingester.status is failed"),
+        ("quickwit-advertises-loopback-pod", "quickwit-searcher-1", "advertises 127.0.0.1:7282, where others cannot"),
+        ("quickwit-old-pod-comes-back", "quickwit-indexer-1", "got a successor, but has come back"),
+        ("quickwit-cluster-id-unset", "quickwit-searcher-1", "and knows no other node"),
+        ("nine-restarts", "indexer-2", "has restarted 9 times, within 64.0 s"),
+    ],
+)
+def test_real_faults_are_problems_with_true_words(capture: str, node: str, words: str) -> None:
+    _, (problem, *others) = diagnosed(CAPTURES / f"{capture}.pcap.xz")
+    assert (problem.severity, problem.nodes, problem.until) == ("problem", [node], None)
+    assert words in problem.text
+    assert {each.kind for each in others} <= {"unreachable"}
+
+
+@pytest.mark.parametrize("length", [20, 46, 47, 52, 57, 58, 60])
+def test_pods_are_recognised_whose_names_kubernetes_has_cut(length: int) -> None:
+    deployment = ("observability-prod-eu-west-1-quickwit-control-plane" + "-blue" * 2)[: length - 1] + "a"
+    old, new = (
+        Who(number, name=f"{deployment}-{replica_set}-"[:58] + pod)
+        for number, replica_set, pod in ((3, "7c6b5f4d8", "m9qzt"), (4, "59b8d7c6f4", "k2xpw"))
+    )
+    gossip = Gossip(A, B, old)
+    gossip.run(15)
+    gossip.live[-1], gossip.heartbeats[new], gossip.versions[new] = new, 1, 0
+    gossip.run(20)
+    assert gossip.found() == [("note", "removed", [old.name])]
+
+
+def test_a_node_that_was_gone_before_becomes_a_problem() -> None:
+    gossip = Gossip(A, B, others={METASTORE: 7})
+    gossip.run(60)
+    assert gossip.found() == [("warning", "unreachable", ["metastore-0"])]
+    gossip.run(65)
+    assert gossip.found() == [("problem", "unreachable", ["metastore-0"])]
+
+
+@pytest.mark.parametrize(("capture", "is_open"), [("quickwit-healthy.pcap.gz", True), ("v1-five-nodes.pcap", False)])
+def test_an_all_clear_says_if_the_readiness_is_unknown(capture: str, is_open: bool) -> None:
+    done = run("diagnose", PCAPS / capture)
+    assert "No problem found" in done.stdout
+    assert ("--probe" in done.stdout) == is_open

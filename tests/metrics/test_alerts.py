@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Each alert fires for its own fault, and stays silent for a healthy cluster, also where one host's traffic is seen."""
 
+import math
 import re
 from pathlib import Path
 
@@ -98,9 +99,9 @@ def test_a_fault_has_one_alert_wherever_it_is_seen(fired, name, way, alerts):
     assert fired(seen(name, way)) == alerts
 
 
-def ever_and_at_the_end(folder, capture):
+def ever_and_at_the_end(folder, capture, minutes=25):
     """Return which alerts fire for a capture at any time, and which at its end."""
-    stored = series(scrapes(read_messages(capture)), minutes=25)
+    stored = series(scrapes(read_messages(capture)), minutes=minutes)
     last = f"{max(map(len, stored.values())) * BETWEEN_SCRAPES // 60 - 1}m"
     found = firing(folder, stored)
     return set(found), {name for name, minutes in found.items() if last in minutes}
@@ -119,7 +120,7 @@ def test_alerts_of_faults_that_are_over_end(tmp_path):
     """A node stands still for 16 s, which are eight minutes for Prometheus."""
     lasting = {"ChitchatStuck", "ChitchatBadCluster", "ChitchatResets"}
     ever = lasting | {"ChitchatSplit", "ChitchatMemberDead"}
-    assert ever_and_at_the_end(tmp_path, PCAPS / "story.pcap.gz") == (ever, lasting)
+    assert ever_and_at_the_end(tmp_path, PCAPS / "story.pcap.gz", minutes=40) == (ever, lasting)
 
 
 @needs_promtool
@@ -136,6 +137,14 @@ def test_an_exporter_on_the_wrong_interface_is_silent(tmp_path):
     assert set(firing(tmp_path, series(nothing, minutes=10))) == {"ChitchatSilent"}
     others = series(scrapes(read_messages(PCAPS / "v1-five-nodes.pcap")), "host-2", minutes=10)
     assert set(firing(tmp_path, series(nothing, minutes=10) | others)) == set()
+
+
+@needs_promtool
+def test_an_alert_fires_when_all_exporters_are_gone(tmp_path):
+    one, other = (f'chitchat_exporter_info{{job="chitchat",instance="{name}"}}' for name in "ab")
+    gone = [1] * 4 + [math.nan] * 36
+    assert set(firing(tmp_path, {one: gone, other: gone})) == {"ChitchatExporterGone"}
+    assert set(firing(tmp_path, {one: gone, other: [1] * 40})) == set()
 
 
 class Sent(Telling):

@@ -20,7 +20,9 @@ from scapy_chitchat.metrics import tally as tallied
 from scapy_chitchat.metrics.families import families, state_of, written
 from scapy_chitchat.metrics.table import TABLE, TROUBLES
 from scapy_chitchat.metrics.tally import MOST_CLUSTERS, OTHER, ClusterLabels, Tally, label
+from tests import diagnosis
 from tests.cluster.telling import A, B, C, Said, Telling, Who
+from tests.metrics.alerts import scrapes
 from tests.support import PCAPS
 
 STORY = PCAPS / "story.pcap.gz"
@@ -211,7 +213,7 @@ def test_problems_that_last_are_counted_and_those_that_are_over_are_not() -> Non
         for each in samples(text)
         if each.name == "chitchat_problems"
     }
-    lasting = {("prod", "stuck", "problem"): 1, ("staging", "other-cluster", "warning"): 1}
+    lasting = {("prod", "stuck", "problem"): 1, ("staging", "other-cluster", "problem"): 1}
     assert {key: number for key, number in problems.items() if number} == lasting
     assert problems["prod", "split", "problem"] == 0
     assert value(text, "chitchat_node_problems", cluster="prod", node_id="janitor-0", kind="stuck") == 1
@@ -340,3 +342,11 @@ def test_an_event_that_counts_several_messages_adds_them_all() -> None:
     tally = Tally()
     tally._count_event(Event(time=1, decimals=9, frame=1, event="not-captured", cluster_id="c", count=3))
     assert tally.events["chitchat_not_captured_total", tally.labels.of("c")] == 3
+
+
+def test_running_nodes_of_a_partition_are_not_dead() -> None:
+    *_, last = scrapes(read_messages(diagnosis.CAPTURES / "split-in-two.pcap.gz"))
+    found = {(each.name, *each.labels.values()): each.value for family in last for each in family.samples}
+    ((_, cluster),) = (key for key in found if key[0] == "chitchat_observers")
+    assert found["chitchat_problems", cluster, "split", "problem"] == 1
+    assert (found["chitchat_members", cluster, "dead"], found["chitchat_members", cluster, "alive"] > 3) == (0, True)

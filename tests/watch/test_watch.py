@@ -101,11 +101,15 @@ def test_the_problems_that_last_stand_first_and_their_nodes_too() -> None:
         await stand_at(pilot, 50)
         lines = screen_text(pilot).split("\n")
         beginnings = ["The cluster is partitioned: ", "searcher-0 (", "janitor-0 has a key-value "]
-        assert [any(f"problem  {beginning}" in line for line in lines) for beginning in beginnings] == [True] * 3
+        shown = [any(f"problem  {beginning}" in line for line in lines) for beginning in beginnings]
+        assert shown == [True, True, False]
+        assert "are lost. problem " in " ".join(" ".join(lines).split()), "the first one is whole"
+        assert any("more: p shows all problems" in line for line in lines)
         assert column(pilot, "members", 0)[:4] == ["indexer-0", "searcher-0", "janitor-0", "control-plane-0"]
         assert column(pilot, "members", COLUMNS["members"].index("state"))[:4] == ["split", "dead", "stuck", ""]
         members = table(pilot, "members")
-        assert members.size.height - members.head >= len(members.shown) == 12, "all have room"
+        assert len(members.shown) == 12
+        assert members.size.height - members.head >= 10, "the problems leave room for most nodes"
         changes = [row.plain[2] for row in table(pilot, "events").shown if row.plain[3] == "changed"]
         assert len(changes) > 10
         assert all(' = "' in text[:60] for text in changes), "node, key and value are on the screen"
@@ -121,11 +125,11 @@ def test_the_problems_that_last_stand_first_and_their_nodes_too() -> None:
 
 def test_problems_without_room_are_counted() -> None:
     (problem,) = [problem for problem in story_problems() if problem.kind == "split"]
-    shown = first_lines("It lacks something.", [problem] * 5, 40, 4, {}).plain.split("\n")
-    assert shown[0] == "It lacks something."
-    assert {len(line) for line in shown[1:3]} == {40}
-    assert shown[3] == "3 more: p shows all problems"
-    assert len(first_lines("", [problem] * 4, 40, 4, {}).plain.split("\n")) == 4
+    lacking, *lines, more = first_lines("It lacks something.", [problem] * 5, 80, 4, {}).plain.split("\n")
+    assert (lacking, more) == ("It lacks something.", "4 more: p shows all problems")
+    assert " ".join(lines).split() == [problem.severity, *problem.text.split()]
+    assert max(map(len, lines)) <= 80
+    assert "more" not in first_lines("", [problem] * 2, 80, 6, {}).plain.splitlines()[-1][:7]
     assert first_lines("", [], 40, 4, {}).plain == ""
 
 

@@ -14,7 +14,7 @@ from tools.reference.markdown import code, paragraph, table
 
 FILE = Path(__file__).parents[2] / "dashboards" / "alerts.yml"
 
-_PLACEHOLDER = re.compile(r"\{\{ \$(?:labels\.)?(\w+).*?\}\}")
+_PLACEHOLDER = re.compile(r"\{\{ (?:or \S+ )?\$(?:labels\.)?(\w+).*?\}\}")
 
 
 def page() -> Iterator[str]:
