@@ -29,11 +29,11 @@ from tests.support.peers import free_port, peer_program
 ENDS = ("panic", "exit", "silence")
 """The kinds of findings after which there is no node any more; the others are about its state and costs."""
 
-LETTER, GIANT, LOWERED, TWINS, LENGTH, HIGHEST = (
+LETTER, GIANT, LOWERED, REPEATED, LENGTH, HIGHEST = (
     "a key that begins with a letter of several bytes",
     "a giant node_id",
     "a lowered SetMaxVersion",
-    "twin versions",
+    "two keys of one version",
     "the length of an item",
     "the node's own version at the maximum",
 )
@@ -44,7 +44,7 @@ PANICS = {
         "listener.rs:110": LETTER,
         "delta.rs:438": GIANT,
         "state.rs:236": LOWERED,
-        "delta.rs:462": TWINS,
+        "delta.rs:462": REPEATED,
         "serialize.rs:344": LENGTH,
         "state.rs:474": HIGHEST,
     },
@@ -52,7 +52,7 @@ PANICS = {
         "listener.rs:110": LETTER,
         "delta.rs:438": GIANT,
         "state.rs:237": LOWERED,
-        "delta.rs:462": TWINS,
+        "delta.rs:462": REPEATED,
         "serialize.rs:355": LENGTH,
         "state.rs:475": HIGHEST,
     },

@@ -121,7 +121,7 @@ def with_different(function: Callable[..., Any]) -> Any:
 
 
 class TargetLook:
-    """The base class that gives the fuzzer's ``Target`` the deprecated methods ``look`` and ``look_at``."""
+    """The base class that gives ``Target`` the deprecated methods ``look``, ``look_at`` and ``may_hear``."""
 
     def look(self: Any) -> Any:
         """Do the same as ``ask_all``. Deprecated."""
@@ -132,6 +132,11 @@ class TargetLook:
         """Do the same as ``ask_about``. Deprecated."""
         _warn("Target.look_at", "Target.ask_about")
         return self.ask_about(run)
+
+    def may_hear(self: Any, messages: Iterable[bytes]) -> Any:
+        """Do the same as ``may_send``. Deprecated."""
+        _warn("Target.may_hear", "Target.may_send")
+        return self.may_send(messages)
 
 
 def untold(members: Iterable[ToldMember]) -> tuple[str, ...]:

@@ -28,6 +28,9 @@ class SilentTarget(Target):
     def ask_about(self, run: ChitchatId) -> Any:
         return run
 
+    def may_send(self, messages: Any) -> Any:
+        return messages
+
 
 MEMBER = Member("indexer-0", "127.0.0.1:7280", key_values={"key": "value"})
 TOLD = [
@@ -50,6 +53,7 @@ TOLD = [
         (lambda: Strategy("a", "", 1, True, print, different=3).single_cases, 3, "single_cases"),
         (lambda: SilentTarget().look(), "all", "Target.ask_all"),
         (lambda: SilentTarget().look_at(MEMBER.chitchat_id), MEMBER.chitchat_id, "Target.ask_about"),
+        (lambda: SilentTarget().may_hear([b"message"]), [b"message"], "Target.may_send"),
     ],
 )
 def test_an_earlier_name_works_and_names_its_successor(

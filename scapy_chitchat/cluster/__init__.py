@@ -43,8 +43,7 @@ Theory of operation:
 5. **Who is alive** (lifetimes.py). Every digest repeats the heartbeats of all nodes. If a run's heartbeat rises in any
    digest, the run is alive. If two runs claim the same node_id or address, it belongs to the living one.
 6. **Who reaches whom** (outages.py, exchanges.py, reachability.py). A node does not hear another one if the other's
-   heartbeat stalls in its digests and rises elsewhere. And each request was answered, was lost, or that is
-   unknown.
+   heartbeat stops in its digests and rises elsewhere. And each request was answered, was lost, or that is unknown.
 
 An event that something did not happen needs a proof, because a capture rarely has all messages:
 

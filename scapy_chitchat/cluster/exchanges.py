@@ -45,7 +45,7 @@ FITS_ALWAYS = 1200
 """The bytes up to which no network drops a message for its size. IPv6 demands 1,280 with the headers."""
 _PROMPT = SECOND // 2
 """The response time up to which an answer is prompt, however far the node is."""
-STALL = 100 * MILLISECOND
+LATE_AFTER = 100 * MILLISECOND
 """The delay above which an answer is late, in addition to four times the shortest response time of its link."""
 
 
@@ -133,7 +133,7 @@ class Outcomes:
         if request.is_timed and response_time != SECOND:  # time stamps in whole seconds round a short time up to it
             if response_time < self.fastest:
                 self.fastest = max(0, response_time)
-            if response_time > STALL + 4 * self.fastest:
+            if response_time > LATE_AFTER + 4 * self.fastest:
                 self.delayed += 1
                 self.late_during = self.late_during[0] or request.time, request.time
             elif self.delayed:

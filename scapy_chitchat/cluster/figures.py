@@ -14,7 +14,7 @@ from typing import NamedTuple
 from scapy_chitchat.cluster.liveness import SECOND
 from scapy_chitchat.cluster.observer import Observer
 from scapy_chitchat.cluster.tracker import Tracker
-from scapy_chitchat.cluster.troubles import SILENT_ROUNDS
+from scapy_chitchat.cluster.troubles import ROUNDS_UNTIL_SILENT
 from scapy_chitchat.records.identity import ChitchatId
 
 _LEAST_PATIENCE = 10 * SECOND
@@ -71,7 +71,7 @@ def figures(tracker: Tracker, syn_bytes: Mapping[int, int], time: int) -> Cluste
 
 def speaking_observers(tracker: Tracker, time: int) -> list[Observer]:
     """Return the observers that are current runs and have sent a digest shortly before ``time``, in nanoseconds."""
-    patience = max(_LEAST_PATIENCE, SILENT_ROUNDS * tracker.interval)
+    patience = max(_LEAST_PATIENCE, ROUNDS_UNTIL_SILENT * tracker.interval)
     current = tracker.owners.current()
     return [
         observer

@@ -20,12 +20,12 @@ from scapy_chitchat.cluster.exchanges import LATEST
 from scapy_chitchat.cluster.inbox import Inbox
 from scapy_chitchat.cluster.liveness import SECOND
 from scapy_chitchat.cluster.replicas import Numbers, Places
-from scapy_chitchat.cluster.troubles import SILENT_ROUNDS, Emit, why_unreachable
+from scapy_chitchat.cluster.troubles import ROUNDS_UNTIL_SILENT, Emit, why_unreachable
 from scapy_chitchat.records.identity import ChitchatId
 
 _LEAST_SILENCE = 5 * SECOND
 """The time for which networks and machines may stand still without a problem, as gossip repeats everything."""
-_SILENT_ROUNDS = 10
+_ROUNDS_UNTIL_MISSING = 10
 """The rounds without a higher heartbeat after which a node is missing. A heartbeat reaches all nodes in about three."""
 _LEAST_PAUSE = 3 * SECOND
 """The shortest pause of a node that is remembered, if its heartbeat proves that it stood still."""
@@ -35,12 +35,12 @@ _MOST_ABSENCES = 1000
 
 def longest_silence(interval: int) -> int:
     """Return for how many nanoseconds a heartbeat may stand still before the node counts as missing."""
-    return max(_LEAST_SILENCE, _SILENT_ROUNDS * interval)
+    return max(_LEAST_SILENCE, _ROUNDS_UNTIL_MISSING * interval)
 
 
 def longest_pause(interval: int) -> int:
     """Return for how many nanoseconds a living node's heartbeat may stand still before the node counts as paused."""
-    return max(SILENT_ROUNDS * interval, SECOND)
+    return max(ROUNDS_UNTIL_SILENT * interval, SECOND)
 
 
 class Absence(NamedTuple):
@@ -221,7 +221,7 @@ class Owners:
         is_captured = self.resumed <= life.last_rise  # it was not the capture that stood still
         if (gap > patience and is_captured) or not life.lives_since:
             life.active_since = now
-        stood_still = gap > SILENT_ROUNDS * interval > 0 and 2 * rounds * interval < gap and life.lives_since > 0
+        stood_still = gap > ROUNDS_UNTIL_SILENT * interval > 0 and 2 * rounds * interval < gap and life.lives_since > 0
         if stood_still:
             life.stood_still = (life.last_rise, now)
             if life.is_doubted:

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from scapy_chitchat.cluster.tracker import Tracker
 
 
-_SILENT_ROUNDS = 4
+_ROUNDS_PRESUMED_READ = 4
 """The number of rounds after the last digest of an observer in which messages to it are presumed to be read."""
 
 
@@ -163,7 +163,7 @@ def view(tracker: Tracker, time: int) -> ClusterState:
 def _presume(tracker: Tracker, observer: Observer) -> PresumedReplicas:
     """Return the replicas that an observer has if it has read the messages in its inbox. Do not change the observer."""
     last = observer.last_digest_at
-    latest = last + _SILENT_ROUNDS * tracker.interval if tracker.interval else tracker.time
+    latest = last + _ROUNDS_PRESUMED_READ * tracker.interval if tracker.interval else tracker.time
     waiting = [message for message in observer.inbox.waiting if message.read_at or last <= message.time <= latest]
     if not waiting:
         return PresumedReplicas(observer, observer.replicas, observer.gaps, set())

@@ -21,7 +21,7 @@ from scapy_chitchat.cluster.peers import Peers
 from scapy_chitchat.cluster.propagation import Propagation, Rung, Step, Why
 from scapy_chitchat.cluster.replicas import EMPTY_DIGEST, Digest, Numbers
 from scapy_chitchat.cluster.settings import Settings
-from scapy_chitchat.cluster.troubles import SILENT_ROUNDS, Troubles
+from scapy_chitchat.cluster.troubles import ROUNDS_UNTIL_SILENT, Troubles
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, DeletionStatus
 
 MISSING = 0.01
@@ -472,7 +472,9 @@ class Tracker:
         if observer is None:
             return False
         inbox = observer.inbox
-        has_read_nothing = not inbox.read_captured and not inbox.read_uncaptured and observer.rounds > SILENT_ROUNDS
+        has_read_nothing = (
+            not inbox.read_captured and not inbox.read_uncaptured and observer.rounds > ROUNDS_UNTIL_SILENT
+        )
         return has_read_nothing or inbox.share >= WHOLE
 
     @property
@@ -547,7 +549,7 @@ class Tracker:
     def _proven_silence(self, run: int, now: int) -> int:
         """Return for how many nanoseconds a run has given no sign of life; 0 if nothing proves that it was silent."""
         silence = now - self.lives[run].last_rise
-        return silence if silence > SILENT_ROUNDS * self.interval > 0 and self.has_traffic_of(run) else 0
+        return silence if silence > ROUNDS_UNTIL_SILENT * self.interval > 0 and self.has_traffic_of(run) else 0
 
     @property
     def has_times(self) -> bool:

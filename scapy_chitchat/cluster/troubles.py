@@ -16,8 +16,10 @@ from scapy_chitchat.wire.protocol import DIGEST_NEAR_LIMIT
 
 _STUCK_AFTER = 3
 """The number of successive sections without an operation that show a stuck key-value. Fewer may be a coincidence."""
-SILENT_ROUNDS = 5
+ROUNDS_UNTIL_SILENT = 5
 """The number of rounds without a message after which a node counts as silent."""
+_LOOPBACK_AFTER = 5
+"""The number of successive messages from another address after which an advertised loopback address is reported."""
 
 
 Emit = Callable[..., None]
@@ -89,9 +91,9 @@ class Troubles:
                 self._from_elsewhere.pop(run, None)
             return
         count = self._from_elsewhere[run] = self._from_elsewhere.get(run, 0) + 1
-        if count <= SILENT_ROUNDS and is_loopback(advertised) and not (is_loopback(source) or is_loopback(to)):
+        if count <= _LOOPBACK_AFTER and is_loopback(advertised) and not (is_loopback(source) or is_loopback(to)):
             self.loopback.add(run)
-            if count == SILENT_ROUNDS:
+            if count == _LOOPBACK_AFTER:
                 self._emit(
                     "odd-address", run, addresses=[advertised], why=f"a loopback address; it sends from {source}"
                 )

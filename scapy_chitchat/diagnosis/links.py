@@ -15,7 +15,7 @@ from statistics import median_low
 from typing import NamedTuple
 
 from scapy_chitchat.cluster import PairCoverage
-from scapy_chitchat.cluster.exchanges import MOST_LOSSES, STALL, Loss
+from scapy_chitchat.cluster.exchanges import LATE_AFTER, MOST_LOSSES, Loss
 from scapy_chitchat.cluster.liveness import MILLISECOND, SECOND
 from scapy_chitchat.cluster.reachability import LEAST_ANSWERS, Link
 from scapy_chitchat.diagnosis.facts import ClusterFacts
@@ -25,7 +25,7 @@ from scapy_chitchat.net.text import counted
 _LEAST_LOST = 10
 """The number of lost messages that is a problem. A healthy network loses none of thousands."""
 _LEAST_SHARE = 0.1
-"""The share of lost or late messages that is a problem."""
+"""The share of lost messages that is a problem."""
 _UNSURE = 2.5
 """How many times the share of missing messages may look lost, although the messages were only not captured."""
 _LEAST_LENGTH = 8 * SECOND
@@ -34,8 +34,6 @@ _SLACK = 5 * SECOND
 """The time before and after an absence in which the absence explains losses."""
 _OVER_AFTER = 10 * SECOND
 """The time without a loss after which losses are over."""
-_STALLS_OVER_AFTER = 60 * SECOND
-"""The time without a late answer after which stalls are over. They come in bursts."""
 _NEARLY_ALL = 0.9
 """The share of losses with a common property that the property explains. A few may have another reason."""
 _ALL = 0.95
@@ -43,6 +41,12 @@ _ALL = 0.95
 _LEAST_LARGE = 4
 """The number of lost or late large requests in a row that is a problem, if all small ones are answered promptly."""
 _MTU = ": IP fragments may be dropped, or the MTU is too small."
+_LEAST_LATE, _LEAST_LATE_SHARE, _LEAST_LATE_LENGTH = 10, 0.1, 8 * SECOND
+"""The number of late answers, their share and the time from the first to the last that together are a problem."""
+_ALWAYS_LATE = 0.9
+"""The share of late answers from which a link is slow all the time, and not in bursts."""
+_LATE_OVER_AFTER = 60 * SECOND
+"""The time without a late answer after which the problem is over. It is long because they come in bursts."""
 _SLOW_RATIO = 10
 """How many times the median of all links the response time of a slow link is."""
 _SLOW_SECONDS = 0.05
@@ -340,9 +344,9 @@ def _evidence(lossy: Iterable[Link]) -> list[str]:
 
 
 def late(facts: ClusterFacts) -> Iterator[Problem]:
-    """Yield a problem for each node that stalls in bursts, then for each node or link that is always slow."""
+    """Yield a problem for each node that answers late in bursts, then for each node or link that is always slow."""
     busy = {absence.node_id for absence in facts.reach.missing} | {stray.node_id for stray in facts.reach.strays}
-    for problem in _stalls(facts, busy):
+    for problem in _late_in_bursts(facts, busy):
         busy.update(problem.nodes)
         yield problem
     pairs = [pair for pair in facts.reach.response_times if not busy & {pair.source, pair.destination}]
@@ -366,18 +370,17 @@ def late(facts: ClusterFacts) -> Iterator[Problem]:
         )
 
 
-def _stalls(facts: ClusterFacts, busy: set[str]) -> Iterator[Problem]:
-    """Yield a problem for each node or link that stalls in bursts. Skip ``busy`` nodes, which have other problems."""
+def _late_in_bursts(facts: ClusterFacts, busy: set[str]) -> Iterator[Problem]:
+    """Yield a problem for each node or link with bursts of late answers. Skip ``busy`` nodes: they have others."""
     # after a loss, an answer may be matched to the wrong request
     links = [link for link in facts.reach.links if busy.isdisjoint(link.ends) and len(link.losses) < _LEAST_LOST]
-    for nodes, group, is_to_blame in _grouped(
-        [link for link in links if _late_share([link]) > _LEAST_SHARE / 2], links
-    ):
+    suspects = [link for link in links if _late_share([link]) > _LEAST_LATE_SHARE / 2]
+    for nodes, group, is_to_blame in _grouped(suspects, links):
         share, times = _late_share(group), [time for link in group for time in link.requests.late_during]
         # if the other links are late, too, the capturing host may be busy
-        least_share = max(_LEAST_SHARE, 2 * _late_share([link for link in links if link.ends.isdisjoint(nodes)]))
-        is_often = sum(link.requests.late for link in group) >= _LEAST_LOST and least_share <= share < _NEARLY_ALL
-        if not is_often or max(times) - min(times) < _LEAST_LENGTH:
+        least = max(_LEAST_LATE_SHARE, 2 * _late_share([link for link in links if link.ends.isdisjoint(nodes)]))
+        is_often = sum(link.requests.late for link in group) >= _LEAST_LATE and least <= share < _ALWAYS_LATE
+        if not is_often or max(times) - min(times) < _LEAST_LATE_LENGTH:
             continue
         ends = {name for link in group for name in link.ends}
         cleared = {name for link in links if not link.ends <= ends for name in link.ends}
@@ -388,8 +391,8 @@ def _stalls(facts: ClusterFacts, busy: set[str]) -> Iterator[Problem]:
             severity="warning",
             nodes=accused,
             since=min(times),
-            until=max(times) if facts.now - max(times) > _STALLS_OVER_AFTER else None,
-            text=f"{place} has stalled in bursts: {share:.0%} of the answers took over {STALL // MILLISECOND} ms.",
+            until=max(times) if facts.now - max(times) > _LATE_OVER_AFTER else None,
+            text=f"{place} is slow in bursts: {share:.0%} of the answers took over {LATE_AFTER // MILLISECOND} ms.",
             evidence=[
                 f"{_way(link)}: {link.requests.late:,} of {link.requests.answered:,} answers late" for link in group
             ],

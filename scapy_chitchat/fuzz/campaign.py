@@ -215,7 +215,7 @@ class Campaign:
     def run_cases(self, cases: Iterable[Case]) -> None:
         """Send the given cases to the running target one after the other. Raises TargetDownError."""
         for case in cases:
-            if not self.target.may_hear(case.messages):
+            if not self.target.may_send(case.messages):
                 self.progress.kept_back += 1
                 continue
             self._run_batch(CaseBatch(case.strategy, case.number, (case.messages,), self.target.context))

@@ -303,7 +303,7 @@ class Target(TargetLook):
                 "node without them, or add --allow-remote"
             )
 
-    def may_hear(self, messages: Iterable[bytes]) -> bool:
+    def may_send(self, messages: Iterable[bytes]) -> bool:
         """Return True if the messages may be sent: they have no addresses of other machines, or these are allowed."""
         own_address = self.context.receiver.gossip_advertise_addr
         return self.allow_remote or not any(names_elsewhere(message, own_address) for message in messages)
@@ -370,7 +370,7 @@ class Target(TargetLook):
             times += 1
             try:
                 wait = min(pause, left)
-                data = asking.ask(self._probe_line, self.question(), wait, self._accept, hopeless=self._is_gone)
+                data = asking.ask(self._probe_line, self.question(), wait, self._accept, give_up=self._is_gone)
             except OSError:  # no program listens, or not yet
                 data = None
                 time.sleep(min(pause, left, asking.LOOK_UP))
@@ -407,7 +407,7 @@ class Target(TargetLook):
         question = asking.syn(self._version, self.context.cluster_id, digest)
         with suppress(OSError):
             for times in range(1, ANSWER_TRIES + 1):
-                answer = asking.ask(self._probe_line, question, ASK_AGAIN, self._accept, hopeless=self._is_gone)
+                answer = asking.ask(self._probe_line, question, ASK_AGAIN, self._accept, give_up=self._is_gone)
                 if answer is not None:
                     if times > 1:
                         self._renew_probe_line()

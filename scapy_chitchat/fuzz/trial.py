@@ -196,7 +196,7 @@ class Trial:
         self.target.start()
         is_stored_case = messages is self.finding.messages
         messages = readdress(messages, self.finding, self.target.context)
-        if not self.target.may_hear(messages):
+        if not self.target.may_send(messages):
             if is_stored_case and not self.last_failing:
                 raise TargetDownError("the case was not sent, because it names other machines: see --allow-remote")
             return None

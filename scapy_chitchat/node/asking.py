@@ -22,7 +22,7 @@ VERSIONS = (ProtocolVersion.V0, ProtocolVersion.V1)
 """The protocol versions to try on a node, the oldest first. A node may answer only one of them."""
 
 LOOK_UP = 0.005
-"""How often, in seconds, ``hopeless`` is called while an answer is awaited."""
+"""How often, in seconds, ``give_up`` is called while an answer is awaited."""
 
 Found = TypeVar("Found")
 """The result of ``wanted``."""
@@ -48,17 +48,17 @@ def ask(
     seconds: float,
     wanted: Callable[[bytes, Address], Found],
     *,
-    hopeless: Callable[[], bool] | None = None,
+    give_up: Callable[[], bool] | None = None,
 ) -> Found | None:
     """Send ``question`` on the socket ``line``. Return the result of ``wanted`` for the answer; None after ``seconds``.
 
-    ``wanted``: gets each datagram and its sender, and returns None if the datagram is not the answer. ``hopeless``: is
+    ``wanted``: gets each datagram and its sender, and returns None if the datagram is not the answer. ``give_up``: is
     called from time to time, and returns True to stop waiting. Raises OSError, such as ConnectionRefusedError.
     """
     send(line, question)
     deadline = time.monotonic() + seconds
-    while (left := deadline - time.monotonic()) > 0 and not (hopeless and hopeless()):
-        select.select([line], [], [], min(left, LOOK_UP) if hopeless else left)
+    while (left := deadline - time.monotonic()) > 0 and not (give_up and give_up()):
+        select.select([line], [], [], min(left, LOOK_UP) if give_up else left)
         received = line.receive()
         found = wanted(*received) if received else None
         if found is not None:

@@ -247,8 +247,8 @@ def _size(items: Sequence[Item]) -> int:
 # --- messages without findings ---
 
 
-class KnownSection:
-    """A section that was judged: its node, key sizes, and findings or not. Raises ValueError if a node refuses it."""
+class CheckedSection:
+    """A checked section: its node, key sizes and whether it has findings. Raises ValueError if nodes refuse it."""
 
     def __init__(self, data: bytes) -> None:
         self.subject = subject(data)
@@ -270,17 +270,17 @@ def _length(text: str) -> int:
     return len(text) if text.isascii() else len(text.encode("utf-8", "surrogatepass"))
 
 
-_recent_section = lru_cache(maxsize=1024)(KnownSection)
+_recent_section = lru_cache(maxsize=1024)(CheckedSection)
 
 
-def plain_sections(parts: Outline, data: bytes) -> list[KnownSection] | None:
+def plain_sections(parts: Outline, data: bytes) -> list[CheckedSection] | None:
     """Return the sections of the message ``data`` if it surely has no findings; None if it may have some.
 
     ``parts``: the message as an Outline. Raises ValueError for a message that a node refuses.
     """
     if not parts.end == len(data) <= DIGEST_NEAR_LIMIT or not (parts.digest is None or _is_sorted(parts.digest[0])):
         return None
-    sections = [_recent_section(piece) if len(piece) <= SHORT else KnownSection(piece) for piece in parts.delta]
+    sections = [_recent_section(piece) if len(piece) <= SHORT else CheckedSection(piece) for piece in parts.delta]
     if len({section.subject for section in sections}) < len(sections) or any(each.has_findings for each in sections):
         return None
     return None if unusual(parts.streams, data) else sections

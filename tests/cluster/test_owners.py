@@ -83,11 +83,11 @@ def test_a_restart_elsewhere_is_known_when_the_earlier_run_is_silent() -> None:
 
 def test_two_living_nodes_with_one_name() -> None:
     told = Telling(Settings(interval=1.0))
-    twin = Who(7, name="n1", generation=2)
+    namesake = Who(7, name="n1", generation=2)
     gossip(told, 5, A, B)
-    gossip(told, 12, A, twin, B, since=30)
+    gossip(told, 12, A, namesake, B, since=30)
     (same,) = told.of("same-name")
-    assert (same.node_id, same.addresses) == ("n1", [A.address, twin.address])
+    assert (same.node_id, same.addresses) == ("n1", [A.address, namesake.address])
     assert told.of("restarted") == []
     assert runs(told) == {("n1", 1): "current", ("n1", 2): "current", ("n2", 1): "current"}
 

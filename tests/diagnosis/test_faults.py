@@ -36,7 +36,7 @@ SAID = {
     "loss-between-sites": {"warning lossy": "26% of the messages from metastore-0 to 3 nodes"},
     "large-answers-lost": {"warning lossy": "to searcher-1 are lost (heartbeats arrive, keys do not)"},
     "large-messages-of-one-lost": {"warning lossy": "Large messages from indexer-2 to control-plane-0"},
-    "stands-still-again": {"warning slow": "searcher-1 or its network has stalled in bursts: 20%"},
+    "stands-still-again": {"warning slow": "searcher-1 or its network is slow in bursts: 20%"},
     "one-way-and-a-death": {
         "problem unreachable": "janitor-0 (10.77.0.11:7280) has been gone for 55.8 s",
         "warning lossy": "All messages from indexer-2 to searcher-1 are lost",

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Diagnose stalls, unread messages, and large messages that are lost or late, as one host captures them."""
+"""Diagnose late answers, unread messages, and large messages that are lost or late, as one host captures them."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def problems_in(path: Path) -> list[Problem]:
 @pytest.mark.parametrize(
     ("name", "node", "words"),
     [
-        ("throttled-in-bursts", "quickwit-searcher-1", "has stalled in bursts: 18% of the answers took over 100 ms."),
+        ("throttled-in-bursts", "quickwit-searcher-1", "is slow in bursts: 18% of the answers took over 100 ms."),
         ("receive-buffer-full", "ip-10-0-3-17", "to ip-10-0-3-17 arrive, but are not read."),
         ("fragments-dropped-at-receiver", "searcher-1", "to searcher-1 are lost (heartbeats arrive, keys do not)"),
     ],
@@ -62,13 +62,13 @@ def accused(*links: Link) -> list[list[str]]:
 FAST, BURSTS = [0.4] * 60, [0.4, 0.4, 250, 0.4] * 15
 
 
-def test_stalls_are_blamed_on_what_their_links_have_in_common() -> None:
+def test_late_answers_are_blamed_on_what_their_links_have_in_common() -> None:
     assert accused(link("ab", BURSTS), link("ac", FAST), link("ad", FAST)) == [["b"]]
     assert accused(link("ab", BURSTS), link("ac", BURSTS), link("ad", BURSTS)) == [["a"]]
     assert accused(link("ab", BURSTS), link("ac", FAST), link("bc", FAST)) == [["a", "b"]]
 
 
-def test_a_capturing_host_that_delays_all_links_is_no_stall() -> None:
+def test_a_capturing_host_that_delays_all_links_is_no_slow_link() -> None:
     assert accused(*(link(one + other, BURSTS) for one in "abcde" for other in "abcde" if one != other)) == []
 
 
@@ -77,7 +77,7 @@ def test_a_capturing_host_that_delays_all_links_is_no_stall() -> None:
     [[0, 1000] * 30, [0, 100] * 30, [90, 180] * 30, [0.4] * 30 + [500] * 30, [0.4, 250] * 9 + [0.4]],
     ids=["whole seconds", "tenths of seconds", "far with jitter", "a clock is set", "too few"],
 )
-def test_these_response_times_are_no_stalls(milliseconds: list[float]) -> None:
+def test_these_response_times_are_no_bursts_of_late_answers(milliseconds: list[float]) -> None:
     assert accused(link("ab", milliseconds), link("ac", FAST)) == []
 
 

@@ -157,7 +157,7 @@ def test_a_case_that_is_kept_back_is_not_called_harmless(
     tmp_path: Path, node: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     write_finding(some_finding((b"x",)), tmp_path / "one")
-    monkeypatch.setattr(Target, "may_hear", lambda *_: False)
+    monkeypatch.setattr(Target, "may_send", lambda *_: False)
     for command in ("reproduce", "minimize"):
         done = run("fuzz", command, tmp_path / "one", "--to", f"127.0.0.1:{free_port()}", "--spawn", node)
         assert (done.returncode, "was not sent" in done.stderr) == (3, True)

@@ -56,7 +56,7 @@ def lowered(messages: CaseMessages) -> bool:
     )
 
 
-def twins(messages: CaseMessages) -> bool:
+def versions_repeat(messages: CaseMessages) -> bool:
     versions = [{op.version for op in section.changes if isinstance(op, KeyValueOp)} for section in parts(messages)]
     return len(versions) == 2 and bool(versions[0] & versions[1])
 
@@ -166,7 +166,7 @@ MISLEADS: dict[str, tuple[str, Has]] = {
     ),
     "a constant generation_id: the heartbeat falls, versions have two contents": (
         "constant-generation",
-        lambda case: falls(heartbeats(case)) and len(set(map(id_of, entries(case)))) == 1 and twins(case),
+        lambda case: falls(heartbeats(case)) and len(set(map(id_of, entries(case)))) == 1 and versions_repeat(case),
     ),
     "more signs of life than the window of a failure detector holds": (
         "full-window",

@@ -110,11 +110,11 @@ def test_each_part_has_all_that_a_packet_has(part: str) -> None:
 def test_a_copy_shares_nothing(version: int) -> None:
     message = dissected(version)
     before = bytes(message)
-    twin: Any = message.copy()
-    twin.payload.digest[0].node_id = "changed"
-    twin.payload.delta.pop()
-    twin.payload.delta_blocks[0].data = b""
-    twin.version = 1 - version
+    copied: Any = message.copy()
+    copied.payload.digest[0].node_id = "changed"
+    copied.payload.delta.pop()
+    copied.payload.delta_blocks[0].data = b""
+    copied.version = 1 - version
     assert bytes(message) == before
 
 

@@ -96,7 +96,7 @@ def arguments() -> argparse.Namespace:
         prog="python -m tools.mutants", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument(
-        "--module", action="extend", nargs="+", default=[], help="modules or rooms, as records/checks or replay"
+        "--module", action="extend", nargs="+", default=[], help="modules or packages, as records/checks or replay"
     )
     parser.add_argument("--count", type=int, help="how many mutants, drawn from all; without it all of them")
     parser.add_argument("--seconds", type=float, default=float("inf"), help="after which no further one is begun")

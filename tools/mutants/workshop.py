@@ -42,7 +42,7 @@ JUDGES = {
     "export": ("tests/export",),
     "cli": ("tests/cli", "tests/diagnosis", "tests/replay/test_command.py"),
 }
-"""The rooms whose modules are mutated, and the tests that have to notice."""
+"""The packages whose modules are mutated, and the tests that have to notice."""
 
 COPIED = (
     PACKAGE,
@@ -93,9 +93,9 @@ def choose(mutant: Mutant, tests: list[Test]) -> list[Test]:
 def modules_of(prefixes: tuple[str, ...]) -> list[str]:
     """The modules to mutate, as paths below the package; with ``prefixes`` those that start with one."""
     found = []
-    for room in JUDGES:
-        for path in sorted((ROOT / PACKAGE / room).glob("*.py")):
-            module = f"{room}/{path.name}"
+    for package in JUDGES:
+        for path in sorted((ROOT / PACKAGE / package).glob("*.py")):
+            module = f"{package}/{path.name}"
             generated = f'"""{GENERATED}' in path.read_text()
             if not generated and (not prefixes or module.startswith(prefixes)):
                 found.append(module)

@@ -48,7 +48,7 @@ def corpus(
             status.update()
             return reaches(messages)
 
-        kept_back = [case for case in opened.cases if not target.may_hear(case)]
+        kept_back = [case for case in opened.cases if not target.may_send(case)]
         sendable = [case for case in opened.cases if case not in kept_back]
         minimized = minimize_corpus(sendable, reaches_with_status, seconds)
     before = len(opened.cases)

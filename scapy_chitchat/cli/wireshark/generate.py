@@ -17,7 +17,7 @@ from scapy_chitchat.wireshark.stock.dissector import Ports
 
 
 @dataclass(frozen=True)
-class Another:
+class LayerOptions:
     """The options for a dissector of another protocol than chitchat."""
 
     PANEL: ClassVar[str] = "Another protocol"
@@ -48,15 +48,15 @@ class Another:
 
 
 def generate(
-    another: Another,
+    options: LayerOptions,
     output: Annotated[str, Option("-o, --output FILE", "File to write; - for standard output.", role="output")] = "-",
     force: Force = False,
 ) -> None:
     """Write the dissector as a Lua file ``output``. ``force``: replace a file that scapy-chitchat did not write."""
     dissector = Written(lua(), Ports(), [])
-    if another.layer:
+    if options.layer:
         try:
-            dissector = dissector_of(find_layer(another.layer), another.name, another.ports())
+            dissector = dissector_of(find_layer(options.layer), options.name, options.ports())
         except NoDissectorError as error:
             raise CommandFailed(str(error)) from None
     remarks = remarks_beside(Path(output))
@@ -65,7 +65,7 @@ def generate(
         remarks = sys.stderr
     else:
         print(f"{output} {write_ours(Path(output), dissector.text, force)}", file=remarks)
-    if another.layer:
+    if options.layer:
         print("\n".join(_limits(dissector)), file=remarks, flush=True)
         try:
             print(try_in_tshark(dissector), file=remarks)

@@ -42,7 +42,7 @@ class Explorer:
         """
         draw = Draw(1, self._target.context)
         messages = [encode(ordinary_message(draw)) for _ in range(ORDINARY)]
-        self._target.send([message for message in messages if self._target.may_hear((message,))])
+        self._target.send([message for message in messages if self._target.may_send((message,))])
         self._target.failure()
         self.coverage.take_new()
         self.ordinary_lines = self.coverage.lines()
@@ -52,7 +52,7 @@ class Explorer:
     def _reaches_more(self, case: CaseMessages, start: Callable[[], None]) -> bool:
         """Return True if a case reaches new code. ``start``: restarts the target if the case makes it fail."""
         messages = readdress(case, ANY_NODE, self._target.context)
-        if not self._target.may_hear(messages):
+        if not self._target.may_send(messages):
             return False
         self._target.send(messages)
         if self._target.failure():

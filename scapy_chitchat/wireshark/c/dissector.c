@@ -53,7 +53,7 @@ static void read_message(message_t *message)
 static int dissect(tvbuff_t *tvb, packet_info *pinfo, proto_tree *tree, void *data _U_)
 {
     tvbuff_t *inside = unwrapped(tvb);
-    if (inside && !has_magic(inside) && greet_stranger(inside, pinfo, tree))
+    if (inside && !has_magic(inside) && show_older_release(inside, pinfo, tree))
         return (int)tvb_captured_length(tvb);
     if (!inside || is_foreign(inside, pinfo))
         return 0;

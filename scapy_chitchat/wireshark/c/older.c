@@ -30,8 +30,8 @@ static bool is_older(tvbuff_t *tvb)
     return utf8_error(name) == name.size;
 }
 
-/* What to do with a datagram that does not begin as a message. Gives whether it was named. */
-static bool greet_stranger(tvbuff_t *tvb, packet_info *pinfo, proto_tree *tree)
+/* Labels a datagram without the magic number if it comes from an older release of chitchat. Returns whether it does. */
+static bool show_older_release(tvbuff_t *tvb, packet_info *pinfo, proto_tree *tree)
 {
     if (!is_older(tvb))
         return false;

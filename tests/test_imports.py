@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The rooms of the package: which folder may import which, and what imports no Scapy.
+"""Which package may import which, and what imports no Scapy.
 
-Imports are read off the source, those for types alone and those inside functions too: an arrow is an arrow.
+Imports are read from the source, including those for type annotations and those inside functions.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ BELOW = {
         "net",
     },
 }
-"""Each room with the rooms that it may import from."""
+"""Each package with the packages that it may import from."""
 
 PARTS = {
     "protocol": {"net", "wire", "records", "capture", "integration", "wireshark"},
@@ -72,20 +72,20 @@ PARTS = {
 """The parts of docs/contributing.md. Besides them there are ``jobs``, which knows nothing of chitchat, and ``cli``."""
 
 FACADES = {"__init__", "__main__", "deprecated", "layers"}
-"""Modules of no room: names that users import. They may import from every room."""
+"""Modules of no package: names that users import. They may import from every package."""
 
 OF_EVERYBODY = {"__version__", "deprecated"}
-"""Names of the package itself that every room may import."""
+"""Names of scapy_chitchat itself that every package may import."""
 
 NAMES_OF_USERS = "gives or runs what users write after `from scapy_chitchat import *`, so it takes the very names"
 EXPECTED = {
     ("integration/contrib.py", ""): NAMES_OF_USERS,
 }
-"""Arrows that are not downwards, each with its reason; "" is the package itself."""
+"""Imports that break the rule, each with its reason; "" is scapy_chitchat itself."""
 
 
-def arrows(source: str, package: str) -> Iterator[tuple[str, str]]:
-    """Room and name of each import from this package in the source of a module in ``package``."""
+def imports_in(source: str, package: str) -> Iterator[tuple[str, str]]:
+    """The package and the name of each import from scapy_chitchat in the source of a module in ``package``."""
     for node in ast.walk(ast.parse(source)):
         if isinstance(node, ast.Import):
             names = [(each.name, "") for each in node.names]
@@ -103,42 +103,42 @@ def arrows(source: str, package: str) -> Iterator[tuple[str, str]]:
 
 
 def upward(path: Path, source: str) -> set[tuple[str, str]]:
-    """What a module imports that is not below its room: its path in the package, and the room or the module."""
+    """What a module imports that is not below its package: its path, and the imported package or module."""
     place = path.relative_to(PACKAGE)
     if len(place.parts) == 1:
         return set()
-    room = place.parts[0]
-    package = ".".join(("scapy_chitchat", *place.parts[:-1]))
-    allowed = BELOW[room] | {room} | OF_EVERYBODY
-    return {(place.as_posix(), target) for target, _ in arrows(source, package) if target not in allowed}
+    package = place.parts[0]
+    dotted = ".".join(("scapy_chitchat", *place.parts[:-1]))
+    allowed = BELOW[package] | {package} | OF_EVERYBODY
+    return {(place.as_posix(), target) for target, _ in imports_in(source, dotted) if target not in allowed}
 
 
 def modules() -> list[Path]:
     return sorted(PACKAGE.rglob("*.py"))
 
 
-def test_every_folder_is_a_room_of_the_table() -> None:
+def test_every_folder_is_a_package_of_the_table() -> None:
     assert {path.parent.name for path in PACKAGE.glob("*/__init__.py")} <= set(BELOW)
     assert {path.stem for path in PACKAGE.glob("*.py")} == FACADES
 
 
-def test_every_room_is_in_one_part_that_needs_the_protocol_alone() -> None:
-    assert sorted([*(room for part in PARTS.values() for room in part), "jobs", "cli"]) == sorted(BELOW)
-    for name, rooms in PARTS.items():
-        allowed = rooms | PARTS["protocol"] | (set() if name == "protocol" else {"jobs"})
-        assert set().union(*(BELOW[room] for room in rooms)) <= allowed, name
+def test_every_package_is_in_one_part_that_needs_the_protocol_alone() -> None:
+    assert sorted([*(package for part in PARTS.values() for package in part), "jobs", "cli"]) == sorted(BELOW)
+    for name, packages in PARTS.items():
+        allowed = packages | PARTS["protocol"] | (set() if name == "protocol" else {"jobs"})
+        assert set().union(*(BELOW[package] for package in packages)) <= allowed, name
 
 
 def test_the_table_has_no_circle() -> None:
     done: set[str] = set()
     while len(done) < len(BELOW):
-        free = {room for room, below in BELOW.items() if room not in done and below <= done}
+        free = {package for package, below in BELOW.items() if package not in done and below <= done}
         assert free, f"a circle among {set(BELOW) - done}"
         done |= free
 
 
-def test_no_room_imports_what_is_not_below_it() -> None:
-    found = {arrow for path in modules() for arrow in upward(path, path.read_text())}
+def test_no_package_imports_what_is_not_below_it() -> None:
+    found = {each for path in modules() for each in upward(path, path.read_text())}
     assert found == set(EXPECTED)
 
 
@@ -154,7 +154,7 @@ def test_no_room_imports_what_is_not_below_it() -> None:
         "from typing import TYPE_CHECKING\nif TYPE_CHECKING:\n    from scapy_chitchat.cli import main",
     ],
 )
-def test_an_arrow_upwards_is_seen_however_it_is_written(line: str) -> None:
+def test_an_import_upwards_is_seen_however_it_is_written(line: str) -> None:
     assert upward(PACKAGE / "records" / "codec.py", line)
     assert not upward(PACKAGE / "records" / "codec.py", "from scapy_chitchat.wire import layers\nfrom . import makers")
 
