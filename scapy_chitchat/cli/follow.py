@@ -16,7 +16,7 @@ from scapy_chitchat.cluster import Step
 from scapy_chitchat.diagnosis.views import WHY_BEHIND
 from scapy_chitchat.formatting.events import quoted
 from scapy_chitchat.formatting.moments import SECOND, Clock
-from scapy_chitchat.formatting.nodes import gaps, run_text
+from scapy_chitchat.formatting.nodes import gaps, start_text
 from scapy_chitchat.net.text import literal, matches, printable
 from scapy_chitchat.records.identity import ChitchatId
 
@@ -67,7 +67,7 @@ def print_step(step: Step, clock: Clock) -> None:
     out = console()
     status = "" if step.status == "Set" else f" ({step.status})"
     out.print(
-        f"{_with_run(step.subject)}: {printable(step.key)} = {quoted(step.value)}{status}, version {step.version}, "
+        f"{_full_name(step.subject)}: {printable(step.key)} = {quoted(step.value)}{status}, version {step.version}, "
         f"first seen at {clock.text(step.owner_time)}",
         style="bold",
         soft_wrap=True,
@@ -95,14 +95,14 @@ def print_step(step: Step, clock: Clock) -> None:
 
 
 def _observer_names(step: Step) -> list[str]:
-    """Return the node_id of each observer in ``step``, with its generation if several runs have this node_id."""
+    """Return the node_id of each observer in ``step``, with its generation if several generations have this node_id."""
     observers = [rung.observer for rung in step.rungs]
-    counts = Counter(run.node_id for run in (step.subject, *observers))
-    return [_with_run(run) if counts[run.node_id] > 1 else printable(run.node_id) for run in observers]
+    counts = Counter(generation.node_id for generation in (step.subject, *observers))
+    return [_full_name(each) if counts[each.node_id] > 1 else printable(each.node_id) for each in observers]
 
 
-def _with_run(run: ChitchatId) -> str:
-    return f"{printable(run.node_id)} (generation {run_text(run.generation_id)})"
+def _full_name(generation: ChitchatId) -> str:
+    return f"{printable(generation.node_id)} (generation {start_text(generation.generation_id)})"
 
 
 COMMAND = Command(

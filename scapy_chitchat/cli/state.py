@@ -19,7 +19,7 @@ from scapy_chitchat.cli.tables import print_lines, print_table
 from scapy_chitchat.cluster import ClusterState, Estimates, KeyValueState, NodeState, ObserverState, ReplicaState
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.formatting.moments import Clock, TimeRange
-from scapy_chitchat.formatting.nodes import EARLIER, ViewsInWords, confidence, doubts, guesses, key_count, run_text
+from scapy_chitchat.formatting.nodes import EARLIER, ViewsInWords, confidence, doubts, guesses, key_count, start_text
 from scapy_chitchat.net.text import either, matches, printable
 from scapy_chitchat.records.identity import id_of
 
@@ -132,18 +132,18 @@ def narrowed(state: ClusterState, options: StateOptions) -> ClusterState | None:
     return replace(state, nodes=nodes, observers=observers)
 
 
-_Run = TypeVar("_Run", NodeState, ReplicaState)
+_Generation = TypeVar("_Generation", NodeState, ReplicaState)
 
 
-def _selected(runs: list[_Run], options: StateOptions) -> list[_Run]:
-    """Return the runs that match ``--node`` and have keys that match ``--key``, each with only these keys."""
-    runs = [run for run in runs if matches(options.node or "*", run.node_id)]
+def _selected(generations: list[_Generation], options: StateOptions) -> list[_Generation]:
+    """Return the generations that match ``--node`` and have keys that match ``--key``, each with only these keys."""
+    generations = [generation for generation in generations if matches(options.node or "*", generation.node_id)]
     if not options.key:
-        return runs
+        return generations
     found = []
-    for run in runs:
-        if key_values := {key: value for key, value in run.key_values.items() if matches(options.key, key)}:
-            found.append(replace(run, key_values=key_values))
+    for generation in generations:
+        if key_values := {key: value for key, value in generation.key_values.items() if matches(options.key, key)}:
+            found.append(replace(generation, key_values=key_values))
     return found
 
 
@@ -174,7 +174,7 @@ class StateTables:
             self._print_differences()
         elif options.observer:
             for observer in self.part.observers:
-                name = f"{printable(observer.node_id)} (generation {run_text(observer.generation_id)})"
+                name = f"{printable(observer.node_id)} (generation {start_text(observer.generation_id)})"
                 if has_keys:
                     self._print_keys(f"Keys as seen by {name}", observer.replicas)
                 else:
@@ -186,26 +186,26 @@ class StateTables:
                 self._print_keys(f"Keys of cluster {self.cluster} at {self.time}", self.part.nodes)
         self._print_notes()
 
-    def _print_runs(self, title: str, words: list[str], numbers: list[str], rows: Iterable[dict[str, str]]) -> None:
-        """Print a table of runs. Each row is a dict from the title of a column to the cell.
+    def _print_rows(self, title: str, words: list[str], numbers: list[str], rows: Iterable[dict[str, str]]) -> None:
+        """Print a table of generations. Each row is a dict from the title of a column to the cell.
 
         ``words``: the titles of the columns with text. ``numbers``: those of the columns with numbers.
         """
         print_rows = print_table if self.options.wide else print_lines
         print_rows(self.out, title, words, numbers, [[row[name] for name in (*words, *numbers)] for row in rows])
 
-    def _run_cells(self, run: NodeState | ReplicaState) -> dict[str, str]:
+    def _generation_cells(self, generation: NodeState | ReplicaState) -> dict[str, str]:
         """Return the cells that the tables of nodes and of replicas have in common, by the title of the column."""
-        owner = self.views.nodes.get(id_of(run))
+        owner = self.views.nodes.get(id_of(generation))
         is_earlier = bool(owner and owner.run == "earlier")
-        name = printable(run.node_id)
+        name = printable(generation.node_id)
         return {
             "node": f"{name}{EARLIER}" if is_earlier and not self.options.wide else name,
-            "generation": run_text(run.generation_id, is_earlier=is_earlier),
-            "address": run.gossip_advertise_addr,
-            "heartbeat": f"{run.heartbeat:,}",
-            "last_gc_version": f"{run.last_gc_version:,}",
-            "keys": key_count(run),
+            "generation": start_text(generation.generation_id, is_earlier=is_earlier),
+            "address": generation.gossip_advertise_addr,
+            "heartbeat": f"{generation.heartbeat:,}",
+            "last_gc_version": f"{generation.last_gc_version:,}",
+            "keys": key_count(generation),
         }
 
     def _print_nodes(self) -> None:
@@ -214,13 +214,13 @@ class StateTables:
         if self.options.wide:
             words = ["node", "generation", "address", "considered alive by", "considered dead by"]
             numbers = ["versions behind", "phi", "heartbeat", "per second", "max_version", "last_gc_version", "keys"]
-        self._print_runs(title, words, numbers, map(self._node_row, self.part.nodes))
+        self._print_rows(title, words, numbers, map(self._node_row, self.part.nodes))
 
     def _node_row(self, node: NodeState) -> dict[str, str]:
         alive, dead = self.views.alive(node)
         lag, behind = self.views.lag(node)
         return {
-            **self._run_cells(node),
+            **self._generation_cells(node),
             "considered alive by": alive,
             "considered dead by": dead,
             "versions behind": f"{lag} ({behind})" if behind and self.options.wide else lag,
@@ -237,7 +237,7 @@ class StateTables:
             numbers = ["phi", "heartbeat", "heartbeats behind", "max_version", "versions behind"]
             numbers += ["last_gc_version", "keys"]
         rows = (self._replica_row(observer, replica) for replica in observer.replicas)
-        self._print_runs(title, words, numbers, rows)
+        self._print_rows(title, words, numbers, rows)
         reasons = {replica.in_digest for replica in observer.replicas if replica.presumed}
         if True in reasons:
             self.out.print("?: sent to this node, but it is not certain that it was read")
@@ -249,7 +249,7 @@ class StateTables:
         owner = self.views.nodes.get(id_of(replica))
         lag = max(0, owner.heartbeat - replica.heartbeat) if owner and owner.last_spoke is not None else None
         return {
-            **self._run_cells(replica),
+            **self._generation_cells(replica),
             "verdict": "itself" if id_of(replica) == id_of(observer) else _VERDICTS[replica.alive],
             "named": "" if replica.in_digest else "not in its digests",
             "phi": "-" if replica.phi is None else f"{replica.phi:.2f}",
@@ -258,22 +258,22 @@ class StateTables:
             "versions behind": f"{self.views.lacks(replica):,}",
         }
 
-    def _print_keys(self, title: str, runs: Sequence[NodeState | ReplicaState]) -> None:
-        key_values = [(run, key, value) for run in runs for key, value in sorted(run.key_values.items())]
+    def _print_keys(self, title: str, generations: Sequence[NodeState | ReplicaState]) -> None:
+        key_values = [(each, key, value) for each in generations for key, value in sorted(each.key_values.items())]
         if not key_values:
             self.out.print(f"{title}: none")
             return
-        rows = [[self._owner_name(run), printable(key), *self._value_cells(value)] for run, key, value in key_values]
+        rows = [[self._owner_name(each), printable(key), *self._value_cells(value)] for each, key, value in key_values]
         print_table(self.out, title, ["node", "key", "value", "status"], ["version", "since"], rows)
         if not all(value.certain for _, _, value in key_values):
             self.out.print("?: may have been replaced by a version that is not in the capture")
 
-    def _owner_name(self, run: NodeState | ReplicaState) -> str:
-        """Return the node_id of a run, with a remark if the run is an earlier one or dead."""
-        owner = self.views.nodes.get(id_of(run))
+    def _owner_name(self, generation: NodeState | ReplicaState) -> str:
+        """Return the node_id of a generation, with a remark if the generation is an earlier one or dead."""
+        owner = self.views.nodes.get(id_of(generation))
         if owner and owner.run == "earlier":
-            return f"{printable(run.node_id)}{EARLIER}"
-        return f"{printable(run.node_id)}{' (dead)' if owner and self.views.is_dead(owner) else ''}"
+            return f"{printable(generation.node_id)}{EARLIER}"
+        return f"{printable(generation.node_id)}{' (dead)' if owner and self.views.is_dead(owner) else ''}"
 
     def _value_cells(self, value: KeyValueState) -> list[str]:
         text = printable(value.value)
@@ -296,9 +296,9 @@ class StateTables:
                 ]
                 rows.append([*words, f"{replica.max_version:,}", row["versions behind"], row["phi"]])
         for node in () if self.options.observer else self.part.nodes:
-            name, run, version = printable(node.node_id), run_text(node.generation_id), f"{node.max_version:,}"
+            name, generation, version = printable(node.node_id), start_text(node.generation_id), f"{node.max_version:,}"
             for observer in self.views.without(node):
-                rows.append([name, run, printable(observer.node_id), "does not know it", "-", version, "-"])
+                rows.append([name, generation, printable(observer.node_id), "does not know it", "-", version, "-"])
         if not rows:
             self.out.print(f"All observers of cluster {self.cluster} agree at {self.time}.")
             return

@@ -208,7 +208,7 @@ class _LinePrinter(_EventPrinter):
 
 
 def _source(event: Event) -> tuple[object, ...]:
-    """Return a key that is equal for events that follow from the same message and are about the same run."""
+    """Return a key that is equal for events that follow from the same message and are about the same generation."""
     return event.frame, event.time, event.cluster_id, event.node_id, event.generation_id
 
 

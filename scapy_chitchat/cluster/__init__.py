@@ -11,9 +11,9 @@
 The words of the engine, in the order in which they build on each other:
 
 - *tracker*: follows one cluster. The class ``Cluster`` has all clusters of a capture.
-- *run*: a node from its start to its end, named by one ChitchatId. In the code, each run is a small number. A *life*
-  (lifetimes.py) is what is known about it.
-- *subject*: a run that others keep a copy of; *replica*: the copy; *observer*: the run that keeps the copy.
+- *generation*: a node from its start to its end, named by one ChitchatId. In the code, it is a small number. A
+  *life* (lifetimes.py) is what is known about it. ``Cluster.runs`` and ``NodeState.run`` call it a "run".
+- *subject*: a generation that others keep a copy of; *replica*: the copy; *observer*: the generation that keeps it.
 - *digest*: the part of a Syn or SynAck that states the numbers of all replicas of its sender: heartbeat,
   last_gc_version and max_version.
 - *section*: the part of a delta, in a SynAck or Ack, that has the key-values of one subject above a version.
@@ -40,8 +40,8 @@ Theory of operation:
    sections add to the histories (history.py).
 4. **Who considers whom alive** (liveness.py): each observer's failure detector is calculated from the heartbeats that
    the observer has read. An observer that sends nothing any more judges nobody.
-5. **Who is alive** (lifetimes.py). Every digest repeats the heartbeats of all nodes. If a run's heartbeat rises in any
-   digest, the run is alive. If two runs claim the same node_id or address, it belongs to the living one.
+5. **Who is alive** (lifetimes.py). Every digest repeats the heartbeats of all nodes. A generation is alive if its
+   heartbeat rises in any digest. If two claim the same node_id or address, it belongs to the live one.
 6. **Who reaches whom** (outages.py, exchanges.py, reachability.py). A node does not hear another one if the other's
    heartbeat stops in its digests and rises elsewhere. And each request was answered, was lost, or that is unknown.
 
@@ -51,8 +51,8 @@ An event that something did not happen needs a proof, because a capture rarely h
 - ``not-read``: the capture has all that the receiver reads, and its heartbeat rose by less than what reached it.
 - ``silent``: the capture has the node's traffic, and no node knows a higher heartbeat. Or the next heartbeat is too low
   for the time that has passed.
-- ``restarted``: the new run speaks from the address of the earlier one, or the earlier one's heartbeat has stopped.
-- ``same-name``: the heartbeats of both runs rise for several rounds.
+- ``restarted``: the new generation speaks from the address of the earlier one, or that one's heartbeat has stopped.
+- ``same-name``: the heartbeats of both generations rise for several rounds.
 - ``contradiction``: no order of delayed datagrams explains it.
 
 Point 2 shows whether the capture has all that a node reads: ``Inbox.share`` and ``Inbox.is_whole``. coverage.py says in
@@ -65,7 +65,7 @@ Limits:
 - If the capture lacks a node's traffic, a node that stands still looks like one that is cut off.
 - A node that restarts with the same generation_id within ten seconds looks like late datagrams for a second.
 - No message has the settings of the failure detector. They are estimated (estimates.py), or those of the crate.
-- Two nodes with the same ChitchatId, including generation_id and address, are one run here.
+- Two nodes with the same ChitchatId, including generation_id and address, are one generation here.
 """
 
 from scapy_chitchat.cluster.coverage import Coverage, PairCoverage

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Read messages into what the engine works with: runs as small numbers, digests as columns, deltas as sections.
+"""Read messages into what the engine works with: generations as small numbers, digests as columns, deltas as sections.
 
-Nodes repeat themselves: the same runs stand in every digest, and the same sections go round the whole cluster. Each is
-read once, and found again by its bytes.
+Nodes repeat themselves: the same generations are in every digest, and the same sections go round the whole cluster.
+Each is read once, and found again by its bytes.
 """
 
 from __future__ import annotations
@@ -72,25 +72,25 @@ _MOST_LAYOUTS = 1024
 
 
 class Roster(dict[tuple[str, int, str], int]):
-    """The number of each run in a capture, by its ChitchatId. All clusters of the capture use the same numbers."""
+    """The number of each generation in a capture, by its ChitchatId. All its clusters use the same numbers."""
 
     def __init__(self) -> None:
         super().__init__()
         self.ids: list[ChitchatId] = []
-        """The ChitchatId of each run, by its number."""
+        """The ChitchatId of each generation, by its number."""
         self.by_address: dict[str, list[int]] = {}
-        """The runs that advertise an address."""
+        """The generations that advertise an address."""
         self._layouts: dict[object, tuple[Places, tuple[int, ...] | None]] = {}
-        """For the names in a digest: the places of the runs, and which entries count if a run has several."""
+        """For the names in a digest: the places of the generations, and which entries count if one has several."""
         self._places: dict[tuple[int, ...], Places] = {}
-        """The one object with the places of these runs, so that equal orders are found by identity."""
+        """The one object with the places of these generations, so that equal orders are found by identity."""
         self._sections = Sections(self)
 
     def __missing__(self, identity: tuple[str, int, str]) -> int:
-        run = self[identity] = len(self.ids)
+        generation = self[identity] = len(self.ids)
         self.ids.append(ChitchatId(*identity))
-        self.by_address.setdefault(self.ids[run].gossip_advertise_addr, []).append(run)
-        return run
+        self.by_address.setdefault(self.ids[generation].gossip_advertise_addr, []).append(generation)
+        return generation
 
     def read(self, message: CapturedMessage) -> MessageContents | None:
         """Return the contents of a message; None if no node can read the message."""
@@ -111,7 +111,7 @@ class Roster(dict[tuple[str, int, str], int]):
         return MessageContents(outlined.type, outlined.cluster_id or "", digest, sections)
 
     def digest(self, outlined: DigestOutline) -> Digest:
-        """Return a digest as columns of numbers. If a run has several entries, the last one counts.
+        """Return a digest as columns of numbers. If a generation has several entries, the last one counts.
 
         ``outlined`` is a pair: the ChitchatIds of the entries, and a flat tuple with four values for each entry. These
         are the bytes of the ChitchatId, heartbeat, last_gc_version and max_version.
@@ -127,14 +127,14 @@ class Roster(dict[tuple[str, int, str], int]):
         layout, _ = outlined
         if len(self._layouts) >= _MOST_LAYOUTS:
             self.forget_layouts()
-        runs = tuple(map(self.__getitem__, layout.heads))
-        last = {run: place for place, run in enumerate(runs)}
+        generations = tuple(map(self.__getitem__, layout.heads))
+        last = {generation: place for place, generation in enumerate(generations)}
         places = self._places.setdefault(tuple(last), dict(zip(last, count())))
-        entry = self._layouts[layout] = places, None if len(last) == len(runs) else tuple(last.values())
+        entry = self._layouts[layout] = places, None if len(last) == len(generations) else tuple(last.values())
         return entry
 
     def forget_layouts(self) -> None:
-        """Empty the cache of digest layouts (runs and their order). Call this after runs were forgotten."""
+        """Empty the cache of digest layouts (generations and their order). Call this after some were forgotten."""
         self._layouts.clear()
         self._places.clear()
 
@@ -174,5 +174,5 @@ class Sections(dict[bytes, tuple[int, ReadSection]]):
         """Return pairs of subject and section for the sections of a delta. Raises ValueError if a node refuses it."""
         found = tuple(map(self.__getitem__, delta))
         if len(found) > 1 and len(dict(found)) < len(found):
-            raise ValueError("a run has two sections")
+            raise ValueError("a generation has two sections")
         return found

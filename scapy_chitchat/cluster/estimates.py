@@ -66,11 +66,11 @@ class InitialInterval:
     ) -> bool:
         """Learn ``initial_interval`` from the peers of an observer's last round. Return whether they showed anything.
 
-        ``ids`` has the ChitchatId of each run.
+        ``ids`` has the ChitchatId of each generation.
         """
         if not observer.started_in_capture:
             return False
-        addresses = {ids[subject].gossip_advertise_addr for subject in observer.replicas if subject != observer.run}
+        addresses = {ids[each].gossip_advertise_addr for each in observer.replicas if each != observer.generation}
         if len(addresses) > _ALL_CHOSEN:
             return False
         has_learned = False
@@ -78,7 +78,7 @@ class InitialInterval:
         for subject, window in observer.windows.items():
             if not window.alive or not window.count:
                 continue
-            pair = observer.run, subject
+            pair = observer.generation, subject
             low, high = self._bounds.get(pair, (0, 0))
             if ids[subject].gossip_advertise_addr in observer.round_peers:
                 self._bounds[pair] = (high, initial_interval_above(window, now, detector_settings))
@@ -89,9 +89,9 @@ class InitialInterval:
                 has_learned = True
         return has_learned
 
-    def forget(self, runs: set[int]) -> None:
-        """Forget what is known about runs that are gone from the cluster. The estimated ``initial_interval`` stays."""
-        self._bounds = {pair: bounds for pair, bounds in self._bounds.items() if runs.isdisjoint(pair)}
+    def forget(self, generations: set[int]) -> None:
+        """Forget the generations that are gone from the cluster. The estimated ``initial_interval`` stays."""
+        self._bounds = {pair: bounds for pair, bounds in self._bounds.items() if generations.isdisjoint(pair)}
 
     @property
     def guess(self) -> int | None:

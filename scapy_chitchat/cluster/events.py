@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Define the events of a cluster: one event is one line of ``timeline --json``.
 
-All events have a time, a frame, a kind, a cluster, an observer and the run that they are about. Each kind adds its own
-fields, which have the names and meanings of the JSON. A field that a kind does not have is UNSET, and not in the JSON.
+All events have a time, a frame, a kind, a cluster, an observer and the generation that they are about. Each kind adds
+its own fields, which have the names and meanings of the JSON. Other fields are UNSET, and not in the JSON.
 """
 
 from __future__ import annotations
@@ -110,7 +110,7 @@ class Event(Result, frozen=True, kw_only=True, gc=False):
     event: Kind
     cluster_id: str | None
     observer: ChitchatId | None = None
-    """The run that noticed the event; None if it is about the subject itself."""
+    """The generation that noticed the event; None if it is about the subject itself."""
     node_id: str | None = None
     generation_id: int | None = None
     earlier_generation_id: int | UnsetType = UNSET

@@ -57,7 +57,7 @@ class Loss(NamedTuple):
     version: int
     """The version of the protocol."""
     receiver: int
-    """The run that should have answered."""
+    """The generation that should have answered."""
     answered: int
     """The number of requests of this pair that had been answered before."""
     returned: int

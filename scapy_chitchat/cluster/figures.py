@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Count the members and verdicts of a cluster quickly, for metrics and live views: without keys or copies of replicas.
 
-Only what holds now counts. An observer counts while it speaks. A member is the current run of a node_id that one of
-these observers names in its digest. Verdicts are those of each observer's last round that is over. What a silent node
-knew about the others says nothing about the cluster now. ``figures`` sums up by node, ``glances`` has every pair.
+Only what holds now counts. An observer counts while it speaks. A member is the current generation of a node_id that one
+of these observers names in its digest. Verdicts are those of each observer's last round that is over. What a silent
+node knew about the others says nothing about the cluster now. ``figures`` sums up by node, ``glances`` has every pair.
 """
 
 from __future__ import annotations
@@ -56,53 +56,53 @@ class ClusterFigures(NamedTuple):
 
 
 def figures(tracker: Tracker, syn_bytes: Mapping[int, int], time: int) -> ClusterFigures:
-    """Return the figures of a cluster at ``time``. ``syn_bytes`` has the size of each run's last Syn."""
+    """Return the figures of a cluster at ``time``. ``syn_bytes`` has the size of each generation's last Syn."""
     speaking = speaking_observers(tracker, time)
-    members = sorted(runs_named_by(speaking) & tracker.owners.current())
+    members = sorted(generations_named_by(speaking) & tracker.owners.current())
     return ClusterFigures(
         cluster_id=tracker.cluster_id,
         observers=len(speaking),
-        digest_bytes=max((syn_bytes.get(observer.run, 0) for observer in speaking), default=0),
+        digest_bytes=max((syn_bytes.get(observer.generation, 0) for observer in speaking), default=0),
         predicted=tracker.predicted,
         interval=tracker.interval / SECOND,
-        nodes=[node_figures(tracker, run, speaking, time) for run in members],
+        nodes=[node_figures(tracker, generation, speaking, time) for generation in members],
     )
 
 
 def speaking_observers(tracker: Tracker, time: int) -> list[Observer]:
-    """Return the observers that are current runs and have sent a digest shortly before ``time``, in nanoseconds."""
+    """Return the observers that are current generations and sent a digest shortly before ``time``, in nanoseconds."""
     patience = max(_LEAST_PATIENCE, ROUNDS_UNTIL_SILENT * tracker.interval)
     current = tracker.owners.current()
     return [
         observer
         for observer in tracker.observers.values()
-        if observer.has_stated and time - observer.last_digest_at <= patience and observer.run in current
+        if observer.has_stated and time - observer.last_digest_at <= patience and observer.generation in current
     ]
 
 
-def runs_named_by(observers: Iterable[Observer]) -> set[int]:
-    """Return the runs that the last digests of these observers name."""
+def generations_named_by(observers: Iterable[Observer]) -> set[int]:
+    """Return the generations that the last digests of these observers name."""
     digests = [observer.last_digest for observer in observers]
     places = {id(digest.places): digest.places for digest in digests}  # mostly one object
     return set().union(*places.values())
 
 
-def node_figures(tracker: Tracker, run: int, speaking: Collection[Observer], time: int) -> NodeFigures:
-    """Return what other nodes know about a run at ``time``. ``speaking`` are the observers that still send digests."""
-    versions = [observer.replicas.max_version_of(run) for observer in speaking]
-    newest = max([tracker.lives[run].claimed_version, *versions])
-    windows = [observer.windows.get(run) for observer in speaking if observer.run != run]
+def node_figures(tracker: Tracker, generation: int, speaking: Collection[Observer], time: int) -> NodeFigures:
+    """Return what other nodes know about a generation at ``time``. ``speaking`` observers still send digests."""
+    versions = [observer.replicas.max_version_of(generation) for observer in speaking]
+    newest = max([tracker.lives[generation].claimed_version, *versions])
+    windows = [observer.windows.get(generation) for observer in speaking if observer.generation != generation]
     judged = [window for window in windows if window is not None and window.alive is not None]
     alive = sum(window.alive is True for window in judged)
     phis = [phi for window in judged if (phi := window.phi(time, tracker.detector)) is not None]
     return NodeFigures(
-        node_id=tracker.ids[run].node_id,
+        node_id=tracker.ids[generation].node_id,
         alive=alive,
         dead=len(judged) - alive,
         behind=newest - min(versions, default=newest),
         behind_in_all=sum(newest - version for version in versions),
         phi=max(phis, default=None),
-        heard=tracker.lives[run].last_rise,
+        heard=tracker.lives[generation].last_rise,
     )
 
 
@@ -117,7 +117,7 @@ class Judged(NamedTuple):
 
 
 class Glance(NamedTuple):
-    """The verdicts of one observer about all other runs."""
+    """The verdicts of one observer about all other generations."""
 
     observer: ChitchatId
     judged: list[Judged]
@@ -128,11 +128,11 @@ def glances(tracker: Tracker, time: int) -> list[Glance]:
     ids, detector = tracker.ids, tracker.detector
     return [
         Glance(
-            ids[observer.run],
+            ids[observer.generation],
             [
                 Judged(ids[subject], window.alive, None if window.alive is None else window.phi(time, detector))
                 for subject, window in observer.windows.items()
-                if subject != observer.run and subject not in observer.dropped
+                if subject != observer.generation and subject not in observer.dropped
             ],
         )
         for observer in speaking_observers(tracker, time)

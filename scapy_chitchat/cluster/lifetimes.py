@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Follow the lives of runs: whether they live, what they state of themselves, and who has a node_id or an address now.
+"""Follow the lives of generations: whether they live, what they state, and who has a node_id or an address now.
 
-A run's own heartbeat, max_version and last_gc_version never fall, and no other node has higher ones. All digests in the
-capture repeat the run's heartbeat. If the heartbeat rises in any of them, the run is alive. If it hardly rises for
-long, the node stood still.
+A generation's own heartbeat, max_version and last_gc_version never fall, and no other node has higher ones. All digests
+in the capture repeat its heartbeat. If that rises in any of them, the generation is alive. If it hardly rises for long,
+the node stood still.
 
-Two runs may claim the same node_id or address. The run whose heartbeat rises has it. If both heartbeats rise, there are
-two living nodes.
+Two generations may claim the same node_id or address. The one whose heartbeat rises has it. If both heartbeats rise,
+there are two living nodes.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ class Absence(NamedTuple):
 
 @dataclass(slots=True, eq=False)
 class Life:
-    """The signs of life of a run, and what is known about its identity."""
+    """The signs of life of a generation, and what is known about its identity."""
 
     first_seen: int
     last_seen: int
@@ -77,11 +77,11 @@ class Life:
     active_since: int
     """The time since which the heartbeat has risen without a pause of several rounds."""
     last_spoke: int | None = None
-    """The time of the last digest from the run itself."""
+    """The time of the last digest from the generation itself."""
     last_frame: int | None = None
     """The frame of that digest."""
     inbox: Inbox | None = None
-    """The inbox at the address from which the run spoke last."""
+    """The inbox at the address from which the generation spoke last."""
     heartbeat: int = 0
     """The highest heartbeat that any node has stated."""
     lives_since: int = 0
@@ -89,119 +89,119 @@ class Life:
     stood_still: tuple[int, int] = (0, 0)
     """The beginning and the end of the last pause that the heartbeat proves."""
     first_statement: tuple[int, int] | None = None
-    """The time and the heartbeat of the run's first digest since its last start."""
+    """The time and the heartbeat of the generation's first digest since its last start."""
     low_statement: tuple[int, int] | None = None
     """The time and the heartbeat of a digest with a lower heartbeat than before, while its reason is open."""
     starts: int = 1
-    """How often the run has started. It is more than once if a node keeps its generation_id."""
+    """How often the generation has started. It is more than once if a node keeps its generation_id."""
 
     replaced_at: int = 0
-    """The time at which another run had taken its node_id; 0 if none has."""
+    """The time at which another generation had taken its node_id; 0 if none has."""
     rivals: list[int] = field(default_factory=list)
-    """The runs with the same node_id or address, while it is open who has it."""
+    """The generations with the same node_id or address, while it is open who has it."""
 
     version_since: int = 0
-    """The time at which the run first stated its present max_version."""
+    """The time at which the generation first stated its present max_version."""
     claimed_version: int = 0
-    """The highest max_version that other nodes have stated for the run."""
+    """The highest max_version that other nodes have stated for the generation."""
     claimed_frame: int | None = None
     claimed_at: int = 0
     is_claim_reported: bool = False
-    """Whether an event has reported that others claim a higher max_version than the run has."""
+    """Whether an event has reported that others claim a higher max_version than the generation has."""
 
     is_doubted: bool = False
-    """Whether others consider the run dead, and only its next heartbeat can prove that it was silent."""
+    """Whether others consider the generation dead, and only its next heartbeat can prove that it was silent."""
     reported_silence: int = 0
     """The beginning of the last silence that an event has reported."""
 
     def speak(self, now: int, frame: int | None) -> None:
-        """Record that the run itself has sent a digest, in the frame with the number ``frame``."""
+        """Record that the generation itself has sent a digest, in the frame with the number ``frame``."""
         self.last_spoke = self.last_seen = now
         self.last_frame = frame
 
 
 class Owners:
-    """The runs of one cluster, and which of them has each node_id and each address now."""
+    """The generations of one cluster, and which of them has each node_id and each address now."""
 
     def __init__(self, ids: list[ChitchatId], emit: Emit) -> None:
         self._ids = ids
         self._emit = emit
         self.lives: dict[int, Life] = {}
         self._owner_of: dict[str, int] = {}
-        """The run that has a node_id, or an address. Addresses begin with a space here."""
+        """The generation that has a node_id, or an address. Addresses begin with a space here."""
         self._last_named: Places | None = None
-        """The runs that the last digest named."""
+        """The generations that the last digest named."""
         self._active: set[int] = set()
-        """All runs whose heartbeat rose recently, and maybe some others."""
+        """All generations whose heartbeat rose recently, and maybe some others."""
         self.absences: deque[tuple[int, Absence]] = deque(maxlen=_MOST_ABSENCES)
-        """The runs that were missing and came back."""
+        """The generations that were missing and came back."""
         self.resumed = 0
         """The time at which digests came again after the capture had none for some rounds."""
 
-    def add_runs(self, named: Places, now: int) -> None:
-        """Add the runs that no digest has named before. ``named`` are all runs of the last digest."""
+    def add_generations(self, named: Places, now: int) -> None:
+        """Add the generations that no digest has named before. ``named`` are all generations of the last digest."""
         if named is self._last_named or named.keys() <= self.lives.keys():
             self._last_named = named
             return
         self._last_named = named
-        for run in [run for run in named if run not in self.lives]:
-            self.lives[run] = Life(now, now, now, now)
-            self._emit("joined", run)
-            for name in self._names_of(run):
-                self._owner_of.setdefault(name, run)
-            if why := why_unreachable(self._ids[run]):
-                self._emit("odd-address", run, addresses=[self._ids[run].gossip_advertise_addr], why=why)
+        for generation in [generation for generation in named if generation not in self.lives]:
+            self.lives[generation] = Life(now, now, now, now)
+            self._emit("joined", generation)
+            for name in self._names_of(generation):
+                self._owner_of.setdefault(name, generation)
+            if why := why_unreachable(self._ids[generation]):
+                self._emit("odd-address", generation, addresses=[self._ids[generation].gossip_advertise_addr], why=why)
 
-    def _names_of(self, run: int) -> tuple[str, str]:
-        """Return the two names that only one living run may have, such as ``("node-1", " 10.0.0.1:7280")``.
+    def _names_of(self, generation: int) -> tuple[str, str]:
+        """Return the two names that only one living generation may have, such as ``("node-1", " 10.0.0.1:7280")``.
 
         The space distinguishes an address from a node_id.
         """
-        node_id, _, address = self._ids[run]
+        node_id, _, address = self._ids[generation]
         return node_id, f" {address}"
 
-    def forget(self, runs: set[int]) -> None:
-        """Forget runs that are gone from the cluster, and which node_ids and addresses they had."""
+    def forget(self, generations: set[int]) -> None:
+        """Forget generations that are gone from the cluster, and which node_ids and addresses they had."""
         self._last_named = None
-        for run in runs:
-            del self.lives[run]
-        self._owner_of = {name: run for name, run in self._owner_of.items() if run not in runs}
+        for generation in generations:
+            del self.lives[generation]
+        self._owner_of = {name: each for name, each in self._owner_of.items() if each not in generations}
 
-    def runs_at_work(self, since: int) -> Iterator[tuple[int, Life]]:
-        """Yield the runs whose heartbeat has risen since this time, each with its ``Life``. Leave out replaced runs.
+    def generations_at_work(self, since: int) -> Iterator[tuple[int, Life]]:
+        """Yield each generation whose heartbeat has risen since this time, with its ``Life``, unless it was replaced.
 
-        ``since`` must be at least a second ago: a run that was left out stays out until its next heartbeat.
+        ``since`` must be at least a second ago: a generation that was left out stays out until its next heartbeat.
         """
-        for run in list(self._active):
-            life = self.lives.get(run)
+        for generation in list(self._active):
+            life = self.lives.get(generation)
             if life is None or life.last_rise < since:
-                self._active.discard(run)  # the next heartbeat adds it again
+                self._active.discard(generation)  # the next heartbeat adds it again
             elif not life.replaced_at:
-                yield run, life
+                yield generation, life
 
     def current(self) -> set[int]:
-        """Return the current runs: for each node_id the runs that live, or else the youngest run."""
-        runs_of: defaultdict[str, list[int]] = defaultdict(list)
-        for run in self.lives:
-            runs_of[self._ids[run].node_id].append(run)
+        """Return the current generations: for each node_id those that live, or else the youngest."""
+        by_name: defaultdict[str, list[int]] = defaultdict(list)
+        for generation in self.lives:
+            by_name[self._ids[generation].node_id].append(generation)
         found: set[int] = set()
-        for runs in runs_of.values():
-            living = [run for run in runs if self.lives[run].lives_since and not self.lives[run].replaced_at]
-            found.update(living or [max(reversed(runs), key=lambda run: self._ids[run].generation_id)])
+        for generations in by_name.values():
+            living = [each for each in generations if self.lives[each].lives_since and not self.lives[each].replaced_at]
+            found.update(living or [max(reversed(generations), key=lambda each: self._ids[each].generation_id)])
         return found
 
     # --- signs of life ---
 
-    def take_own_heartbeat(self, run: int, heartbeat: int, inbox: Inbox, now: int, interval: int) -> None:
-        """Record the heartbeat that a run states of itself. ``inbox`` has the messages to the run."""
-        life = self.lives[run]
+    def take_own_heartbeat(self, generation: int, heartbeat: int, inbox: Inbox, now: int, interval: int) -> None:
+        """Record the heartbeat that a generation states of itself. ``inbox`` has the messages to the generation."""
+        life = self.lives[generation]
         life.inbox = inbox
         if heartbeat <= life.heartbeat:
             return
         if life.lives_since and now - life.last_rise < SECOND and not (life.replaced_at or life.rivals):
             life.heartbeat, life.last_rise = heartbeat, now  # as nearly always
         else:
-            self._raise_heartbeat(run, life, heartbeat, now, interval, is_own=True)
+            self._raise_heartbeat(generation, life, heartbeat, now, interval, is_own=True)
 
     def take_claim(self, subject: int, stated: Numbers, frame: int | None, now: int, interval: int) -> None:
         """Record the numbers that another node has ``stated`` for a subject, in the frame with the number ``frame``."""
@@ -215,8 +215,10 @@ class Owners:
             else:
                 life.heartbeat = heartbeat
 
-    def _raise_heartbeat(self, run: int, life: Life, heartbeat: int, now: int, interval: int, *, is_own: bool) -> None:
-        """Record a heartbeat above all earlier ones, which proves that the run lives. ``is_own``: the run states it."""
+    def _raise_heartbeat(
+        self, generation: int, life: Life, heartbeat: int, now: int, interval: int, *, is_own: bool
+    ) -> None:
+        """Record a new highest heartbeat, which proves that the generation lives. ``is_own``: it is the sender."""
         gap, rounds, patience = now - life.last_rise, heartbeat - life.heartbeat, longest_pause(interval)
         is_captured = self.resumed <= life.last_rise  # it was not the capture that stood still
         if (gap > patience and is_captured) or not life.lives_since:
@@ -225,25 +227,26 @@ class Owners:
         if stood_still:
             life.stood_still = (life.last_rise, now)
             if life.is_doubted:
-                self._emit_silence(run, "subject", life.last_rise, now)
+                self._emit_silence(generation, "subject", life.last_rise, now)
         is_long = gap >= longest_silence(interval) and interval and is_captured
         if is_long or (stood_still and gap >= _LEAST_PAUSE):
-            absence = Absence(self._ids[run].node_id, life.last_rise, now, stood_still, lived=life.lives_since > 0)
-            self.absences.append((run, absence))
+            node_id = self._ids[generation].node_id
+            absence = Absence(node_id, life.last_rise, now, stood_still, lived=life.lives_since > 0)
+            self.absences.append((generation, absence))
         life.is_doubted = False
-        self._active.add(run)
+        self._active.add(generation)
         life.heartbeat, life.last_rise = heartbeat, now
         if life.replaced_at and not is_own and now - life.replaced_at < patience:
             return
         if life.replaced_at or not life.lives_since:
             life.lives_since, life.replaced_at = now, 0
-            for name in self._names_of(run):
-                other = self._owner_of.setdefault(name, run)
-                if other != run and other not in life.rivals:
+            for name in self._names_of(generation):
+                other = self._owner_of.setdefault(name, generation)
+                if other != generation and other not in life.rivals:
                     life.rivals.append(other)
-                    self.lives[other].rivals.append(run)
+                    self.lives[other].rivals.append(generation)
         if life.rivals:
-            self._settle_rivalry(run, life, now, patience, is_own=is_own)
+            self._settle_rivalry(generation, life, now, patience, is_own=is_own)
 
     def report_silence(self, subject: int, silence: int, observer: int, pause: int, now: int) -> None:
         """Report a silence of the observer or the subject that explains why the observer considers the subject dead.
@@ -258,67 +261,68 @@ class Owners:
         else:
             self.lives[subject].is_doubted = True
 
-    def _emit_silence(self, run: int, who: str, since: int, now: int) -> None:
-        if self.lives[run].reported_silence != since:
-            self.lives[run].reported_silence = since
-            self._emit("silent", run, seconds=(now - since) / SECOND, silent=who)
+    def _emit_silence(self, generation: int, who: str, since: int, now: int) -> None:
+        if self.lives[generation].reported_silence != since:
+            self.lives[generation].reported_silence = since
+            self._emit("silent", generation, seconds=(now - since) / SECOND, silent=who)
 
-    # --- two runs with one node_id or address ---
+    # --- two generations with one node_id or address ---
 
-    def _settle_rivalry(self, run: int, life: Life, now: int, patience: int, *, is_own: bool) -> None:
-        """Decide which of several runs with the same node_id or address has it now, if heartbeats prove it.
+    def _settle_rivalry(self, generation: int, life: Life, now: int, patience: int, *, is_own: bool) -> None:
+        """Decide which of several generations with the same node_id or address has it now, if heartbeats prove it.
 
-        ``run`` has just proved that it lives. Another run is gone if its heartbeat has not risen for ``patience``
-        nanoseconds, or if ``run`` itself (``is_own``) speaks from its address.
+        ``generation`` has just proved that it lives. Another generation is gone if its heartbeat has not risen for
+        ``patience`` nanoseconds, or if ``generation`` itself (``is_own``) speaks from its address.
         """
         for other in list(life.rivals):
             rival = self.lives.get(other)
             if rival is not None:
                 if (is_own and rival.inbox is life.inbox) or now - max(rival.last_rise, self.resumed) > patience:
-                    self._replace(other, rival, run, life, now)
+                    self._replace(other, rival, generation, life, now)
                 elif min(life.last_rise, rival.last_rise) - max(life.lives_since, rival.lives_since) > patience:
-                    self._report_both(*((run, other) if life.first_seen >= rival.first_seen else (other, run)))
+                    is_later = life.first_seen >= rival.first_seen
+                    self._report_both(*((generation, other) if is_later else (other, generation)))
                 else:
                     continue
-                if run in rival.rivals:
-                    rival.rivals.remove(run)
+                if generation in rival.rivals:
+                    rival.rivals.remove(generation)
             life.rivals.remove(other)
 
-    def _replace(self, gone: int, gone_life: Life, run: int, life: Life, now: int) -> None:
-        """Give a living run the node_id or address of a run that is gone. Report this if the living run is younger."""
-        for name in self._names_of(run):
+    def _replace(self, gone: int, gone_life: Life, generation: int, life: Life, now: int) -> None:
+        """Give a live generation the node_id or address of one that is gone. Report this if the live one is younger."""
+        for name in self._names_of(generation):
             if self._owner_of.get(name) == gone:
-                self._owner_of[name] = run
-        before, after = self._ids[gone], self._ids[run]
+                self._owner_of[name] = generation
+        before, after = self._ids[gone], self._ids[generation]
         is_younger = life.first_seen > gone_life.first_seen
         if before.node_id == after.node_id:
             gone_life.replaced_at = now
             if is_younger:
                 silence = (now - gone_life.last_rise) / SECOND
-                self._emit("restarted", run, earlier_generation_id=before.generation_id, seconds=silence)
+                self._emit("restarted", generation, earlier_generation_id=before.generation_id, seconds=silence)
         elif is_younger:
-            self._emit("address-taken", run, earlier_node_id=before.node_id, addresses=[after.gossip_advertise_addr])
+            addresses = [after.gossip_advertise_addr]
+            self._emit("address-taken", generation, earlier_node_id=before.node_id, addresses=addresses)
 
-    def _report_both(self, run: int, earlier: int) -> None:
-        """Report that two living runs have the same node_id or address: ``run``, and the ``earlier`` one."""
-        one, two = self._ids[run], self._ids[earlier]
+    def _report_both(self, generation: int, earlier: int) -> None:
+        """Report that ``generation`` and an ``earlier`` one both live, and have the same node_id or address."""
+        one, two = self._ids[generation], self._ids[earlier]
         if one.node_id == two.node_id:
             addresses = [two.gossip_advertise_addr, one.gossip_advertise_addr]
-            self._emit("same-name", run, earlier_generation_id=two.generation_id, addresses=addresses)
+            self._emit("same-name", generation, earlier_generation_id=two.generation_id, addresses=addresses)
         else:
-            self._emit(
-                "odd-address", run, addresses=[one.gossip_advertise_addr], why=f"{two.node_id} advertises it, too"
-            )
+            why = f"{two.node_id} advertises it, too"
+            self._emit("odd-address", generation, addresses=[one.gossip_advertise_addr], why=why)
 
-    # --- the numbers that a run states of itself ---
+    # --- the numbers that a generation states of itself ---
 
-    def has_restarted(self, run: int, heartbeat: int, heartbeat_before: int, stated_at: int, now: int) -> bool:
-        """Return whether a run that states a lower heartbeat than before has restarted. Otherwise its message is late.
+    def has_restarted(self, generation: int, heartbeat: int, heartbeat_before: int, stated_at: int, now: int) -> bool:
+        """Return whether a generation whose heartbeat fell has restarted. Otherwise its message is late.
 
         It has restarted if the message would be more than ten seconds late, or if the heartbeat goes on rising from the
         lower one. ``stated_at`` is the time of ``heartbeat_before``.
         """
-        life = self.lives[run]
+        life = self.lives[generation]
         since, first = life.first_statement or (now, heartbeat_before)
         rise = heartbeat_before - first
         delay = now - since
@@ -334,19 +338,20 @@ class Owners:
         life.low_statement = None
         life.heartbeat, life.last_rise = heartbeat, now
         silence = (now - stated_at) / SECOND
-        self._emit("restarted", run, earlier_generation_id=self._ids[run].generation_id, seconds=silence)
+        self._emit("restarted", generation, earlier_generation_id=self._ids[generation].generation_id, seconds=silence)
         return True
 
-    def check_own_numbers(self, run: int, before: Numbers | None, stated: Numbers, now: int) -> None:
-        """Report contradictions: a run's numbers fell from ``before`` to ``stated``, or other nodes had higher ones."""
-        life = self.lives[run]
+    def check_own_numbers(self, generation: int, before: Numbers | None, stated: Numbers, now: int) -> None:
+        """Report contradictions: a generation's numbers fell from ``before`` to ``stated``, or others were higher."""
+        life = self.lives[generation]
         life.low_statement = None
         heartbeat, *versions = stated
         heartbeat_before, *versions_before = before or stated
         if heartbeat > heartbeat_before:  # the Syns of a round have the same heartbeat, and may be out of order
             for name, old, new in zip(("last_gc_version", "max_version"), versions_before, versions, strict=True):
                 if new < old:
-                    self._emit("contradiction", run, what=f"its {name} was {old} (frame {life.last_frame}), now {new}")
+                    what = f"its {name} was {old} (frame {life.last_frame}), now {new}"
+                    self._emit("contradiction", generation, what=what)
         _, _, version = stated
         if life.claimed_version <= version:
             life.is_claim_reported = False
@@ -355,4 +360,4 @@ class Owners:
         if is_certain and not life.is_claim_reported:
             life.is_claim_reported = True
             claim = f"another node had its version {life.claimed_version} (frame {life.claimed_frame})"
-            self._emit("contradiction", run, what=f"{claim}, itself is at {version}")
+            self._emit("contradiction", generation, what=f"{claim}, itself is at {version}")

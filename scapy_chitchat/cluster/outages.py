@@ -81,30 +81,30 @@ class Outages:
         split = self.current
         if not split and not any(entry.nodes for entry in unheard.values()):
             return
-        groups = _merged({run} | self._heard_by(run, active, unheard) for run in unheard)
+        groups = _merged({generation} | self._heard_by(generation, active, unheard) for generation in unheard)
         if split:
             self._continue_split(split, groups, active, now)
         elif len(groups) > 1:
             self._begin_split(groups, unheard)
 
     def forget(self) -> None:
-        """Forget the present split if fewer than two of its sides are left, because runs were forgotten."""
+        """Forget the present split if fewer than two of its sides are left, because generations were forgotten."""
         split, tracker = self.current, self._tracker
-        known = {tracker.ids[run].node_id for run in tracker.lives}
+        known = {tracker.ids[generation].node_id for generation in tracker.lives}
         if split and sum(not known.isdisjoint(side) for side in split.sides) < 2:
             self.splits.pop()
 
     def _active_nodes(self, now: int) -> dict[int, int]:
-        """Return the runs whose heartbeat rises, each with the time at which all other nodes have noticed that.
+        """Return the generations whose heartbeat rises, each with the time at which all other nodes have noticed that.
 
-        This is three rounds after the run's start or last pause, and may be in the future. A node that knows no other
-        one is left out, because it is on no side of a split.
+        This is three rounds after the generation's start or last pause, and may be in the future. A node that knows no
+        other one is left out, because it is on no side of a split.
         """
         interval, observers = self._tracker.interval, self._tracker.observers
         return {
-            run: life.active_since + _SPREAD_ROUNDS * interval
-            for run, life in self._tracker.owners.runs_at_work(now - longest_pause(interval))
-            if run not in observers or len(observers[run].last_digest) != 1
+            generation: life.active_since + _SPREAD_ROUNDS * interval
+            for generation, life in self._tracker.owners.generations_at_work(now - longest_pause(interval))
+            if generation not in observers or len(observers[generation].last_digest) != 1
         }
 
     def _unheard(self, active: dict[int, int]) -> dict[int, Unheard]:
@@ -112,8 +112,8 @@ class Outages:
         tracker = self._tracker
         silence, lives = longest_silence(tracker.interval), tracker.lives
         found: dict[int, Unheard] = {}
-        for run, known_since in active.items():
-            observer = tracker.observers.get(run)
+        for generation, known_since in active.items():
+            observer = tracker.observers.get(generation)
             if observer is None:
                 continue
             time, silent = observer.silent_subjects(silence)
@@ -124,30 +124,32 @@ class Outages:
                 other
                 for other in (*silent, *(active.keys() - digest.keys()))
                 if active.get(other, time + 1) <= time
-                and other != run
+                and other != generation
                 and (other not in digest or lives[other].heartbeat > digest.heartbeat_of(other))
             }
-            found[run] = Unheard(time, nodes)
+            found[generation] = Unheard(time, nodes)
         return found
 
-    def _heard_by(self, run: int, active: dict[int, int], unheard: dict[int, Unheard]) -> set[int]:
-        """Return the active nodes that a run hears and that hear the run."""
-        since, nodes = unheard[run]
+    def _heard_by(self, generation: int, active: dict[int, int], unheard: dict[int, Unheard]) -> set[int]:
+        """Return the active nodes that a generation hears and that hear it."""
+        since, nodes = unheard[generation]
         return {
             other
             for other, known_since in active.items()
-            if known_since <= since and other not in nodes and (other not in unheard or run not in unheard[other].nodes)
+            if known_since <= since
+            and other not in nodes
+            and (other not in unheard or generation not in unheard[other].nodes)
         }
 
     def _begin_split(self, groups: list[set[int]], unheard: dict[int, Unheard]) -> None:
         """Remember and report a split between groups of nodes, unless messages between them are answered after all."""
         tracker, observers = self._tracker, self._tracker.observers
-        side_of = {run: number for number, group in enumerate(groups) for run in group}
+        side_of = {generation: number for number, group in enumerate(groups) for generation in group}
         last_rises: dict[int, int] = {}
-        for run, (_, others) in unheard.items():
+        for generation, (_, others) in unheard.items():
             for other in others:
-                if other in observers[run].last_digest and side_of.get(other) != side_of[run]:
-                    time = observers[run].last_rise_of(other)
+                if other in observers[generation].last_digest and side_of.get(other) != side_of[generation]:
+                    time = observers[generation].last_rise_of(other)
                     last_rises[other] = min(time, last_rises.get(other, time))
         # the last heartbeat of a node on the other side arrived there at about the time of the split
         since = max(last_rises.values(), default=0) // 1000 * 1000  # an estimate: JSON has microseconds
@@ -175,7 +177,7 @@ class Outages:
         if any(sum(not set(side).isdisjoint(earlier) for earlier in split.sides) > 1 for side in sides):
             split.until = now
             if split.are_strangers:
-                active_names = {self._tracker.ids[run].node_id for run in active}
+                active_names = {self._tracker.ids[generation].node_id for generation in active}
                 split.joined_by = sorted(active_names.difference(*split.sides))
             else:
                 self._emit(split)
@@ -197,13 +199,13 @@ def _lost_from(groups: list[set[int]], unheard: dict[int, Unheard]) -> int | Non
     hears = []
     for near, far in ((one, other), (other, one)):
         known = near & unheard.keys()
-        hears.append(bool(known) and all(far.isdisjoint(unheard[run].nodes) for run in known))
+        hears.append(bool(known) and all(far.isdisjoint(unheard[generation].nodes) for generation in known))
     return None if hears[0] == hears[1] else hears.index(True)
 
 
 def _sides(groups: Iterable[Collection[int]], tracker: Tracker) -> list[list[str]]:
     """Return the node_ids of each group, the largest group first."""
-    sides = [sorted({tracker.ids[run].node_id for run in group}) for group in groups]
+    sides = [sorted({tracker.ids[generation].node_id for generation in group}) for group in groups]
     return sorted(sides, key=lambda side: (-len(side), side))
 
 

@@ -1,10 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Identify the senders of messages: from the address of a packet to the run that speaks there, and to its cluster.
+"""Identify the senders of messages: from a packet's address to the generation that sends there, and its cluster.
 
 The sender of a digest is the entry with the packet's source address. If several entries have the address, it is the one
-whose heartbeat rises: a restarted node has the address of its earlier run, and gossips with itself. Behind address
-translation, no entry has the address. Then it is the only entry whose heartbeat rises with each digest from there, and
-that speaks nowhere else. A digest with one entry is the first one of a node.
+whose heartbeat rises: a restarted node has the address of its earlier generation, and gossips with itself. Behind
+address translation, no entry has the address. Then it is the only entry whose heartbeat rises with each digest from
+there, and that speaks nowhere else. A digest with one entry is the first one of a node.
 """
 
 from __future__ import annotations
@@ -32,19 +32,19 @@ _MOST_PAIRS = 100_000
 
 @dataclass(slots=True, eq=False)
 class Peer:
-    """An address that messages come from or go to, with the run that speaks there."""
+    """An address that messages come from or go to, with the generation that speaks there."""
 
     address: str
     network: str
-    run: int | None = None
-    """The run that speaks here now; None if it is unknown."""
+    generation: int | None = None
+    """The generation that speaks here now; None if it is unknown."""
     last_numbers: Numbers = (0, 0, 0)
-    """The numbers that the run stated of itself last."""
+    """The numbers that the generation stated of itself last."""
     cluster_id: str | None = None
     inbox: Inbox = field(default_factory=Inbox)
-    """The messages to this address. They may have come before the run that reads them was known."""
+    """The messages to this address. They may have come before the generation that reads them was known."""
     candidates: dict[int, int] | None = None
-    """The runs that may speak here, each with its last heartbeat, if the address does not decide."""
+    """The generations that may speak here, each with its last heartbeat, if the address does not decide."""
     last_data: bytes = b""
     """The bytes of the last Syn from here."""
     last_syn: MessageContents | None = None
@@ -56,16 +56,16 @@ class Peer:
 
 
 class Peers:
-    """All addresses of a capture, with the runs that speak there and the messages between them."""
+    """All addresses of a capture, with the generations that speak there and the messages between them."""
 
     def __init__(self, roster: Roster) -> None:
         self._ids = roster.ids
-        self._runs_advertising = roster.by_address
+        self._advertising = roster.by_address
         self._by_address: dict[tuple[str, int, str], Peer] = {}
         self._advertised: dict[tuple[str, str], int] = {}
-        """The last run that spoke, by the address that it advertises and its network."""
+        """The last generation that spoke, by the address that it advertises and its network."""
         self._peer_of: dict[int, Peer] = {}
-        """The address from which a run speaks."""
+        """The address from which a generation speaks."""
         self._pairs: dict[tuple[Peer, Peer], Pair] = {}
 
     def __len__(self) -> int:
@@ -88,65 +88,66 @@ class Peers:
         A node behind address translation gets messages at one address, and sends from another. ``destination`` may be
         either. The pair has the address from which the node sends.
         """
-        if destination.run is None:
-            run = self._advertised.get((destination.address, destination.network))
-            destination = destination if run is None else self._peer_of[run]
+        if destination.generation is None:
+            generation = self._advertised.get((destination.address, destination.network))
+            destination = destination if generation is None else self._peer_of[generation]
         pair = self._pairs.get((source, destination))
         if pair is None:
             if len(self._pairs) >= _MOST_PAIRS:
                 self._pairs.clear()
             pair = Pair(source, destination)
-            # a restarted node gossips with its earlier run, which had its address
+            # a restarted node gossips with its earlier generation, which had its address
             back = pair if source is destination else Pair(destination, source)
             pair.back, back.back = back, pair
             self._pairs[source, destination], self._pairs[destination, source] = pair, back
         return pair
 
     def pairs(self) -> Iterator[tuple[int, int, Pair]]:
-        """Yield the sending run, the receiving run and their ``Pair``. Messages of a run to itself are left out."""
+        """Yield the sending and the receiving generation with their ``Pair``, unless both are the same."""
         for (source, destination), pair in self._pairs.items():
-            sender, receiver = self.run_at(source), self.run_at(destination)
+            sender, receiver = self.generation_at(source), self.generation_at(destination)
             if (pair.messages or pair.missing) and sender is not None and receiver is not None and sender != receiver:
                 yield sender, receiver, pair
 
     def all_pairs(self) -> Iterator[tuple[int, int | None, Pair]]:
-        """Yield the sending run, the receiving run (None: unknown) and their ``Pair``, also from a run to itself."""
+        """Yield the sending and the receiving generation (None: unknown) with their ``Pair``, even if they are one."""
         for (source, destination), pair in self._pairs.items():
-            if pair.messages and source.run is not None:
-                yield source.run, self.run_at(destination), pair
+            if pair.messages and source.generation is not None:
+                yield source.generation, self.generation_at(destination), pair
 
-    def reaches_itself(self, run: int) -> bool:
-        """Return whether the capture has messages of a run to itself."""
-        peer = self._peer_of.get(run)
+    def reaches_itself(self, generation: int) -> bool:
+        """Return whether the capture has messages of a generation to itself."""
+        peer = self._peer_of.get(generation)
         return peer is not None and (peer, peer) in self._pairs
 
-    def address_of(self, run: int) -> str:
-        """Return the address from which a run sends."""
-        return self._peer_of[run].address if run in self._peer_of else self._ids[run].gossip_advertise_addr
+    def address_of(self, generation: int) -> str:
+        """Return the address from which a generation sends."""
+        peer = self._peer_of.get(generation)
+        return peer.address if peer else self._ids[generation].gossip_advertise_addr
 
-    def run_at(self, peer: Peer) -> int | None:
-        """Return the run that speaks at an address, or else the youngest run that advertises the address."""
-        if peer.run is not None:
-            return peer.run
-        advertising = self._runs_advertising.get(peer.address, ())
-        return max(advertising, key=lambda run: self._ids[run].generation_id, default=None)
+    def generation_at(self, peer: Peer) -> int | None:
+        """Return the generation that speaks at an address, or else the youngest one that advertises it."""
+        if peer.generation is not None:
+            return peer.generation
+        advertising = self._advertising.get(peer.address, ())
+        return max(advertising, key=lambda each: self._ids[each].generation_id, default=None)
 
     # --- the sender of a digest ---
 
     def identify(self, pair: Pair, digest: Digest) -> int | None:
-        """Return the run that sends this digest in a pair; None if it is unknown, or a probe with heartbeat 0."""
-        peer, known = pair.source, pair.source.run
+        """Return the generation that sends this digest in a pair; None if unknown, or a probe with heartbeat 0."""
+        peer, known = pair.source, pair.source.generation
         if pair.back is pair and is_loopback(peer.address):
-            others = (self._ids[run].gossip_advertise_addr for run in digest.places)
+            others = (self._ids[generation].gossip_advertise_addr for generation in digest.places)
             if not all(map(is_loopback, others)):
                 return None  # each node of several hosts reaches itself there, whoever advertises the address
         if known is not None and known in digest.places and self._ids[known].gossip_advertise_addr != peer.address:
             return known
-        advertising, places = self._runs_advertising.get(peer.address, ()), digest.places
+        advertising, places = self._advertising.get(peer.address, ()), digest.places
         if len(advertising) <= len(places):
-            found = [run for run in advertising if run in places]
-        else:  # thousands of runs had this address
-            found = sorted(run for run in places if self._ids[run].gossip_advertise_addr == peer.address)
+            found = [generation for generation in advertising if generation in places]
+        else:  # thousands of generations had this address
+            found = sorted(each for each in places if self._ids[each].gossip_advertise_addr == peer.address)
         sender: int | None
         if len(found) == 1:
             (sender,) = found
@@ -160,57 +161,57 @@ class Peers:
         if sender is None or not digest.heartbeat_of(sender):
             return None
         if known != sender:
-            peer.run, peer.candidates = sender, None
+            peer.generation, peer.candidates = sender, None
             self._peer_of[sender] = peer
             self._advertised[self._ids[sender].gossip_advertise_addr, peer.network] = sender
         peer.last_numbers = digest[sender]
         return sender
 
-    def _choose_rising(self, peer: Peer, runs: list[int], digest: Digest) -> int:
-        """Return which of several runs with the same address speaks there: the one whose heartbeat rises.
+    def _choose_rising(self, peer: Peer, generations: list[int], digest: Digest) -> int:
+        """Return which of several generations with the same address speaks there: the one whose heartbeat rises.
 
-        If the digest has a lower max_version for the run that spoke there last, that run has ended. Its node has
-        restarted, and does not have all keys of the earlier run yet.
+        If the digest has a lower max_version for the generation that spoke there last, that one has ended. Its node has
+        restarted, and does not have all keys of the earlier generation yet.
         """
         heartbeat, _, version = peer.last_numbers
-        before = peer.candidates or ({} if peer.run is None else {peer.run: heartbeat})
+        before = peer.candidates or ({} if peer.generation is None else {peer.generation: heartbeat})
         risen = [
-            run
-            for run in runs
-            if digest.heartbeat_of(run) > before.get(run, 0)
-            and (run != peer.run or digest.max_version_of(run) >= version)
+            generation
+            for generation in generations
+            if digest.heartbeat_of(generation) > before.get(generation, 0)
+            and (generation != peer.generation or digest.max_version_of(generation) >= version)
         ]
-        peer.candidates = {run: digest.heartbeat_of(run) for run in runs}
-        if peer.run in (risen or runs):
-            return peer.run
-        return max(risen or runs, key=lambda run: self._ids[run].generation_id)
+        peer.candidates = {generation: digest.heartbeat_of(generation) for generation in generations}
+        if peer.generation in (risen or generations):
+            return peer.generation
+        return max(risen or generations, key=lambda each: self._ids[each].generation_id)
 
     def _find_translated(self, peer: Peer, digest: Digest) -> int | None:
-        """Return the run that speaks from an address that no run advertises, as behind address translation.
+        """Return the generation that speaks from an address that nobody advertises, as behind address translation.
 
-        It is the only run without a known address whose heartbeat has risen since the last digest from there, or None.
+        It is the only one without a known address whose heartbeat has risen since the last digest from there, or None.
         """
         before = peer.candidates
         found = {
-            run: heartbeat
-            for run, (heartbeat, _, _) in digest.items()
-            if run not in self._peer_of and (before is None or heartbeat > before.get(run, heartbeat))
+            generation: heartbeat
+            for generation, (heartbeat, _, _) in digest.items()
+            if generation not in self._peer_of and (before is None or heartbeat > before.get(generation, heartbeat))
         }
         peer.candidates = found or None
         return next(iter(found)) if len(found) == 1 and before is not None else None
 
     def syn_bytes(self) -> dict[int, int]:
-        """Return the number of bytes of each run's last Syn."""
-        return {peer.run: len(peer.last_data) for peer in self._by_address.values() if peer.run is not None}
+        """Return the number of bytes of each generation's last Syn."""
+        return {one.generation: len(one.last_data) for one in self._by_address.values() if one.generation is not None}
 
     # --- memory ---
 
     def remove_from_waiting(self, gone: Mapping[str, set[int]]) -> None:
-        """Remove forgotten runs from the messages that wait in inboxes. ``gone`` has the runs by cluster_id."""
+        """Remove forgotten generations from the messages that wait in inboxes. ``gone`` has them by cluster_id."""
         for peer in self._by_address.values():
             for message in peer.inbox.waiting:
                 if message.cluster_id is not None and gone[message.cluster_id]:
-                    message.forget_runs(gone[message.cluster_id])
+                    message.forget_generations(gone[message.cluster_id])
 
     def drop_waiting(self, before: int) -> None:
         """Forget the messages from before this time that still wait to be read or answered."""
@@ -221,16 +222,16 @@ class Peers:
                 del pair.open_requests[0]
 
     def forget(self, gone: set[int], before: int) -> None:
-        """Forget the runs in ``gone`` with their addresses, and unknown peers without a message since ``before``."""
+        """Forget the generations in ``gone`` with their addresses, and unknown peers silent since ``before``."""
         for address, peer in list(self._by_address.items()):
             waiting = peer.inbox.waiting
-            if peer.run in gone or (peer.run is None and waiting and waiting[-1].time < before):
+            if peer.generation in gone or (peer.generation is None and waiting and waiting[-1].time < before):
                 del self._by_address[address]
         kept = set(self._by_address.values())
         self._pairs = {ends: pair for ends, pair in self._pairs.items() if kept.issuperset(ends)}
-        for run in gone:
-            self._peer_of.pop(run, None)
-        self._advertised = {address: run for address, run in self._advertised.items() if run not in gone}
+        for generation in gone:
+            self._peer_of.pop(generation, None)
+        self._advertised = {address: each for address, each in self._advertised.items() if each not in gone}
 
 
 MOST_ADDRESSES = 100_000

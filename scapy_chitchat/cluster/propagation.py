@@ -104,7 +104,7 @@ class SpreadingVersion(msgspec.Struct, eq=False):
     """The last observer so far that had the version."""
 
     def event_fields(self, ids: list[ChitchatId]) -> dict[str, object]:
-        """Return the fields of a ``propagated`` event about this version. ``ids`` has the ChitchatId of each run."""
+        """Return the fields of a ``propagated`` event about this version. ``ids`` has each generation's ChitchatId."""
         return {
             "version": self.version,
             "seconds": (self.last_time - self.since) / SECOND,
@@ -132,10 +132,10 @@ class Propagation:
     def watch_version(self, subject: int, version: int, time: int, observers: Iterable[Observer]) -> None:
         """Watch a new version of a subject until all ``observers`` have it. The subject stated it at ``time``."""
         lacking = {
-            observer.run
+            observer.generation
             for observer in observers
             if observer.has_stated
-            and observer.last_digest_at >= self._dead_since.get(observer.run, 0)
+            and observer.last_digest_at >= self._dead_since.get(observer.generation, 0)
             and observer.replicas.max_version_of(subject) < version
         }
         lacking.discard(subject)
@@ -203,17 +203,17 @@ class Propagation:
             found += [(subject, spreading) for spreading in complete if spreading.last is not None]
         return found
 
-    def forget(self, runs: set[int]) -> None:
-        """Stop following the versions of runs that are gone from the cluster, and stop waiting for these runs."""
-        for run in runs:
-            self._spreading.pop(run, None)
-            for _, lacking in self._followed.pop(run, ()):
+    def forget(self, generations: set[int]) -> None:
+        """Stop following the versions of generations that are gone from the cluster, and stop waiting for them."""
+        for generation in generations:
+            self._spreading.pop(generation, None)
+            for _, lacking in self._followed.pop(generation, ()):
                 lacking.clear()
-            self.give_up_observer(run, 0)
-            del self._dead_since[run]
+            self.give_up_observer(generation, 0)
+            del self._dead_since[generation]
         for steps in self._followed.values():
             for _, lacking in steps:
-                lacking -= runs
+                lacking -= generations
 
     def follow_version(
         self, subject: int, version: Version, owner_time: int, time: int, observers: Iterable[Observer]
@@ -240,7 +240,7 @@ class Propagation:
             first_time=time,
             rungs=[],
         )
-        lacking = {observer.run for observer in observers if observer.has_stated and observer.run != subject}
+        lacking = {each.generation for each in observers if each.has_stated and each.generation != subject}
         self.steps.append((subject, step, lacking))
         followed = self._followed.setdefault(subject, [])
         followed.append((step, lacking))
@@ -249,5 +249,5 @@ class Propagation:
         del followed[:-_MOST_SPREADING]
         for observer in observers:
             known_version = observer.replicas.max_version_of(subject)
-            if observer.run in lacking and known_version >= version.version:
-                self.note_replica(subject, observer.run, known_version, time)
+            if observer.generation in lacking and known_version >= version.version:
+                self.note_replica(subject, observer.generation, known_version, time)

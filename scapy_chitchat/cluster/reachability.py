@@ -12,9 +12,9 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
-from scapy_chitchat.cluster.coverage import PairCoverage, RunPair, pair_coverage
+from scapy_chitchat.cluster.coverage import GenerationPair, PairCoverage, pair_coverage
 from scapy_chitchat.cluster.exchanges import Loss, Outcomes, Pair
-from scapy_chitchat.cluster.figures import node_figures, runs_named_by, speaking_observers
+from scapy_chitchat.cluster.figures import generations_named_by, node_figures, speaking_observers
 from scapy_chitchat.cluster.history import History
 from scapy_chitchat.cluster.lifetimes import Absence, longest_pause, longest_silence
 from scapy_chitchat.cluster.liveness import SECOND
@@ -109,7 +109,7 @@ class Reach(NamedTuple):
     started: dict[str, int] = {}
     """The time at which each living node started; 0 if it is unknown."""
     living: Sequence[str] = ()
-    """The node_id of each living run. It is there twice if two nodes have it."""
+    """The node_id of each living generation. It is there twice if two nodes have it."""
     response_times: Sequence[PairCoverage] = ()
     """The pairs of nodes with enough answers to know their response time."""
     stuck: dict[str, int] = {}
@@ -128,15 +128,15 @@ class Reach(NamedTuple):
     """The nodes with many generations in the digests, and when each started; 0 if that is unknown."""
 
 
-def reach(tracker: Tracker, pairs: list[RunPair]) -> Reach:
-    """Return which nodes of a cluster reach each other. ``pairs`` has all messages from and to its runs."""
+def reach(tracker: Tracker, pairs: list[GenerationPair]) -> Reach:
+    """Return which nodes of a cluster reach each other. ``pairs`` has all messages from and to its generations."""
     ids, lives, peers = tracker.ids, tracker.lives, tracker.peers
     silence = longest_silence(tracker.interval)
     latest = max((life.last_rise for life in lives.values()), default=0)
     current = tracker.owners.current()
-    living = {run for run in current if lives[run].lives_since and latest - lives[run].last_rise < silence}
-    observers = [observer for observer in speaking_observers(tracker, tracker.time) if observer.run in living]
-    speaking = [(ids[observer.run].node_id, observer) for observer in observers]
+    living = {each for each in current if lives[each].lives_since and latest - lives[each].last_rise < silence}
+    observers = [observer for observer in speaking_observers(tracker, tracker.time) if observer.generation in living]
+    speaking = [(ids[observer.generation].node_id, observer) for observer in observers]
     living_pairs = [
         (source, destination, pair)
         for source, destination, pair in pairs
@@ -156,16 +156,17 @@ def reach(tracker: Tracker, pairs: list[RunPair]) -> Reach:
         links=links,
         loners=list(_loners(tracker, pairs, speaking, living)),
         strays=[
-            Stray(name, lives[observer.run].first_seen, address, advertised)
+            Stray(name, lives[observer.generation].first_seen, address, advertised)
             for name, observer in speaking
-            if (address := peers.address_of(observer.run)) != (advertised := ids[observer.run].gossip_advertise_addr)
-            and _is_unreached(pairs, observer.run)
+            if (address := peers.address_of(observer.generation))
+            != (advertised := ids[observer.generation].gossip_advertise_addr)
+            and _is_unreached(pairs, observer.generation)
         ],
         starved=frozenset(name for name, observer in speaking if links and _is_starved(observer, observers, silence)),
         lags={name: lag for name, observer in speaking if (lag := _lag(observer, observers, silence // 2))},
         changes={name: _changes(observer) for name, observer in speaking},
-        started={ids[run].node_id: _start(tracker, run) for run in living},
-        living=[ids[run].node_id for run in living],
+        started={ids[generation].node_id: _start(tracker, generation) for generation in living},
+        living=[ids[generation].node_id for generation in living],
         response_times=[
             pair_coverage(ids, source, destination, pair)
             for source, destination, pair in living_pairs
@@ -173,22 +174,22 @@ def reach(tracker: Tracker, pairs: list[RunPair]) -> Reach:
         ],
         not_ready=_since(tracker, living, "readiness", "not_ready"),
         failed=_since(tracker, living, "ingester.status", "failed"),
-        unknown_readiness=sorted(ids[run].node_id for run in living if not _is_known(tracker, run, "readiness")),
+        unknown_readiness=sorted(ids[each].node_id for each in living if not _is_known(tracker, each, "readiness")),
         knows_nobody=frozenset(name for name, observer in speaking if len(observer.last_digest) == 1),
         generations=_generations(tracker),
         stuck={
-            ids[run].node_id: node_figures(tracker, run, observers, tracker.time).behind
-            for run in tracker.troubles.stuck()
-            if run in current
+            ids[generation].node_id: node_figures(tracker, generation, observers, tracker.time).behind
+            for generation in tracker.troubles.stuck()
+            if generation in current
         },
         is_near_limit=not living.isdisjoint(tracker.troubles.near_limit),
     )
 
 
 def _links(tracker: Tracker, pairs: list[tuple[int, int, Pair]], living: set[int]) -> list[Link]:
-    """Return the links between living runs. The capture must have the traffic of at least one end of a link."""
+    """Return the links between living generations. The capture must have the traffic of at least one end of a link."""
     ids, lives = tracker.ids, tracker.lives
-    captured = {run for run in living if tracker.has_traffic_of(run)}
+    captured = {generation for generation in living if tracker.has_traffic_of(generation)}
     links = [
         Link(
             source=ids[source].node_id,
@@ -207,64 +208,64 @@ def _links(tracker: Tracker, pairs: list[tuple[int, int, Pair]], living: set[int
 
 
 def _absences(tracker: Tracker, current: set[int], observers: list[Observer], latest: int) -> Iterator[Absence]:
-    """Yield past absences, then those at the time ``latest`` among ``current`` runs that the ``observers`` name."""
+    """Yield past absences, then those at ``latest`` among ``current`` generations that the ``observers`` name."""
     ids, lives, owners = tracker.ids, tracker.lives, tracker.owners
-    yield from (absence for run, absence in owners.absences if run in lives)
-    for run in runs_named_by(observers) & current:
-        life = lives[run]
+    yield from (absence for generation, absence in owners.absences if generation in lives)
+    for generation in generations_named_by(observers) & current:
+        life = lives[generation]
         last_sign = max(life.last_rise, life.last_spoke or 0)
         # A starting node of Quickwit fetches the states of long gone nodes, and gossips them with heartbeat 0.
         if life.heartbeat and latest - max(last_sign, owners.resumed) >= longest_silence(tracker.interval):
-            node_id, _, address = ids[run]
+            node_id, _, address = ids[generation]
             got_at, fatal = tracker.troubles.fatal.get(address, (0, ""))
             yield Absence(
                 node_id,
                 last_sign,
                 None,
-                is_captured=tracker.has_traffic_of(run),
+                is_captured=tracker.has_traffic_of(generation),
                 lived=life.lives_since > 0,
                 address=address,
-                started=_start(tracker, run),
-                was_told_to_end=_value(tracker, run, "ingester.status").lower() in _LEAVING,
-                is_metastore="metastore" in (_value(tracker, run, "enabled_services") or node_id),
+                started=_start(tracker, generation),
+                was_told_to_end=_value(tracker, generation, "ingester.status").lower() in _LEAVING,
+                is_metastore="metastore" in (_value(tracker, generation, "enabled_services") or node_id),
                 fatal=fatal if abs(last_sign - got_at) <= longest_pause(tracker.interval) else "",
             )
 
 
-def _value(tracker: Tracker, run: int, key: str) -> str:
-    """Return the newest value of a run's key that the capture has; empty if it has none."""
-    version = tracker.histories[run].newest(key) if run in tracker.histories else None
+def _value(tracker: Tracker, generation: int, key: str) -> str:
+    """Return the newest value of a generation's key that the capture has; empty if it has none."""
+    version = tracker.histories[generation].newest(key) if generation in tracker.histories else None
     return version.value if version else ""
 
 
-def _is_known(tracker: Tracker, run: int, key: str) -> bool:
-    """Return whether the capture has the present value of a run's key, or proves that there is no such key."""
-    history, life = tracker.histories.get(run) or History(), tracker.lives[run]
+def _is_known(tracker: Tracker, generation: int, key: str) -> bool:
+    """Return whether the capture has the present value of a generation's key, or proves that there is no such key."""
+    history, life = tracker.histories.get(generation) or History(), tracker.lives[generation]
     is_on_its_way = history.order and tracker.time - life.claimed_at < longest_pause(tracker.interval)
     return history.is_current(history.newest(key), history.order[-1] if is_on_its_way else life.claimed_version)
 
 
-def _since(tracker: Tracker, runs: set[int], key: str, value: str) -> dict[str, int]:
+def _since(tracker: Tracker, among: set[int], key: str, value: str) -> dict[str, int]:
     """Return the nodes whose key is known to have this value, and when the capture first showed that."""
-    found = (run for run in runs if _value(tracker, run, key).lower() == value and _is_known(tracker, run, key))
-    return {tracker.ids[run].node_id: each.since for run in found if (each := tracker.histories[run].newest(key))}
+    found = (each for each in among if _value(tracker, each, key).lower() == value and _is_known(tracker, each, key))
+    return {tracker.ids[one].node_id: each.since for one in found if (each := tracker.histories[one].newest(key))}
 
 
 def _generations(tracker: Tracker) -> dict[str, list[int]]:
-    runs_of: defaultdict[str, list[int]] = defaultdict(list)
-    for run, life in tracker.lives.items():
+    by_name: defaultdict[str, list[int]] = defaultdict(list)
+    for generation, life in tracker.lives.items():
         if life.heartbeat:
-            runs_of[tracker.ids[run].node_id].append(run)
-    many = {name: runs for name, runs in runs_of.items() if len(runs) > CRASH_LOOP}
-    return {name: sorted(_start(tracker, run) for run in runs) for name, runs in many.items()}
+            by_name[tracker.ids[generation].node_id].append(generation)
+    many = {name: generations for name, generations in by_name.items() if len(generations) > CRASH_LOOP}
+    return {name: sorted(_start(tracker, each) for each in generations) for name, generations in many.items()}
 
 
 def _loners(
-    tracker: Tracker, pairs: list[RunPair], speaking: list[tuple[str, Observer]], living: set[int]
+    tracker: Tracker, pairs: list[GenerationPair], speaking: list[tuple[str, Observer]], living: set[int]
 ) -> Iterator[Loner]:
     """Yield the nodes that know no other node, or else all live nodes if they are few and many seeds never answer."""
     ids, lives = tracker.ids, tracker.lives
-    members = {ids[run].gossip_advertise_addr for run in lives}
+    members = {ids[generation].gossip_advertise_addr for generation in lives}
     silent: defaultdict[int | None, Counter[str]] = defaultdict(Counter)
     answered, reaches_itself = set(), set()
     for source, destination, pair in pairs:
@@ -276,20 +277,20 @@ def _loners(
             silent[source][pair.destination.address] += pair.messages
     seeds: Counter[str] = Counter()
     for name, observer in speaking:
-        run = observer.run
-        if run in answered and len(observer.last_digest) > 1:
-            seeds.update({address: count for address, count in silent[run].items() if address not in members})
-        is_alone = len(observer.last_digest) == 1 and run not in answered and not observer.inbox.read_uncaptured
-        if is_alone and (silent[run] or run in reaches_itself):
-            yield Loner(name, lives[run].first_seen, dict(silent[run]))
+        generation = observer.generation
+        if generation in answered and len(observer.last_digest) > 1:
+            seeds.update({address: count for address, count in silent[generation].items() if address not in members})
+        is_alone = len(observer.last_digest) == 1 and generation not in answered and not observer.inbox.read_uncaptured
+        if is_alone and (silent[generation] or generation in reaches_itself):
+            yield Loner(name, lives[generation].first_seen, dict(silent[generation]))
     if seeds.total() >= 10 and 2 * len(seeds) >= len(living):  # one stale seed does a larger cluster no harm
-        yield from (Loner(ids[run].node_id, lives[run].first_seen, dict(seeds), knows_others=True) for run in living)
+        yield from (Loner(ids[each].node_id, lives[each].first_seen, dict(seeds), knows_others=True) for each in living)
 
 
-def _is_unreached(pairs: list[RunPair], run: int) -> bool:
-    """Return whether a run gets many answers itself, but has answered no request of other runs."""
-    answers = sum(pair.requests.syns for source, _, pair in pairs if source == run)
-    asked = [pair.requests for _, destination, pair in pairs if destination == run]
+def _is_unreached(pairs: list[GenerationPair], generation: int) -> bool:
+    """Return whether a generation gets many answers itself, but has answered no request of other generations."""
+    answers = sum(pair.requests.syns for source, _, pair in pairs if source == generation)
+    asked = [pair.requests for _, destination, pair in pairs if destination == generation]
     return answers >= 10 and any(outcomes.total for outcomes in asked) and not any(outcomes.syns for outcomes in asked)
 
 
@@ -297,13 +298,14 @@ def _is_starved(observer: Observer, observers: list[Observer], silence: int) -> 
     """Return whether an observer lacks a version that is ``silence`` nanoseconds old, and that a third node has."""
     return any(
         any(
-            other.last_digest.max_version_of(owner.run) >= earlier.own_version
+            other.last_digest.max_version_of(owner.generation) >= earlier.own_version
             for other in observers
             if other is not owner
         )
         for owner in observers
         if (earlier := owner.digest_before(silence)) and earlier.time + silence // 2 < observer.last_digest_at
-        if owner.run in observer.last_digest and observer.last_digest.max_version_of(owner.run) < earlier.own_version
+        if owner.generation in observer.last_digest
+        and observer.last_digest.max_version_of(owner.generation) < earlier.own_version
     )
 
 
@@ -312,10 +314,10 @@ def _lag(owner: Observer, observers: list[Observer], silence: int) -> int:
 
     It is normal if only the versions of the last ``silence`` nanoseconds are missing: they may be on their way.
     """
-    run, earlier = owner.run, owner.digest_before(silence)
-    earlier_version, version = earlier.own_version if earlier else 0, owner.last_digest.max_version_of(owner.run)
-    others = [observer.last_digest for observer in observers if observer is not owner and run in observer.last_digest]
-    newest = max((digest.max_version_of(run) for digest in others), default=version)
+    generation, earlier = owner.generation, owner.digest_before(silence)
+    earlier_version, version = earlier.own_version if earlier else 0, owner.last_digest.max_version_of(owner.generation)
+    others = [each.last_digest for each in observers if each is not owner and generation in each.last_digest]
+    newest = max((digest.max_version_of(generation) for digest in others), default=version)
     return version - newest if newest < earlier_version < version else 0
 
 
@@ -325,15 +327,16 @@ def _changes(owner: Observer) -> int:
         return 0
     earliest = owner.earlier_digests[0]
     seconds = (owner.last_digest_at - earliest.time) // SECOND
-    return (owner.last_digest.max_version_of(owner.run) - earliest.own_version) // seconds if seconds >= 10 else 0
+    written = owner.last_digest.max_version_of(owner.generation) - earliest.own_version
+    return written // seconds if seconds >= 10 else 0
 
 
-def _start(tracker: Tracker, run: int) -> int:
-    """Return when a run started, in nanoseconds since 1970; 0 if it is unknown.
+def _start(tracker: Tracker, generation: int) -> int:
+    """Return when a generation started, in nanoseconds since 1970; 0 if it is unknown.
 
     Quickwit's generation_id is this time. Other nodes started when they were first seen, unless the capture began then.
     """
-    generation_id, first_seen = tracker.ids[run].generation_id, tracker.lives[run].first_seen
+    generation_id, first_seen = tracker.ids[generation].generation_id, tracker.lives[generation].first_seen
     if abs(first_seen - generation_id) < _YEAR:
         return generation_id
     return first_seen if first_seen > tracker.began + SECOND else 0

@@ -15,17 +15,17 @@ from operator import gt, ne
 from typing import Any
 
 Numbers = tuple[int, int, int]
-"""The heartbeat, last_gc_version and max_version of a run."""
+"""The heartbeat, last_gc_version and max_version of a generation."""
 FOREVER = 2**63 - 1
 """A time that is later than any other."""
 LONG = 10**18
 """The longest patience of a failure detector, in nanoseconds. A real time and LONG together are below FOREVER."""
 Places = dict[int, int]
-"""The place of each run in the columns."""
+"""The place of each generation in the columns."""
 
 
 class NumberColumns(Mapping[int, Numbers]):
-    """The heartbeat, last_gc_version and max_version of several runs, with a column for each of the three."""
+    """The heartbeat, last_gc_version and max_version of several generations, with a column for each of the three."""
 
     __slots__ = ("gc_versions", "heartbeats", "max_versions", "places")
 
@@ -37,12 +37,12 @@ class NumberColumns(Mapping[int, Numbers]):
         self.gc_versions = gc_versions
         self.max_versions = max_versions
 
-    def __getitem__(self, run: int) -> Numbers:
-        place = self.places[run]
+    def __getitem__(self, generation: int) -> Numbers:
+        place = self.places[generation]
         return self.heartbeats[place], self.gc_versions[place], self.max_versions[place]
 
-    def __contains__(self, run: object) -> bool:
-        return run in self.places
+    def __contains__(self, generation: object) -> bool:
+        return generation in self.places
 
     def __iter__(self) -> Iterator[int]:
         return iter(self.places)
@@ -50,37 +50,37 @@ class NumberColumns(Mapping[int, Numbers]):
     def __len__(self) -> int:
         return len(self.places)
 
-    def get(self, run: int, default: Any = None) -> Any:
-        """Return the heartbeat, last_gc_version and max_version of a run, or the default if the run is missing."""
-        return self[run] if run in self.places else default
+    def get(self, generation: int, default: Any = None) -> Any:
+        """Return the heartbeat, last_gc_version and max_version of a generation, or the default if it is missing."""
+        return self[generation] if generation in self.places else default
 
     def keys(self) -> KeysView[int]:
-        """Return the runs whose heartbeat, last_gc_version and max_version are in the columns."""
+        """Return the generations whose heartbeat, last_gc_version and max_version are in the columns."""
         return self.places.keys()
 
-    def heartbeat_of(self, run: int) -> int:
-        """Return the heartbeat of a run, or 0 if the run is missing."""
-        place = self.places.get(run)
+    def heartbeat_of(self, generation: int) -> int:
+        """Return the heartbeat of a generation, or 0 if the generation is missing."""
+        place = self.places.get(generation)
         return 0 if place is None else self.heartbeats[place]
 
-    def max_version_of(self, run: int) -> int:
-        """Return the max_version of a run, or 0 if the run is missing."""
-        place = self.places.get(run)
+    def max_version_of(self, generation: int) -> int:
+        """Return the max_version of a generation, or 0 if the generation is missing."""
+        place = self.places.get(generation)
         return 0 if place is None else self.max_versions[place]
 
 
 class Digest(NumberColumns):
-    """The digest of a message, which is never changed: the heartbeat, last_gc_version and max_version of each run.
+    """The immutable digest of a message: the heartbeat, last_gc_version and max_version of each generation.
 
-    Digests of the same runs in the same order share the dict ``places``, which has the place of each run in the
+    Digests of the same generations in the same order share the dict ``places``, which has the place of each in the
     columns.
     """
 
     __slots__ = ()
 
-    def without(self, runs: set[int]) -> Digest:
-        """Return a copy of the digest without these runs."""
-        kept = [run not in runs for run in self.places]
+    def without(self, generations: set[int]) -> Digest:
+        """Return a copy of the digest without these generations."""
+        kept = [generation not in generations for generation in self.places]
         columns = [
             array("Q", compress(column, kept)) for column in (self.heartbeats, self.gc_versions, self.max_versions)
         ]
@@ -129,8 +129,8 @@ class Replicas(NumberColumns):
             setattr(copied, name, getattr(self, name)[:])
         return copied
 
-    def take_heartbeats(self, digest: Digest, own_run: int, now: int, risen_places: array[int]) -> None:
-        """Raise the heartbeats of known subjects to those of a digest that the observer reads, except for its own run.
+    def take_heartbeats(self, digest: Digest, own: int, now: int, risen_places: array[int]) -> None:
+        """Raise the heartbeats of known subjects to those of a digest that the observer reads, except its own.
 
         Add the index of each raised heartbeat in its column to ``risen_places``, unless the heartbeat was 0 before: the
         failure detector does not count a first heartbeat.
@@ -143,7 +143,7 @@ class Replicas(NumberColumns):
             places = map(self.places.get, digest.places)
             known = zip(places, digest.heartbeats, strict=True)
             risen = [(place, stated) for place, stated in known if place is not None and stated > heartbeats[place]]
-        own_place, now = self.places.get(own_run), min(now, FOREVER - LONG)
+        own_place, now = self.places.get(own), min(now, FOREVER - LONG)
         for place, heartbeat in risen:
             if place != own_place:
                 if heartbeats[place]:
@@ -157,11 +157,11 @@ class Replicas(NumberColumns):
             return ()
         return [subject for subject in digest.places if subject not in self.places]
 
-    def differing_subjects(self, digest: Digest, own_run: int) -> list[int]:
-        """Return the subjects whose numbers in a digest differ from the replicas, except for the observer's own run."""
+    def differing_subjects(self, digest: Digest, own: int) -> list[int]:
+        """Return the subjects whose numbers in a digest differ from the replicas, except the observer itself."""
         if digest.places is not self.order:
-            return [subject for subject, stated in digest.items() if subject != own_run and self.get(subject) != stated]
-        size, own_place = len(digest), digest.places[own_run]
+            return [subject for subject, stated in digest.items() if subject != own and self.get(subject) != stated]
+        size, own_place = len(digest), digest.places[own]
         found: set[int] = set()
         for stated, predicted in (
             (digest.heartbeats, self.heartbeats),

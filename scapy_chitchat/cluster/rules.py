@@ -4,7 +4,7 @@
 A section says: "from version F on, excluded, up to version L, at a node that has collected deleted keys up to G". A
 reader applies it to its replica, discards the replica and starts again from the section (a reset), or ignores it.
 Source: the crate's public sources (state.rs), versions 0.9.0, 0.10.1 and 0.13.0, compared with running nodes; 0.10.0 is
-read, not run.
+read, not generation.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ class Rules(NamedTuple):
 
     name: RulesName
     creates: bool = False
-    """Whether a section about an unknown run creates a replica."""
+    """Whether a section about an unknown generation creates a replica."""
     equal_resets: bool = False
     """Whether a last_gc_version equal to the replica's max_version is enough for a reset."""
     lossy_resets: bool = False
@@ -34,7 +34,7 @@ class Rules(NamedTuple):
     set_max_version: bool = True
     """Whether SetMaxVersion counts without a reset, and a skipped deletion raises the replica's max_version."""
     remembers: int = 5000
-    """The number of forgotten runs whose last heartbeat is kept, so that an older heartbeat does not add them again."""
+    """The number of forgotten generations whose last heartbeat is kept, so that an older one cannot revive them."""
 
 
 RULES: dict[RulesName, Rules] = {

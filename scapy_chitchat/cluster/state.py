@@ -130,17 +130,17 @@ def view(tracker: Tracker, time: int) -> ClusterState:
         if observer.round_end < time:
             tracker.judge(observer)
     speaking = [observer for observer in tracker.observers.values() if observer.has_stated]
-    presumed = {observer.run: _presume(tracker, observer) for observer in speaking}
+    presumed = {observer.generation: _presume(tracker, observer) for observer in speaking}
     best: dict[int, PresumedReplicas] = {}
-    """The first observer with the highest max_version of a run, or the run itself."""
+    """The first observer with the highest max_version of a generation, or the generation itself."""
     last_rise: dict[int, int] = {}
-    """The time at which an observer last read a higher heartbeat of a run."""
+    """The time at which an observer last read a higher heartbeat of a generation."""
     for known in presumed.values():
-        for run, place in known.replicas.places.items():
-            if run not in best or known.replicas.max_versions[place] > best[run].replicas.max_version_of(run):
-                best[run] = known
-        for run, window in known.observer.windows.items():
-            last_rise[run] = max(window.last, last_rise.get(run, 0))
+        for each, place in known.replicas.places.items():
+            if each not in best or known.replicas.max_versions[place] > best[each].replicas.max_version_of(each):
+                best[each] = known
+        for generation, window in known.observer.windows.items():
+            last_rise[generation] = max(window.last, last_rise.get(generation, 0))
     best.update(presumed)
     current = tracker.owners.current()
     return ClusterState(
@@ -150,12 +150,12 @@ def view(tracker: Tracker, time: int) -> ClusterState:
         messages=tracker.messages,
         predicted=tracker.predicted,
         nodes=[
-            _node(tracker, run, best.get(run), last_rise.get(run, 0), is_current=run in current)
-            for run in sorted(tracker.lives, key=lambda run: tracker.ids[run])
+            _node(tracker, each, best.get(each), last_rise.get(each, 0), is_current=each in current)
+            for each in sorted(tracker.lives, key=lambda each: tracker.ids[each])
         ],
         observers=[
-            ObserverState(*tracker.ids[run], _replicas(tracker, presumed[run], time))
-            for run in sorted(presumed, key=lambda run: tracker.ids[run][:2])
+            ObserverState(*tracker.ids[generation], _replicas(tracker, presumed[generation], time))
+            for generation in sorted(presumed, key=lambda each: tracker.ids[each][:2])
         ],
     )
 
@@ -167,7 +167,7 @@ def _presume(tracker: Tracker, observer: Observer) -> PresumedReplicas:
     waiting = [message for message in observer.inbox.waiting if message.read_at or last <= message.time <= latest]
     if not waiting:
         return PresumedReplicas(observer, observer.replicas, observer.gaps, set())
-    trial = Observer(observer.run, observer.rules.name)
+    trial = Observer(observer.generation, observer.rules.name)
     trial.rules = observer.rules
     trial.replicas, trial.gaps = observer.replicas.copy(), dict(observer.gaps)
     trial.forgotten = dict(observer.forgotten)
@@ -187,10 +187,10 @@ def _replicas(tracker: Tracker, presumed: PresumedReplicas, time: int) -> list[R
     observer, replicas, gaps, unproven = presumed
     windows = observer.windows if tracker.still_speaks(observer, time) else {}
     found = []
-    for subject in sorted(replicas, key=lambda run: tracker.ids[run][:2]):
+    for subject in sorted(replicas, key=lambda each: tracker.ids[each][:2]):
         window, is_dropped = windows.get(subject), subject in observer.dropped
         alive = phi = None
-        if subject == observer.run:
+        if subject == observer.generation:
             alive = True
         elif window is not None and window.alive is not None:
             phi = window.phi(time, tracker.detector)
@@ -225,20 +225,22 @@ def _contents(tracker: Tracker, subject: int, numbers: Numbers, gaps: Gaps) -> t
     return key_values, gaps.unknown
 
 
-def _node(tracker: Tracker, run: int, best: PresumedReplicas | None, last_rise: int, *, is_current: bool) -> NodeState:
-    """Return the state of a run, as the ``best`` informed observer has it: the run itself, if it sent a digest.
+def _node(
+    tracker: Tracker, generation: int, best: PresumedReplicas | None, last_rise: int, *, is_current: bool
+) -> NodeState:
+    """Return the state of a generation, as the ``best`` informed observer has it: its own, if it sent a digest.
 
-    ``last_rise`` is when an observer last read a higher heartbeat of the run.
+    ``last_rise`` is when an observer last read a higher heartbeat of the generation.
     """
-    life, observer = tracker.lives[run], tracker.observers.get(run)
-    numbers, gaps = (best.replicas[run], best.gaps.get(run, NO_GAPS)) if best else ((0, 0, 0), NO_GAPS)
-    key_values, unknown = _contents(tracker, run, numbers, gaps)
+    life, observer = tracker.lives[generation], tracker.observers.get(generation)
+    numbers, gaps = (best.replicas[generation], best.gaps.get(generation, NO_GAPS)) if best else ((0, 0, 0), NO_GAPS)
+    key_values, unknown = _contents(tracker, generation, numbers, gaps)
     rate = None
     first_time, first_heartbeat = life.first_statement or (0, 0)
     if life.first_statement and observer and observer.last_digest_at > first_time:
         rate = (observer.heartbeat - first_heartbeat) * SECOND / (observer.last_digest_at - first_time)
     return NodeState(
-        *tracker.ids[run],
+        *tracker.ids[generation],
         "current" if is_current else "earlier",
         *numbers,
         complete=best is not None and not unknown,
@@ -247,6 +249,6 @@ def _node(tracker: Tracker, run: int, best: PresumedReplicas | None, last_rise: 
         last_seen=max(life.last_seen, last_rise),
         last_spoke=life.last_spoke,
         heartbeat_rate=rate,
-        stuck=tracker.troubles.is_stuck(run),
+        stuck=tracker.troubles.is_stuck(generation),
         rules=shown(observer.possible_rules) if observer else None,
     )

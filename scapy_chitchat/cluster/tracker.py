@@ -42,7 +42,7 @@ class Tracker:
     def __init__(self, cluster_id: str, settings: Settings, roster: Roster, peers: Peers, events: list[Event]) -> None:
         """Begin a cluster without messages. Its events will be added to the list ``events``.
 
-        ``roster`` has the numbers of all runs, ``peers`` all addresses. The clusters of a capture share both.
+        ``roster`` has the numbers of all generations, ``peers`` all addresses. The clusters of a capture share both.
         """
         self.cluster_id = cluster_id
         self.settings = settings
@@ -88,7 +88,7 @@ class Tracker:
         self.initial = InitialInterval()
 
     def emit(self, event: Kind, subject: int | None, observer: int | None = None, **fields: object) -> None:
-        """Add an event about a subject. ``observer``: another run, if the event is about its verdict or its replica."""
+        """Add an event about a subject. ``observer``: the generation whose verdict or replica it is about, if any."""
         identity = self.ids[subject] if subject is not None else None
         self._events.append(
             Event(
@@ -107,19 +107,19 @@ class Tracker:
     # --- digests: what their senders have read, and which replicas they have ---
 
     def take_digest(
-        self, sent: Delivered, run: int, digest: Digest, inbox: Inbox, answered: Delivered | None, size: int
+        self, sent: Delivered, generation: int, digest: Digest, inbox: Inbox, answered: Delivered | None, size: int
     ) -> None:
         """Predict the replicas of a digest's sender from the messages that it read, then correct them by the digest.
 
-        The digest has ``size`` bytes and came in the message ``sent`` from ``run``. ``inbox`` has the messages to this
-        run. If ``sent`` is a SynAck, ``answered`` is the Syn that it answers; None if that Syn was not captured.
+        The digest has ``size`` bytes and came in the message ``sent`` from ``generation``. ``inbox`` has the messages
+        to it. If ``sent`` is a SynAck, ``answered`` is the Syn that it answers; None if that Syn was not captured.
         """
         heartbeat, is_syn = sent.heartbeat, sent.kind == "Syn"
-        self.owners.add_runs(digest.places, self.time)
-        observer = self._observer_of(run, inbox, heartbeat)
+        self.owners.add_generations(digest.places, self.time)
+        observer = self._observer_of(generation, inbox, heartbeat)
         if observer is None:  # the message is late, and a newer digest of its sender was already taken
             return
-        self.owners.take_own_heartbeat(run, heartbeat, inbox, self.time, self.interval)
+        self.owners.take_own_heartbeat(generation, heartbeat, inbox, self.time, self.interval)
         begins_round = is_syn and heartbeat != observer.round_heartbeat
         if begins_round or not is_syn:
             self.judge(observer, digest)
@@ -131,38 +131,39 @@ class Tracker:
         else:
             self._begin_observer(observer, heartbeat, answered)
         self._correct_replicas(observer, digest)
-        self.troubles.check_digest(run, digest, size)
-        self.troubles.check_address(run, sent.source, sent.to)
+        self.troubles.check_digest(generation, digest, size)
+        self.troubles.check_address(generation, sent.source, sent.to)
         observer.last_digest_at = self.time
-        self.lives[run].speak(self.time, self.frame)
+        self.lives[generation].speak(self.time, self.frame)
         if begins_round:
             self._begin_round(observer, heartbeat, sent.to)
 
-    def repeat_digest(self, run: int, digest: Digest, to: str) -> bool:
-        """Record one more Syn of a run's round, to the address ``to``. Return False if its ``digest`` is a new one."""
-        observer = self.observers.get(run)
+    def repeat_digest(self, generation: int, digest: Digest, to: str) -> bool:
+        """Record one more Syn of a generation's round, to the address ``to``. Return False if its ``digest`` is new."""
+        observer = self.observers.get(generation)
         if observer is None or observer.last_digest is not digest or observer.heartbeat != observer.round_heartbeat:
             return False
         observer.repeat_digest(to, self.time)
-        self.lives[run].speak(self.time, self.frame)
+        self.lives[generation].speak(self.time, self.frame)
         return True
 
-    def _observer_of(self, run: int, inbox: Inbox, heartbeat: int) -> Observer | None:
-        """Return the ``Observer`` for a run whose new digest states this heartbeat; None if the digest came late.
+    def _observer_of(self, generation: int, inbox: Inbox, heartbeat: int) -> Observer | None:
+        """Return the ``Observer`` for a generation whose new digest states this heartbeat; None if it came late.
 
         A heartbeat lower than the last one means a late digest, or a restart with the same generation_id. After a
-        restart, the run gets a new ``Observer``. ``inbox`` has the messages to the run.
+        restart, the generation gets a new ``Observer``. ``inbox`` has the messages to the generation.
         """
-        observer = self.observers.get(run)
+        observer = self.observers.get(generation)
         if observer is not None:
             observer.inbox = inbox
             if heartbeat >= observer.heartbeat:
                 return observer
-            if not self.owners.has_restarted(run, heartbeat, observer.heartbeat, observer.last_digest_at, self.time):
+            before = observer.heartbeat, observer.last_digest_at
+            if not self.owners.has_restarted(generation, heartbeat, *before, self.time):
                 return None
-            self.histories[run].restart()
-            del self.observers[run]
-        observer = self.observers[run] = Observer(run, self.settings.rules)
+            self.histories[generation].restart()
+            del self.observers[generation]
+        observer = self.observers[generation] = Observer(generation, self.settings.rules)
         observer.inbox = inbox
         return observer
 
@@ -172,10 +173,10 @@ class Tracker:
         A heartbeat begins at 1 and rises with each message, so that at most ``heartbeat`` - 1 are applied. ``answered``
         is the Syn that the digest answers. If it is None, nothing proves that a message was read: apply none.
         """
-        self.lives[observer.run].first_statement = self.time, heartbeat
+        self.lives[observer.generation].first_statement = self.time, heartbeat
         observer.heartbeat = heartbeat
         observer.started_in_capture = heartbeat <= (2 if answered is None else 1 + len(observer.inbox.waiting))
-        observer.replicas[observer.run] = (heartbeat, 0, 0)
+        observer.replicas[observer.generation] = (heartbeat, 0, 0)
         waiting = observer.inbox.flush(everything=answered is None and heartbeat <= 2)
         if answered is not None:
             for message in waiting[max(0, len(waiting) - max(0, heartbeat - 1)) :]:
@@ -213,7 +214,7 @@ class Tracker:
                 self.emit(
                     kind,
                     subject,
-                    observer.run,
+                    observer.generation,
                     from_version_excluded=section.from_version_excluded,
                     max_version=section.max_version,
                     last_gc_version=section.last_gc_version,
@@ -221,8 +222,8 @@ class Tracker:
 
     def _correct_replicas(self, observer: Observer, digest: Digest) -> None:
         """Correct an observer's replicas by its own digest, and report what follows, such as a dropped subject."""
-        run, is_first = observer.run, not observer.has_stated
-        own_before = None if is_first else observer.replicas.get(run)
+        generation, is_first = observer.generation, not observer.has_stated
+        own_before = None if is_first else observer.replicas.get(generation)
         for subject, predicted_version, stated in observer.take_own_digest(digest, self.time, self.detector):
             _, _, version = stated
             if version > predicted_version and self.propagation.is_watched(subject):
@@ -230,31 +231,31 @@ class Tracker:
             self.owners.take_claim(subject, stated, self.frame, self.time, self.interval)
         if is_first and not observer.started_in_capture:
             observer.expect_unknown_intervals(digest, self.time)
-        self._take_own_entry(observer, own_before, digest[run])
+        self._take_own_entry(observer, own_before, digest[generation])
         self._note_dropped(observer, digest)
 
     def _take_own_entry(self, observer: Observer, before: Numbers | None, stated: Numbers) -> None:
         """Report what has changed in an observer's own numbers, from ``before`` (None: first digest) to ``stated``."""
-        run = observer.run
-        self.owners.check_own_numbers(run, before, stated, self.time)
+        generation = observer.generation
+        self.owners.check_own_numbers(generation, before, stated, self.time)
         _, gc_version_before, version_before = before or (0, 0, 0)
         _, gc_version, version = stated
         if version != version_before:
-            observer.correct_replica(run, version_before, stated)
+            observer.correct_replica(generation, version_before, stated)
         if version > version_before:
-            self.lives[run].version_since = self.time
+            self.lives[generation].version_since = self.time
         if before is None:
             return
         if version > version_before:
-            self.propagation.watch_version(run, version, self.time, self.observers.values())
+            self.propagation.watch_version(generation, version, self.time, self.observers.values())
         if gc_version > gc_version_before:
-            for old in self.histories[run].tombstones(gc_version_before, gc_version):
-                self.emit("collected", run, key=old.key, value=old.value, version=old.version, status=old.status)
+            for old in self.histories[generation].tombstones(gc_version_before, gc_version):
+                self.emit("collected", generation, key=old.key, value=old.value, version=old.version, status=old.status)
                 self.tombstone_graces.add(observer.round_start - old.since, self.time - old.since)
 
     def _note_version(self, observer: Observer, subject: int, version: int) -> None:
         """Record that an observer has a version of a subject. Report the versions that all observers have now."""
-        for spreading in self.propagation.note_replica(subject, observer.run, version, self.time):
+        for spreading in self.propagation.note_replica(subject, observer.generation, version, self.time):
             self.emit("propagated", subject, None, **spreading.event_fields(self.ids))
 
     def _note_dropped(self, observer: Observer, digest: Digest) -> None:
@@ -266,7 +267,7 @@ class Tracker:
             del dropped[subject]
         for subject in observer.replicas.keys() - digest.keys() - dropped.keys():
             dropped[subject] = self.time
-            self.emit("dropped", subject, observer.run)
+            self.emit("dropped", subject, observer.generation)
             window = observer.windows.get(subject)
             if window and window.judged_dead:
                 earliest = observer.round_start - window.judged_dead
@@ -276,7 +277,7 @@ class Tracker:
 
     def _begin_round(self, observer: Observer, heartbeat: int, to: str) -> None:
         """Begin a new round of an observer. Its first Syn has this heartbeat, and goes to the address ``to``."""
-        since, until = self.lives[observer.run].stood_still
+        since, until = self.lives[observer.generation].stood_still
         observer.pause_before_round = until - since if until > observer.round_end else 0
         # the capture may lack rounds of observers with few rounds
         if observer.round_end and 2 * observer.rounds >= self.most_rounds:
@@ -310,7 +311,7 @@ class Tracker:
             sender_version = max(section.max_version, numbers.max_version_of(subject))
             sender_versions.append(sender_version)
             if subject not in lives:
-                self.owners.add_runs({subject: 0}, self.time)
+                self.owners.add_generations({subject: 0}, self.time)
             if subject != sender and sender_version > lives[subject].claimed_version:
                 take_claim(subject, (0, 0, sender_version), self.frame, self.time, self.interval)
             history = histories.get(subject)
@@ -362,17 +363,17 @@ class Tracker:
             uncaptured %= _HANDSHAKE
         inbox.read_uncaptured_or_rounds += uncaptured
         inbox.read_before_captured += uncaptured
-        first_time, _ = self.lives[observer.run].first_statement or (0, 0)
+        first_time, _ = self.lives[observer.generation].first_statement or (0, 0)
         for message in result.lost:
             if inbox.read_before_captured:
                 inbox.read_before_captured -= 1  # the frames are out of order: it was read before its frame
-            elif self.is_whole(inbox) and message.time >= first_time:  # earlier messages went to an earlier run
+            elif self.is_whole(inbox) and message.time >= first_time:  # earlier messages went to an earlier generation
                 self.not_read += 1
-                self.emit("not-read", observer.run, source=message.source, type=message.kind)
+                self.emit("not-read", observer.generation, source=message.source, type=message.kind)
         for message in result.read if self.is_whole(inbox) else ():  # otherwise the capture may lack the answer
             is_unanswered = message.kind == "Syn" and not message.read_at
             if is_unanswered and self._answer_size(observer, message.digest) > MAX_DATAGRAM:
-                self.emit("oversized-answer", observer.run, to=message.source)
+                self.emit("oversized-answer", observer.generation, to=message.source)
         if uncaptured and self.interval and observer.round_start:
             # a node that knows no other one has rounds without a Syn
             rounds = (self.time - observer.round_start + self.interval // 8) // self.interval
@@ -382,27 +383,27 @@ class Tracker:
         if uncaptured > 0:
             self.not_captured += uncaptured
             if inbox.is_whole:
-                self.emit("not-captured", observer.run, count=uncaptured)
+                self.emit("not-captured", observer.generation, count=uncaptured)
             inbox.add_uncaptured(uncaptured)
 
     def _gossips_uncaptured_with_itself(self, observer: Observer) -> bool:
         """Return whether a node probably sends messages to itself, which do not leave its host and are not captured.
 
-        A restarted node does so, because it gossips with its earlier run, which had the same address. So do all
+        A restarted node does so, because it gossips with its earlier generation, which had the same address. So do all
         nodes that know one which advertises a loopback address.
         """
-        if any(run != observer.run and run in observer.last_digest for run in self.troubles.loopback):
+        if any(each != observer.generation and each in observer.last_digest for each in self.troubles.loopback):
             return True
-        others = self.roster.by_address[self.ids[observer.run].gossip_advertise_addr]
+        others = self.roster.by_address[self.ids[observer.generation].gossip_advertise_addr]
         return (
             len(others) > 1
-            and any(run != observer.run and run in observer.last_digest for run in reversed(others))
-            and not self.peers.reaches_itself(observer.run)
+            and any(each != observer.generation and each in observer.last_digest for each in reversed(others))
+            and not self.peers.reaches_itself(observer.generation)
         )
 
     def _answer_size(self, observer: Observer, digest: Digest | None) -> int:
         """Estimate how many bytes an observer's answer to a Syn with this digest has, without compression."""
-        size = sum(_ENTRY + len(self.ids[run].node_id) for run in observer.replicas)
+        size = sum(_ENTRY + len(self.ids[generation].node_id) for generation in observer.replicas)
         for subject, (_, _, version) in observer.replicas.items():
             known_version = digest.max_version_of(subject) if digest else 0
             history = self.histories.get(subject)
@@ -424,7 +425,7 @@ class Tracker:
             return
         if asker.read_uncaptured_or_rounds > request.uncaptured_at_sender:
             pair.back.missing += 1
-        receiver = self.peers.run_at(pair.destination)
+        receiver = self.peers.generation_at(pair.destination)
         is_complete = self._has_all_since(request, asker, request.sender, request.uncaptured_at_sender)
         is_unread = self._has_all_since(request, pair.destination.inbox, receiver, request.uncaptured_at_receiver)
         if not (is_complete or is_unread) or pair.take_unmatched_answer(request) or pair.may_be_refused(request):
@@ -446,12 +447,12 @@ class Tracker:
             pair.requests.add_loss(loss)
             self.has_losses = True
 
-    def _has_all_since(self, request: Delivered, inbox: Inbox, run: int | None, uncaptured_then: int) -> bool:
-        """Return whether the capture has all messages that a run has read since a request, as its digests prove.
+    def _has_all_since(self, request: Delivered, inbox: Inbox, generation: int | None, uncaptured_then: int) -> bool:
+        """Return whether the capture has all messages that a generation has read since a request, as its digests prove.
 
-        Before the request, the run had read ``uncaptured_then`` messages that the capture lacks.
+        Before the request, the generation had read ``uncaptured_then`` messages that the capture lacks.
         """
-        observer = self.observers.get(run) if run is not None else None
+        observer = self.observers.get(generation) if generation is not None else None
         has_stated_since = observer is not None and observer.last_digest_at - request.time > self.interval
         return has_stated_since and inbox.read_uncaptured_or_rounds <= uncaptured_then
 
@@ -463,12 +464,12 @@ class Tracker:
         """
         return inbox.is_whole and (not inbox.read_uncaptured or self.not_captured < MISSING * self.read)
 
-    def has_traffic_of(self, run: int) -> bool:
-        """Return whether the capture has most messages that a run has read, as the rise of its heartbeat proves.
+    def has_traffic_of(self, generation: int) -> bool:
+        """Return whether the capture has most messages that a generation has read, as the rise of its heartbeat proves.
 
-        A run that has read no message in several rounds counts, too: there was nothing to capture.
+        A generation that has read no message in several rounds counts, too: there was nothing to capture.
         """
-        observer = self.observers.get(run)
+        observer = self.observers.get(generation)
         if observer is None:
             return False
         inbox = observer.inbox
@@ -483,7 +484,7 @@ class Tracker:
 
         Only nodes count for which ``has_traffic_of`` is true.
         """
-        inboxes = [observer.inbox for run, observer in self.observers.items() if self.has_traffic_of(run)]
+        inboxes = [observer.inbox for generation, observer in self.observers.items() if self.has_traffic_of(generation)]
         read = sum(inbox.read_captured + inbox.read_uncaptured for inbox in inboxes)
         return sum(inbox.read_captured for inbox in inboxes) / read if read else None
 
@@ -506,7 +507,7 @@ class Tracker:
         observer.has_judged = True
         now, detector = observer.round_end, self.detector
         for subject in observer.subjects_to_judge(now):  # few: the verdict about most subjects cannot have changed
-            if subject != observer.run:
+            if subject != observer.generation:
                 self._judge(observer, subject, digest or observer.last_digest)
             observer.schedule_verdict(subject, detector)
         grace = self.dead_grace
@@ -514,7 +515,7 @@ class Tracker:
             window = observer.windows.get(subject)
             if window and window.judged_dead and now >= window.judged_dead + grace:
                 observer.forget_subject(subject)
-                self.emit("forgotten", subject, observer.run)
+                self.emit("forgotten", subject, observer.generation)
         if self.settings.initial_interval is None and self.initial.learn_from_round(
             observer, self.ids, detector, self.interval
         ):
@@ -536,20 +537,20 @@ class Tracker:
             was_read = subject in digest and digest.heartbeat_of(subject) >= observer.replicas.heartbeat_of(subject)
             if was_read and not window.alive:
                 window.alive, window.judged_dead = True, 0
-                self.emit("alive", subject, observer.run, phi=window.phi(now, detector))
+                self.emit("alive", subject, observer.generation, phi=window.phi(now, detector))
         else:
             if window.alive or window.incomplete_since:
-                self.emit("dead", subject, observer.run, phi=window.phi(now, detector))
+                self.emit("dead", subject, observer.generation, phi=window.phi(now, detector))
                 for owner, spreading in self.propagation.give_up_observer(subject, self.time):
                     self.emit("propagated", owner, None, **spreading.event_fields(self.ids))
                 silence = self._proven_silence(subject, now)
-                self.owners.report_silence(subject, silence, observer.run, observer.pause_before_round, now)
+                self.owners.report_silence(subject, silence, observer.generation, observer.pause_before_round, now)
             window.die(now)
 
-    def _proven_silence(self, run: int, now: int) -> int:
-        """Return for how many nanoseconds a run has given no sign of life; 0 if nothing proves that it was silent."""
-        silence = now - self.lives[run].last_rise
-        return silence if silence > ROUNDS_UNTIL_SILENT * self.interval > 0 and self.has_traffic_of(run) else 0
+    def _proven_silence(self, generation: int, now: int) -> int:
+        """Return for how many nanoseconds a generation has given no sign of life; 0 if its silence is not proved."""
+        silence = now - self.lives[generation].last_rise
+        return silence if silence > ROUNDS_UNTIL_SILENT * self.interval > 0 and self.has_traffic_of(generation) else 0
 
     @property
     def has_times(self) -> bool:
@@ -573,15 +574,18 @@ class Tracker:
         return [
             msgspec.structs.replace(
                 step,
-                rungs=[*step.rungs, *(Rung(self.ids[run], None, self._why(run, subject)) for run in sorted(lacking))],
+                rungs=[
+                    *step.rungs,
+                    *(Rung(self.ids[each], None, self._why(each, subject)) for each in sorted(lacking)),
+                ],
                 decimals=self.decimals,
             )
             for subject, step, lacking in self.propagation.steps
         ]
 
-    def _why(self, run: int, subject: int) -> Why:
+    def _why(self, generation: int, subject: int) -> Why:
         """Return why an observer lacks the newest versions of a subject."""
-        observer = self.observers[run]
+        observer = self.observers[generation]
         if not self.still_speaks(observer, self.time):
             return "silent"
         if self.troubles.is_stuck(subject):
@@ -593,32 +597,32 @@ class Tracker:
     # --- memory ---
 
     def forget_silent_observers(self, before: int) -> None:
-        """Forget the replicas of all runs without a sign of life since ``before``, in nanoseconds since 1970.
+        """Forget the replicas of all generations without a sign of life since ``before``, in nanoseconds since 1970.
 
-        The runs themselves stay, because other nodes name a dead node for hours.
+        The generations themselves stay, because other nodes name a dead node for hours.
         """
         last_signs = {
-            run: max(observer.last_digest_at, self.lives[run].last_rise) for run, observer in self.observers.items()
+            each: max(observer.last_digest_at, self.lives[each].last_rise) for each, observer in self.observers.items()
         }
-        silent = {run for run, time in last_signs.items() if time < before}
-        for run in silent:
-            del self.observers[run]
+        silent = {generation for generation, time in last_signs.items() if time < before}
+        for generation in silent:
+            del self.observers[generation]
         if silent:
             self.propagation.forget(silent)
             self.initial.forget(silent)
 
     def forget(self, before: int) -> set[int]:
-        """Forget the runs that sent nothing and were not named since the time ``before``. Return the forgotten runs."""
+        """Forget the generations that sent nothing and were not named since the time ``before``, and return them."""
         lasting = [observer for observer in self.observers.values() if observer.last_digest_at >= before]
         named = {subject for observer in lasting for subject in observer.last_digest}
-        gone = {run for run, life in self.lives.items() if life.last_seen < before and run not in named}
+        gone = {each for each, life in self.lives.items() if life.last_seen < before and each not in named}
         if not gone:
             return gone
-        for run in gone:
-            self.observers.pop(run, None)
-            self.histories.pop(run, None)
+        for generation in gone:
+            self.observers.pop(generation, None)
+            self.histories.pop(generation, None)
         for observer in self.observers.values():
-            observer.forget_runs(gone)
+            observer.forget_generations(gone)
         for part in (self.owners, self.troubles, self.propagation, self.initial):
             part.forget(gone)
         self.outages.forget()

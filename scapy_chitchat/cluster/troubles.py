@@ -35,13 +35,13 @@ class Troubles:
         self._empty_sections: dict[int, tuple[int, int]] = {}
         """By subject: the number of successive sections without an operation, and the highest version that was sent."""
         self.near_limit: set[int] = set()
-        """The runs whose last digest nearly fills a datagram."""
+        """The generations whose last digest nearly fills a datagram."""
         self.fatal: dict[str, tuple[int, str]] = {}
         """By address: when it last got a section that makes nodes panic, and the finding and frame of that."""
         self.loopback: set[int] = set()
-        """The runs on other hosts that advertise a loopback address."""
+        """The generations on other hosts that advertise a loopback address."""
         self._from_elsewhere: dict[int, int] = {}
-        """How many successive digests a run has sent from another address than the one that it advertises."""
+        """How many successive digests a generation has sent from another address than the one that it advertises."""
 
     def check_section(self, subject: int, section: ReadSection, sender_version: int) -> None:
         """Report a subject whose next key-value is too large for a datagram, as empty sections about it show."""
@@ -64,38 +64,38 @@ class Troubles:
 
     def stuck(self) -> list[int]:
         """Return the subjects about which gossip is stuck: their next key-value is too large for a datagram."""
-        return [run for run in self._empty_sections if self.is_stuck(run)]
+        return [generation for generation in self._empty_sections if self.is_stuck(generation)]
 
-    def forget(self, runs: set[int]) -> None:
-        """Forget the troubles of runs that are gone from the cluster."""
-        for run in runs:
-            self._empty_sections.pop(run, None)
-            self._from_elsewhere.pop(run, None)
-            self.fatal.pop(self._ids[run].gossip_advertise_addr, None)
-        self.near_limit -= runs
-        self.loopback -= runs
+    def forget(self, generations: set[int]) -> None:
+        """Forget the troubles of generations that are gone from the cluster."""
+        for generation in generations:
+            self._empty_sections.pop(generation, None)
+            self._from_elsewhere.pop(generation, None)
+            self.fatal.pop(self._ids[generation].gossip_advertise_addr, None)
+        self.near_limit -= generations
+        self.loopback -= generations
 
-    def check_digest(self, run: int, digest: Digest, size: int) -> None:
-        """Report a run whose digest of ``size`` bytes nearly fills a datagram."""
+    def check_digest(self, generation: int, digest: Digest, size: int) -> None:
+        """Report a generation whose digest of ``size`` bytes nearly fills a datagram."""
         if size < DIGEST_NEAR_LIMIT or not digest:
-            self.near_limit.discard(run)
-        elif run not in self.near_limit:
-            self.near_limit.add(run)
-            self._emit("digest-near-limit", run, bytes=size, entries=len(digest))
+            self.near_limit.discard(generation)
+        elif generation not in self.near_limit:
+            self.near_limit.add(generation)
+            self._emit("digest-near-limit", generation, bytes=size, entries=len(digest))
 
-    def check_address(self, run: int, source: str, to: str) -> None:
-        """Report a run that advertises a loopback address, but always sends from another address to other hosts."""
-        advertised = self._ids[run].gossip_advertise_addr
+    def check_address(self, generation: int, source: str, to: str) -> None:
+        """Report a generation that advertises a loopback address, but always sends from another to other hosts."""
+        advertised = self._ids[generation].gossip_advertise_addr
         if source == advertised:
             if self._from_elsewhere:
-                self._from_elsewhere.pop(run, None)
+                self._from_elsewhere.pop(generation, None)
             return
-        count = self._from_elsewhere[run] = self._from_elsewhere.get(run, 0) + 1
+        count = self._from_elsewhere[generation] = self._from_elsewhere.get(generation, 0) + 1
         if count <= _LOOPBACK_AFTER and is_loopback(advertised) and not (is_loopback(source) or is_loopback(to)):
-            self.loopback.add(run)
+            self.loopback.add(generation)
             if count == _LOOPBACK_AFTER:
                 self._emit(
-                    "odd-address", run, addresses=[advertised], why=f"a loopback address; it sends from {source}"
+                    "odd-address", generation, addresses=[advertised], why=f"a loopback address; it sends from {source}"
                 )
 
 

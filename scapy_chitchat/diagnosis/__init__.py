@@ -54,14 +54,14 @@ class Diagnosis(ProblemsInFigures):
         return sorted(self._problems(max(now or 0, self._time)), key=order)
 
     def forget(self, before: int) -> None:
-        """Forget the problems of forgotten runs, and those that were over before this time, in nanoseconds since 1970.
+        """Forget the problems of forgotten generations, and those that ended before this time, in nanoseconds.
 
         In a long-running process, call it after ``Cluster.forget``.
         """
         self._forgotten_before = before
-        runs = self._cluster.runs()
+        generations = self._cluster.runs()
         for cluster_id, events in self._events.items():
-            events.forget(before, runs.get(cluster_id or "", set()))
+            events.forget(before, generations.get(cluster_id or "", set()))
 
     def _problems(self, now: int) -> Iterator[Problem]:
         reach = self._cluster.reach()

@@ -11,10 +11,10 @@ import msgspec
 from scapy_chitchat.cluster import Event
 from scapy_chitchat.cluster.reachability import Reach
 
-Run = tuple[str, int]
-"""The node_id and generation_id of a run."""
+Generation = tuple[str, int]
+"""The node_id and generation_id of a generation."""
 _MOST = 1000
-"""The number of replaced runs, and of nodes with a kind of event, that are remembered. The oldest are dropped first."""
+"""The number of replaced generations, and of nodes with a kind of event, that are remembered. The oldest go first."""
 _KEPT = (
     *("restarted", "same-name", "address-taken", "odd-address", "stuck", "oversized-answer", "digest-near-limit"),
     *("bad-cluster", "dead"),
@@ -32,8 +32,8 @@ class EventSeries(msgspec.Struct):
     times: int = 1
 
     @property
-    def run(self) -> Run:
-        """The run that the last event is about, as node_id and generation_id."""
+    def generation(self) -> Generation:
+        """The generation that the last event is about, as node_id and generation_id."""
         return self.last.node_id or "", self.last.generation_id or 0
 
 
@@ -43,8 +43,8 @@ class KeptEvents:
     def __init__(self) -> None:
         self.decimals = 6
         """The decimals of a second in the capture."""
-        self.replaced: dict[Run, None] = {}
-        """The runs whose nodes have restarted, the oldest first."""
+        self.replaced: dict[Generation, None] = {}
+        """The generations whose nodes have restarted, the oldest first."""
         self.by_kind: dict[str, dict[str, EventSeries]] = {kind: {} for kind in _KEPT}
         """The events by kind, then by node_id."""
 
@@ -67,16 +67,16 @@ class KeptEvents:
             _limit(by_node)
 
     def replaced_at(self, series: EventSeries) -> int | None:
-        """Return when the run that these events are about was replaced by a restart of its node; None if it was not."""
+        """Return when a restart replaced the generation that these events are about; None if it was not."""
         restart = self.by_kind["restarted"].get(series.last.node_id or "")
-        return restart.last.time if restart and series.run in self.replaced else None
+        return restart.last.time if restart and series.generation in self.replaced else None
 
-    def forget(self, before: int, runs: Set[Run]) -> None:
-        """Forget events about runs that are not in ``runs``, and restarts and refused Syns older than ``before``."""
-        self.replaced = dict.fromkeys(run for run in self.replaced if run in runs)
+    def forget(self, before: int, generations: Set[Generation]) -> None:
+        """Forget events about all but these ``generations``, and restarts and refused Syns older than ``before``."""
+        self.replaced = dict.fromkeys(generation for generation in self.replaced if generation in generations)
         for kind, by_node in self.by_kind.items():
             for node_id, series in list(by_node.items()):
-                if series.run not in runs or (series.last.time < before and kind in _MOMENTARY):
+                if series.generation not in generations or (series.last.time < before and kind in _MOMENTARY):
                     del by_node[node_id]
 
 
@@ -91,7 +91,7 @@ class ClusterFacts(NamedTuple):
     """The nodes that have moved to another cluster, by the cluster_id of the old cluster, then that of the new one."""
 
 
-def _limit(entries: dict[Run, None] | dict[str, EventSeries]) -> None:
-    """Remove the oldest of the ``entries``, which are runs or events, if there are more than 1,000."""
+def _limit(entries: dict[Generation, None] | dict[str, EventSeries]) -> None:
+    """Remove the oldest of the ``entries``, which are generations or events, if there are more than 1,000."""
     if len(entries) > _MOST:
         del entries[next(iter(entries))]  # type: ignore[arg-type]

@@ -111,7 +111,7 @@ def _restarted(group: Sequence[EventSeries], severity: Severity, until: int | No
 
 
 def _last_heard(restart: Event) -> int:
-    """Return when the earlier run of a restarted node was last heard, in nanoseconds since 1970."""
+    """Return when the earlier generation of a restarted node was last heard, in nanoseconds since 1970."""
     return restart.time - round(restart.seconds * SECOND) if isinstance(restart.seconds, float) else restart.time
 
 
@@ -230,9 +230,9 @@ def same_names(facts: ClusterFacts) -> Iterator[Problem]:
 
 
 def _has_come_back(node_id: str, facts: ClusterFacts) -> bool:
-    """Return whether a run that another had replaced lives again, so that the node has not restarted after all."""
+    """Return whether a generation that another had replaced lives again, so that there was no restart after all."""
     both, restart = (facts.events.by_kind[kind].get(node_id) for kind in ("same-name", "restarted"))
-    return bool(both and restart and restart.times == 1 and restart.run == both.run)
+    return bool(both and restart and restart.times == 1 and restart.generation == both.generation)
 
 
 def addresses(facts: ClusterFacts) -> Iterator[Problem]:

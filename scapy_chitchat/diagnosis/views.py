@@ -24,28 +24,28 @@ WHY_BEHIND: dict[Why | None, str] = {
 
 
 class Views:
-    """The replicas and verdicts that living observers have of each run. Earlier runs and dead nodes observe nothing."""
+    """The replicas and verdicts that observers have of each generation. Replaced and dead nodes observe nothing."""
 
     def __init__(self, state: ClusterState) -> None:
         self._time = state.time
         self.nodes = {id_of(node): node for node in state.nodes}
         self.current = [node for node in state.nodes if node.run == "current"]
-        """The runs without those that a younger run has replaced."""
+        """The generations without those that a younger generation has replaced."""
         current = {id_of(node) for node in self.current}
         self.observers = {id_of(observer): observer for observer in state.observers if id_of(observer) in current}
         self.of = self._replicas()
-        """The replicas of each run, with their observers. The run itself is left out."""
-        dead = {run for run in current if self.is_dead(self.nodes[run])}
+        """The replicas of each generation, with their observers. The generation itself is left out."""
+        dead = {generation for generation in current if self.is_dead(self.nodes[generation])}
         if dead:
-            self.observers = {run: observer for run, observer in self.observers.items() if run not in dead}
+            self.observers = {each: observer for each, observer in self.observers.items() if each not in dead}
             self.of = self._replicas()
 
     def _replicas(self) -> defaultdict[ChitchatId, list[tuple[ObserverState, ReplicaState]]]:
         found: defaultdict[ChitchatId, list[tuple[ObserverState, ReplicaState]]] = defaultdict(list)
         for own, observer in self.observers.items():
             for replica in observer.replicas:
-                if (run := id_of(replica)) != own:
-                    found[run].append((observer, replica))
+                if (generation := id_of(replica)) != own:
+                    found[generation].append((observer, replica))
         return found
 
     def is_dead(self, node: NodeState) -> bool:

@@ -157,11 +157,11 @@ _VERDICTS = {
     "gap": ("had an update refused, versions are missing", "had their updates refused, versions are missing"),
     "inapplicable": ("had nothing new in an update", "had nothing new in their updates"),
 }
-"""The verb for one run that several observers saw, and for several runs that one observer saw."""
+"""The verb for one generation that several observers saw, and for several generations that one observer saw."""
 
 
 def together(events: Sequence[Event]) -> str:
-    """Return one sentence about events of the same kind. They must share a run, an observer or a receiver."""
+    """Return one sentence about events of the same kind. They must share a generation, an observer or a receiver."""
     if len(events) == 1:
         return sentence(events[0])
     first = events[0]

@@ -232,7 +232,7 @@ def date_text(nanoseconds: int, zone: Zone = "utc") -> str:
 
 
 def generation_text(generation_id: int) -> str:
-    """Return a generation_id as text: the date at which the run started, or the number if it is no plausible time."""
+    """Return a generation_id as text: the date of the node's start, or the number if it is no plausible time."""
     for unit in (SECOND, 10**6, 1000, 1):  # Quickwit takes nanoseconds, chitchat's test server seconds
         seconds = generation_id // unit
         if _YEAR_2015 <= seconds < _YEAR_2100:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Nodes and clusters in words: runs, how observers see them, and what a capture does not show."""
+"""Nodes and clusters in words: generations, how observers see them, and what a capture does not show."""
 
 from __future__ import annotations
 
@@ -16,19 +16,19 @@ from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.wire.protocol import DeletionStatus
 
 EARLIER = " (earlier)"
-"""Follows the name of a run that a younger one has replaced."""
+"""Follows the name of a generation that a younger one has replaced."""
 
 
-def run_text(generation_id: int, *, is_earlier: bool = False) -> str:
-    """Return when a run started, from its generation_id. ``is_earlier`` adds "(earlier)": the node has restarted."""
+def start_text(generation_id: int, *, is_earlier: bool = False) -> str:
+    """Return the start time that a generation_id states. ``is_earlier`` adds "(earlier)": the node has restarted."""
     return f"{generation_text(generation_id)}{EARLIER if is_earlier else ''}"
 
 
 class ViewsInWords(Views):
-    """Texts for tables about how the observers of a cluster see its runs: alive or dead, phi, and missing versions."""
+    """Texts for tables about how observers see each generation: alive or dead, phi, and missing versions."""
 
     def alive(self, node: NodeState) -> tuple[str, str]:
-        """Return two texts: how many observers consider a run alive, such as ``3 of 4``, and who considers it dead."""
+        """Return how many observers consider a generation alive, such as ``3 of 4``, and who considers it dead."""
         alive, judged = self.verdicts(node)
         seen = self.of[id_of(node)]
         against = [observer.node_id for observer, replica in seen if replica.alive is False]
@@ -37,7 +37,7 @@ class ViewsInWords(Views):
         return f"{text}, {unknown} unknown" if judged and unknown else text, _among(against, judged)
 
     def phi(self, node: NodeState) -> str:
-        """Return the largest phi that an observer has for a run, as text; ``-`` if none is known."""
+        """Return the largest phi that an observer has for a generation, as text; ``-`` if none is known."""
         phi = self.largest_phi(node)
         return "-" if phi is None else f"{phi:.2f}"
 
@@ -51,10 +51,10 @@ class ViewsInWords(Views):
         return f"{most:,}", _among(behind, len(seen))
 
     def differs(self, observer: ObserverState, replica: ReplicaState) -> bool:
-        """Return True if an observer lacks versions of a run, or disagrees with most observers on whether it is alive.
+        """Return True if an observer lacks versions of a generation, or disagrees with most on whether it is alive.
 
-        ``replica`` is the observer's copy of the run. If as many observers say "dead" as "alive", "dead" counts as the
-        verdict that differs.
+        ``replica`` is the observer's copy of the generation. If as many observers say "dead" as "alive", "dead" counts
+        as the verdict that differs.
         """
         own = self.nodes.get(id_of(observer))
         if id_of(replica) == id_of(observer) or own is None or own.run != "current":
@@ -66,10 +66,10 @@ class ViewsInWords(Views):
         return bool(alive and dead) and replica.alive is (alive < dead)
 
     def without(self, node: NodeState) -> Iterator[ObserverState]:
-        """Yield the observers that have no replica of a run. Yield nothing if the node has a later run."""
+        """Yield the observers that have no replica of a generation. Yield nothing if the node has a later one."""
         if node.run == "current":
             knowing = {id_of(observer) for observer, _ in self.of[id_of(node)]} | {id_of(node)}
-            yield from (observer for run, observer in self.observers.items() if run not in knowing)
+            yield from (observer for generation, observer in self.observers.items() if generation not in knowing)
 
 
 def _among(node_ids: list[str], total: int) -> str:

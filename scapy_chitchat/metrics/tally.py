@@ -2,8 +2,8 @@
 """Count messages by type, refused messages, and the events of the engine.
 
 The tally also limits memory, because it may run for days, or be flooded with invented names, which anybody can send. It
-forgets runs that no message names any more, and starts over with an empty engine if more is known than any cluster can
-have. Labels are short and limited in number.
+forgets generations that no message names any more, and starts over with an empty engine if more is known than any
+cluster can have. Labels are short and limited in number.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ EVENT_METRICS = {
 """The events that have a metric of their own."""
 
 HOUR = 3600 * 10**9
-"""The time in nanoseconds after which a run that no message names any more is forgotten."""
+"""The time in nanoseconds after which a generation that no message names any more is forgotten."""
 
 _MESSAGES_BETWEEN_CHECKS = 1000
 """The number of messages after which the memory of the engine is checked again."""
@@ -44,7 +44,7 @@ MOST_HELD = 500_000
 each other. A replica takes 5 kB once its window of heartbeats is full."""
 
 MOST_KNOWN = 50_000
-"""The largest number of runs, addresses and clusters in the engine."""
+"""The largest number of generations, addresses and clusters in the engine."""
 
 MOST_CLUSTERS = 16
 """The largest number of clusters with a label of their own."""
@@ -168,7 +168,7 @@ class Tally:
             self.troubles[cluster, kind] += 1
 
     def _limit_memory(self) -> None:
-        """Forget runs that no message has named for an hour. If the engine still holds too much, start a new one."""
+        """Forget generations that no message has named for an hour. If too much remains, start a new engine."""
         self._until_check = _MESSAGES_BETWEEN_CHECKS
         last = self.last
         if last - self._forgot > HOUR // 60:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The data of the charts, as the page's script takes it: lists of numbers, and the numbers of runs instead of names.
+"""The data of the charts, as the page's script takes it: lists of numbers, in which generations are numbers too.
 
 Everything is bounded: curves by bins.py, matrices to 300 by 300, lists by the numbers below.
 """
@@ -32,7 +32,7 @@ MOST_SIDE = 300
 """The most observers, and the most subjects, of a matrix."""
 
 MOST_ROWS = 80
-"""The most runs that are drawn over time. Runs without a problem are left out first."""
+"""The most generations that are drawn over time. Generations without a problem are left out first."""
 
 MOST_LADDERS = 80
 """The most versions whose propagation can be chosen."""
@@ -43,7 +43,7 @@ _MOST_ADDRESSES = 100
 _MOST_PREFIXES = 20
 
 ALIVE_FOR_ALL, ALIVE_FOR_SOME, ALIVE_FOR_NONE, NOT_JUDGED = range(4)
-"""The verdict on a run of the observers that judged it."""
+"""The verdict on a generation of the observers that judged it."""
 
 
 class Axis(msgspec.Struct):
@@ -54,7 +54,7 @@ class Axis(msgspec.Struct):
 
 
 class MembersChart(msgspec.Struct):
-    """The chart of members: a row for each run, which shows over time how many observers considered it alive."""
+    """The chart of members: a row for each generation, which shows over time how many observers considered it alive."""
 
     rows: list[int]
     segments: list[tuple[int, Place, Place, float, int, int, int]]
@@ -84,7 +84,7 @@ class MatrixChart(msgspec.Struct):
     observers: list[int]
     subjects: list[int]
     behind: list[list[int | None]]
-    """A row for each observer; None if it does not know the subject, and for its own run."""
+    """A row for each observer; None if it does not know the subject, and for its own generation."""
     left_out: int
 
 
@@ -134,7 +134,7 @@ class Charts(msgspec.Struct):
     """The data of all charts of one cluster, and the names that they show."""
 
     names: list[str]
-    """By the numbers of the runs."""
+    """By the numbers of the generations."""
     short: dict[str, str]
     """Short forms of names and keys, for narrow charts."""
     members: MembersChart
@@ -151,7 +151,7 @@ def charts(
     """Return the data of all charts of one cluster. ``state``: the cluster at the end of the capture.
 
     ``collected``: its figures over time. ``steps``: versions of keys, and when observers received them. ``names`` has
-    the numbers of the runs. ``problems`` are marked in the chart of members. ``clock`` turns times into text.
+    the numbers of the generations. ``problems`` are marked in the chart of members. ``clock`` turns times into text.
     """
     load = _traffic(collected, names, clock)
     return Charts(
@@ -178,7 +178,7 @@ def _axis(bins: Bins[Sample] | Bins[list[int]] | Bins[DigestSize], clock: Clock)
 
 
 class Stretch(NamedTuple):
-    """A period in which the observers' verdict on a run stays the same."""
+    """A period in which the observers' verdict on a generation stays the same."""
 
     first: int
     """The number of the bin in which the period begins."""
@@ -187,7 +187,7 @@ class Stretch(NamedTuple):
     verdict: int
     """One of ALIVE_FOR_ALL, …"""
     alive: int
-    """The smallest number of observers that considered the run alive."""
+    """The smallest number of observers that considered the generation alive."""
     judged: int
     """The largest number of observers that judged it."""
 
@@ -196,33 +196,33 @@ def _members(
     state: ClusterState, samples: Bins[Sample], problems: list[Problem], names: Names, clock: Clock
 ) -> MembersChart:
     stretches = _stretches(samples)
-    affected = _affected_runs(state, problems)
-    runs = [id_of(node) for node in state.nodes]
-    with_problems = {run for run, _ in affected}
-    notable = [run for run in runs if run in with_problems or _is_notable(stretches[run])]
-    drawn = sorted({*notable[:MOST_ROWS], *runs[: max(0, MOST_ROWS - len(notable))]})
+    affected = _affected_generations(state, problems)
+    generations = [id_of(node) for node in state.nodes]
+    with_problems = {generation for generation, _ in affected}
+    notable = [each for each in generations if each in with_problems or _is_notable(stretches[each])]
+    drawn = sorted({*notable[:MOST_ROWS], *generations[: max(0, MOST_ROWS - len(notable))]})
     edges = [clock.place(samples.start + number * samples.width) for number in range(len(samples) + 1)]
     segments = []
-    for row, run in enumerate(drawn):
-        for first, end, verdict, alive, judged in stretches[run]:
+    for row, generation in enumerate(drawn):
+        for first, end, verdict, alive, judged in stretches[generation]:
             length = (end - first) * samples.width / 1e9
             segments.append((row, edges[first], edges[end], length, verdict, alive, judged))
     marks = []
-    for run, problem in affected:
-        if run in drawn:
+    for generation, problem in affected:
+        if generation in drawn:
             since, until = clock.place(problem.since), clock.place(problem.until or state.time)
-            marks.append((drawn.index(run), since, until, problem.kind, when(problem, clock)))
+            marks.append((drawn.index(generation), since, until, problem.kind, when(problem, clock)))
     return MembersChart(
-        rows=[names.number(run) for run in drawn],
+        rows=[names.number(generation) for generation in drawn],
         segments=segments,
         marks=marks[:_MOST_MARKS],
-        left_out=len(runs) - len(drawn),
+        left_out=len(generations) - len(drawn),
         marks_left_out=max(0, len(marks) - _MOST_MARKS),
     )
 
 
 def _stretches(samples: Bins[Sample]) -> defaultdict[ChitchatId, list[Stretch]]:
-    """Return for each run the periods in which the observers' verdict on it stays the same, in order of time."""
+    """Return for each generation the periods in which the observers' verdict on it stays the same, in order of time."""
     stretches: defaultdict[ChitchatId, list[Stretch]] = defaultdict(list)
     latest = Sample()
     for number, sample in enumerate(samples.all()):
@@ -243,23 +243,23 @@ def _stretches(samples: Bins[Sample]) -> defaultdict[ChitchatId, list[Stretch]]:
 
 
 def _is_notable(stretches: list[Stretch]) -> bool:
-    """Return False in the usual case: once all observers consider the run alive, this stays so until the end."""
+    """Return False in the usual case: once all observers consider the generation alive, this stays so until the end."""
     verdicts = [part.verdict for part in stretches if part.verdict != NOT_JUDGED]
     return ALIVE_FOR_ALL not in verdicts or verdicts[-1] != ALIVE_FOR_ALL or verdicts.count(ALIVE_FOR_ALL) > 1
 
 
-def _affected_runs(state: ClusterState, problems: list[Problem]) -> list[tuple[ChitchatId, Problem]]:
-    """Return pairs of a run and a problem that affects it.
+def _affected_generations(state: ClusterState, problems: list[Problem]) -> list[tuple[ChitchatId, Problem]]:
+    """Return pairs of a generation and a problem that affects it.
 
-    A problem only names nodes. If a node has several runs, the last one that started before the problem ended is meant.
+    A problem only names nodes. Of a node's generations, the last that started before the problem ended is meant.
     """
-    runs: defaultdict[str, list[NodeState]] = defaultdict(list)
+    generations: defaultdict[str, list[NodeState]] = defaultdict(list)
     for node in sorted(state.nodes, key=lambda node: node.first_seen):
-        runs[node.node_id].append(node)
+        generations[node.node_id].append(node)
     affected = []
     for problem in problems:
         for node_id in problem.affected:
-            known = runs.get(node_id, [])
+            known = generations.get(node_id, [])
             begun = [node for node in known if node.first_seen <= (problem.until or state.time)]
             affected += [(id_of(node), problem) for node in (begun[-1:] or known[:1])]
     return affected

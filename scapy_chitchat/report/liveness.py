@@ -75,7 +75,7 @@ class Liveness:
         self.kept = 0
         """The number of these pairs."""
         self.all_kept = True
-        self._runs: dict[tuple[str, int], ChitchatId] = {}
+        self._generations: dict[tuple[str, int], ChitchatId] = {}
         """By node_id and generation_id."""
 
     def look(self, time: int, glances: list[Glance]) -> None:
@@ -104,7 +104,7 @@ class Liveness:
             liveness = subjects.get(subject)
             if liveness is None:
                 liveness = subjects[subject] = SubjectLiveness()
-                self._runs[subject[:2]] = subject
+                self._generations[subject[:2]] = subject
             if alive is None:
                 continue
             liveness.judged += 1
@@ -130,14 +130,14 @@ class Liveness:
         return True
 
     def dies(self, observer: ChitchatId, subject: tuple[str, int], phi: float, time: int) -> None:
-        """Add the phi at which an observer began to consider a run dead, because samples can miss this moment.
+        """Add the phi at which an observer began to consider a generation dead, because samples can miss this moment.
 
-        ``subject``: the node_id and generation_id of the run.
+        ``subject``: the node_id and generation_id of the generation.
         """
-        run = self._runs.get(subject)
-        if run is None:
+        generation = self._generations.get(subject)
+        if generation is None:
             return
         sample = self.samples.at(time)
-        sample.subjects.setdefault(run, SubjectLiveness()).add_phi(phi)
-        if run in self.pairs.get(observer, ()) or self._keep_pair(observer, run, phi):
-            sample.phi_of[observer, run] = max(phi, sample.phi_of.get((observer, run), 0.0))
+        sample.subjects.setdefault(generation, SubjectLiveness()).add_phi(phi)
+        if generation in self.pairs.get(observer, ()) or self._keep_pair(observer, generation, phi):
+            sample.phi_of[observer, generation] = max(phi, sample.phi_of.get((observer, generation), 0.0))

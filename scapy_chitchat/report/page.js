@@ -57,7 +57,7 @@
   const CHARTS = {
     members(chart, data) {
       const { rows, segments, marks } = data.members;
-      if (!rows.length) return showText(chart, "No run was seen.");
+      if (!rows.length) return showText(chart, "No generation was seen.");
       const unit = isDate(data.phi.axis) ? 1000 : 1;
       const label = (row) => data.names[rows[row]];
       const traces = STATES.map((state, number) => {
@@ -115,7 +115,8 @@
       const { observers, subjects, behind } = data.matrix;
       if (observers.length === 0 || subjects.length < 2) return showText(chart, "Fewer than two nodes.");
       return matrix(chart, data, {
-        rows: observers.map((run) => data.names[run]), columns: subjects.map((run) => data.names[run]), values: behind,
+        rows: observers.map((node) => data.names[node]), columns: subjects.map((node) => data.names[node]),
+        values: behind,
         hover: (row, column, value) => value === null ? `${row} and ${column}: the same node, or unknown`
           : `${row} lacks ${value} versions of ${column}`,
       });
@@ -138,7 +139,7 @@
         summary.textContent = "";
         return showText(chart, "No change was seen.");
       }
-      const lacking = ladder.lacking.map(([run, reason]) => `${data.names[run]}: ${reason}`);
+      const lacking = ladder.lacking.map(([node, reason]) => `${data.names[node]}: ${reason}`);
       summary.textContent = lacking.length ? `Still behind: ${lacking.join("; ")}.` : "No observer is behind.";
       if (data.spread.ladders_left_out) {
         summary.textContent += ` ${data.spread.ladders_left_out} more changes are not on this page; 'scapy-chitchat follow' prints all.`;
@@ -148,12 +149,12 @@
       return draw(chart, [{
         type: "bar", orientation: "h", marker: { color: GREEN }, width: 0.6, hoverinfo: "text",
         x: there.map(([, milliseconds]) => milliseconds / 1000), y: there.map((_, at) => at),
-        hovertext: there.map(([run, milliseconds]) => `${safe(data.names[run])} after ${milliseconds / 1000} s`),
+        hovertext: there.map(([node, milliseconds]) => `${safe(data.names[node])} after ${milliseconds / 1000} s`),
         text: there.map(([, milliseconds]) => `${(milliseconds / 1000).toFixed(2)} s`), textposition: "auto", constraintext: "none",
       }], {
         height: 100 + rowHeight(there.length) * there.length, showlegend: false, xaxis: { title: { text: "seconds after the owner" } },
         yaxis: {
-          tickvals: there.map((_, at) => at), ticktext: there.map(([run]) => fitted(data.names[run], data)),
+          tickvals: there.map((_, at) => at), ticktext: there.map(([node]) => fitted(data.names[node], data)),
           range: [there.length - 0.5, -0.5], showgrid: false, zeroline: false,
         },
       });
@@ -270,7 +271,8 @@
 
     offerObservers() {
       const subject = Number(this.selects.subject.value);
-      const kept = this.data.phi.pairs.filter(([, about]) => about === subject).map(([run]) => [run, this.data.names[run]]);
+      const kept = this.data.phi.pairs.filter(([, about]) => about === subject)
+        .map(([node]) => [node, this.data.names[node]]);
       options(this.selects.observer, [["", "the largest of all"], ...kept]);
     }
 

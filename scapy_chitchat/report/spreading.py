@@ -18,7 +18,7 @@ EDGES = (0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 60.0)
 _MOST_KEYS = 2000
 _MOST_OBSERVERS = 2000
 _MOST_VERSIONS = 64
-"""The most versions of a run whose keys are remembered until all nodes have them."""
+"""The most versions of a generation whose keys are remembered until all nodes have them."""
 
 
 @dataclass(slots=True)

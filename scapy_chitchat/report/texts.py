@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The text of the page: the names of runs, the items of the summary, and the rows of tables."""
+"""The text of the page: the names of generations, the items of the summary, and the rows of tables."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from scapy_chitchat.diagnosis.problem import names as name_list
 from scapy_chitchat.diagnosis.problem import short
 from scapy_chitchat.formatting.events import when
 from scapy_chitchat.formatting.moments import Clock
-from scapy_chitchat.formatting.nodes import ViewsInWords, key_count, run_text
+from scapy_chitchat.formatting.nodes import ViewsInWords, key_count, start_text
 from scapy_chitchat.net.text import counted, short_names
 from scapy_chitchat.records.checks import CODES
 from scapy_chitchat.records.identity import ChitchatId, id_of
@@ -48,44 +48,46 @@ _SMALL_DIGEST = 1000
 
 
 class Names:
-    """The numbers and names by which the report refers to the runs of a cluster."""
+    """The numbers and names by which the report refers to the generations of a cluster."""
 
     def __init__(self, state: ClusterState) -> None:
         self.labels: list[str] = []
-        """The names, by the numbers of the runs."""
+        """The names, by the numbers of the generations."""
         self.current = {id_of(node) for node in state.nodes if node.run == "current"}
-        """The runs that no younger one has replaced."""
+        """The generations that no younger one has replaced."""
         self._numbers: dict[ChitchatId, int] = {}
-        self._run_counts = Counter(node.node_id for node in state.nodes)
+        self._generation_counts = Counter(node.node_id for node in state.nodes)
         self._nodes_at: defaultdict[str, list[str]] = defaultdict(list)
-        """The node_ids of the current runs, by address."""
+        """The node_ids of the current generations, by address."""
         for node in state.nodes:
             self.number(id_of(node))
             if node.run == "current":
                 self._nodes_at[node.gossip_advertise_addr].append(node.node_id)
 
-    def number(self, run: ChitchatId) -> int:
-        """Return the number by which the charts refer to a run. A run without a number gets the next one."""
-        if run not in self._numbers:
-            self._numbers[run] = len(self.labels)
-            started = f" ({run_text(run.generation_id)})" if self._run_counts[run.node_id] > 1 else ""
-            self.labels.append(f"{short(run.node_id)}{started}")
-        return self._numbers[run]
+    def number(self, generation: ChitchatId) -> int:
+        """Return the number by which the charts refer to a generation. A new generation gets the next number."""
+        if generation not in self._numbers:
+            self._numbers[generation] = len(self.labels)
+            started = (
+                f" ({start_text(generation.generation_id)})" if self._generation_counts[generation.node_id] > 1 else ""
+            )
+            self.labels.append(f"{short(generation.node_id)}{started}")
+        return self._numbers[generation]
 
-    def label(self, run: ChitchatId) -> str:
-        """Return the name of a run: its node_id, and when it started if the node has several runs."""
-        return self.labels[self.number(run)]
+    def label(self, generation: ChitchatId) -> str:
+        """Return the name of a generation: its node_id, and when it started if the node has several generations."""
+        return self.labels[self.number(generation)]
 
     def short_labels(self) -> dict[str, str]:
-        """Return short names of runs, by full name, for narrow charts. Several runs of a node are numbered by age."""
-        runs = sorted(self._numbers, key=lambda run: run.generation_id)
-        node_ids = short_names({short(run.node_id) for run in runs}, SHORT_NAME)
+        """Return short names of generations, by full name, for narrow charts. Those of one node are numbered by age."""
+        generations = sorted(self._numbers, key=lambda each: each.generation_id)
+        node_ids = short_names({short(generation.node_id) for generation in generations}, SHORT_NAME)
         count: Counter[str] = Counter()
         labels = {}
-        for run in runs:
-            count[run.node_id] += 1
-            number = f" ({count[run.node_id]})" if self._run_counts[run.node_id] > 1 else ""
-            labels[self.label(run)] = node_ids[short(run.node_id)] + number
+        for generation in generations:
+            count[generation.node_id] += 1
+            number = f" ({count[generation.node_id]})" if self._generation_counts[generation.node_id] > 1 else ""
+            labels[self.label(generation)] = node_ids[short(generation.node_id)] + number
         return labels
 
     def at(self, address: str) -> str:
@@ -134,14 +136,14 @@ def finding_items(traffic: Traffic) -> Iterator[Item]:
 
 
 def member_rows(state: ClusterState) -> list[list[str]]:
-    """Return a row for each run: node, observers that say "alive", address, start, missing versions, phi, keys."""
+    """Return a row for each generation: node, "alive" verdicts, address, start, missing versions, phi, keys."""
     views = ViewsInWords(state)
     return [
         [
             short(node.node_id),
             views.alive(node)[0],
             short(node.gossip_advertise_addr),
-            run_text(node.generation_id, is_earlier=node.run == "earlier"),
+            start_text(node.generation_id, is_earlier=node.run == "earlier"),
             views.lag(node)[0],
             views.phi(node),
             key_count(node),

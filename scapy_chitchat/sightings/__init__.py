@@ -31,10 +31,10 @@ Where no datagram is in two captures, an answer in one comes after its question 
 Clocks are compared when a capture begins, and every few seconds. Where time jumps within one capture and heartbeats
 rose by fewer than the rounds of that time, the clock was set and not the capture interrupted.
 
-*Endpoints* (endpoints.py). Equal addresses in two VLANs or virtual networks are two nodes, unless the same run of a
-node speaks in both: then the networks are one, routed or tagged in one direction only. Where the digests from an
-address have no entry of that address, another node answers there, as behind the address of a Kubernetes Service. It
-is the one whose heartbeat is higher than ever before in each of them.
+*Endpoints* (endpoints.py). Equal addresses in two VLANs or virtual networks are two nodes, unless the same generation
+of a node speaks in both: then the networks are one, routed or tagged in one direction only. Where the digests from an
+address have no entry of that address, another node answers there, as behind the address of a Kubernetes Service. It is
+the one whose heartbeat is higher than ever before in each of them.
 
 *How long messages are held.* ``HELD`` after the latest one. At the beginning of files it is ``FIRST_LOOK``, so that
 what the first seconds show is known for the first message. With several captures it is as much longer as their clocks

@@ -204,7 +204,7 @@ class WatchApp(App[None]):
     def action_peers(self) -> None:
         """Show which nodes exchange messages with the node on the screen, or with the member under the cursor."""
         if isinstance(self.screen, OneNode):
-            self.push_screen(PeerScreen(self.screen.run))
+            self.push_screen(PeerScreen(self.screen.generation))
         elif isinstance(self.screen, Overview) and (current := self.screen.tables["members"].current):
             self.push_screen(PeerScreen(cast(ChitchatId, current.key)))
 

@@ -90,8 +90,8 @@ class Log:
 
 
 def _topics(event: Event) -> tuple[Topic, ...]:
-    """Return the topics of an event, such as (cluster_id, kind, run). Only events that share a topic are merged."""
-    kind, run = event.event, (event.node_id, event.generation_id)
+    """Return an event's topics, such as (cluster_id, kind, generation). Only events that share one are merged."""
+    kind, generation = event.event, (event.node_id, event.generation_id)
     if kind not in MERGED_WITHIN:
         return ()
     if kind == "unanswered":
@@ -99,14 +99,14 @@ def _topics(event: Event) -> tuple[Topic, ...]:
     if kind == "propagated":
         return ((event.cluster_id, kind, event.frame, event.last),)
     if kind == "changed":
-        return ((event.cluster_id, kind, run, event.key),)
-    about_run = (event.cluster_id, kind, run)
-    return (about_run,) if kind in REPEATING else (about_run, (event.cluster_id, kind, event.observer))
+        return ((event.cluster_id, kind, generation, event.key),)
+    by_subject = (event.cluster_id, kind, generation)
+    return (by_subject,) if kind in REPEATING else (by_subject, (event.cluster_id, kind, event.observer))
 
 
 def _identity(event: Event) -> tuple[object, ...]:
     """Return a value that is equal for two events of one kind if the second only repeats the first."""
-    run = event.node_id, event.generation_id
+    generation = event.node_id, event.generation_id
     if event.event == "changed":
-        return *run, event.key
-    return *run, event.observer, event.version, event.to, event.source, event.type
+        return *generation, event.key
+    return *generation, event.observer, event.version, event.to, event.source, event.type

@@ -19,7 +19,7 @@ from scapy_chitchat.diagnosis import SEVERITIES, Problem, Severity
 from scapy_chitchat.diagnosis.views import WHY_BEHIND
 from scapy_chitchat.formatting.events import STYLES, together, when
 from scapy_chitchat.formatting.moments import Clock
-from scapy_chitchat.formatting.nodes import ViewsInWords, key_count, run_text
+from scapy_chitchat.formatting.nodes import ViewsInWords, key_count, start_text
 from scapy_chitchat.net.text import printable, short_names, without_middle
 from scapy_chitchat.records.classes import Ack, Syn, SynAck
 from scapy_chitchat.records.identity import ChitchatId, id_of
@@ -142,7 +142,7 @@ def first_lines(lacking: str, current: Sequence[Problem], width: int, most: int,
 
 
 def members(state: ClusterState, current: Iterable[Problem], names: ShortNames) -> list[Row]:
-    """Return a row for each run: first the nodes with problems, the worst first, and last the earlier runs.
+    """Return a row for each generation: first the nodes with problems, the worst first, and last the earlier ones.
 
     ``current``: the current problems, the worst first. ``names``: short names for nodes with long ones.
     """
@@ -160,9 +160,9 @@ def members(state: ClusterState, current: Iterable[Problem], names: ShortNames) 
 
 
 def _member(node: NodeState, problems: list[Problem], views: ViewsInWords, names: ShortNames) -> Row:
-    """Return the row of a run. ``problems``: the current ones of its node, the worst first.
+    """Return the row of a generation. ``problems``: the current ones of its node, the worst first.
 
-    ``views`` has texts about how the observers see each run, such as who considers it dead.
+    ``views`` has texts about how the observers see each generation, such as who considers it dead.
     """
     if node.run == "earlier":
         conditions, style = ["earlier generation"], "dim"
@@ -172,7 +172,7 @@ def _member(node: NodeState, problems: list[Problem], views: ViewsInWords, names
         style = SEVERITY_STYLES[problems[0].severity] if problems else ""
     (alive, dead), (lag, behind) = views.alive(node), views.lag(node)
     phi, keys, rate = views.phi(node), key_count(node), node.heartbeat_rate
-    name, state, run = printable(node.node_id), ", ".join(conditions), run_text(node.generation_id)
+    name, state, generation = printable(node.node_id), ", ".join(conditions), start_text(node.generation_id)
     cells = (
         Text(names.get(name, name), style, no_wrap=True),
         alive,
@@ -184,11 +184,11 @@ def _member(node: NodeState, problems: list[Problem], views: ViewsInWords, names
         "-" if rate is None else f"{rate:.1f}",
         Text(shorten(dead, names), style, no_wrap=True),
         Text(shorten(behind, names), style, no_wrap=True),
-        run,
+        generation,
         node.gossip_advertise_addr,
     )
     numbers = (_number(phi), node.max_version, _number(keys.rstrip("+")), rate or 0.0)
-    order = (node.node_id, alive, _number(lag), state, *numbers, dead, behind, run, node.gossip_advertise_addr)
+    order = (node.node_id, alive, _number(lag), state, *numbers, dead, behind, generation, node.gossip_advertise_addr)
     return row(id_of(node), *cells, style=style, order=order, name=name)
 
 
@@ -263,7 +263,7 @@ _LONGEST_BAR = 30
 def propagation(steps: Iterable[Step], owner: ChitchatId, key: str, clock: Clock, names: ShortNames) -> list[Row]:
     """Return rows that show when each observer received the versions of one key, the latest version first.
 
-    ``steps``: versions of all keys, each with these times. ``owner``: the run that has the key.
+    ``steps``: versions of all keys, each with these times. ``owner``: the generation that has the key.
     """
     rows: list[Row] = []
     for step in reversed([step for step in steps if step.subject == owner and step.key == key]):
@@ -311,7 +311,7 @@ def peers(
 
 
 def nodes_by_address(state: ClusterState) -> dict[str, str]:
-    """Return the node_id at each address: that of the current run, if several runs had the address."""
+    """Return the node_id at each address: that of the current generation, if several generations had the address."""
     ordered = sorted(state.nodes, key=lambda node: node.run == "current")
     return {node.gossip_advertise_addr: node.node_id for node in ordered}
 

@@ -14,7 +14,7 @@ from textual.widgets import Input, Static
 
 from scapy_chitchat.cluster import ClusterState, NodeState
 from scapy_chitchat.diagnosis import Problem
-from scapy_chitchat.formatting.nodes import key_count, run_text
+from scapy_chitchat.formatting.nodes import key_count, start_text
 from scapy_chitchat.net.text import printable
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.watch import rows
@@ -252,21 +252,21 @@ class Problems(TableScreen):
 
 
 class OneNode(TableScreen):
-    """The screen of one run of a node: its keys, and how the key under the cursor spread to other nodes."""
+    """The screen of one generation of a node: its keys, and how the key under the cursor spread to other nodes."""
 
     TABLES = ("keys", "propagation")
 
-    def __init__(self, run: ChitchatId) -> None:
+    def __init__(self, generation: ChitchatId) -> None:
         super().__init__()
-        self.run = run
+        self.generation = generation
 
     def _node(self, state: ClusterState | None) -> NodeState | None:
-        return next((node for node in state.nodes if id_of(node) == self.run), None) if state else None
+        return next((node for node in state.nodes if id_of(node) == self.generation), None) if state else None
 
     def _title_text(self, snapshot: Snapshot, state: ClusterState | None) -> Text:
         node = self._node(state)
-        name = rows.shorten(printable(self.run.node_id), self.short_names)
-        title = f"{name}, started {run_text(self.run.generation_id)}"
+        name = rows.shorten(printable(self.generation.node_id), self.short_names)
+        title = f"{name}, started {start_text(self.generation.generation_id)}"
         if node is None:
             return Text(f"{title}: not in the cluster at this time", no_wrap=True)
         more = "" if node.complete else "; there may be more that were not sent in the capture"
@@ -284,7 +284,7 @@ class OneNode(TableScreen):
             return []
         _, key = current.key
         steps = [step for step in app.snapshot.steps if step.cluster_id == app.cluster_id]
-        return rows.propagation(steps, self.run, str(key), app.clock, self.short_names)
+        return rows.propagation(steps, self.generation, str(key), app.clock, self.short_names)
 
     def on_row_view_moved(self) -> None:
         """Show how the key under the cursor spread."""
@@ -296,23 +296,23 @@ class PeerScreen(TableScreen):
 
     TABLES = ("peers",)
 
-    def __init__(self, run: ChitchatId) -> None:
+    def __init__(self, generation: ChitchatId) -> None:
         super().__init__()
-        self.run = run
+        self.generation = generation
 
     def _title_text(self, snapshot: Snapshot, state: ClusterState | None) -> Text:
-        name = rows.shorten(printable(self.run.node_id), self.short_names)
+        name = rows.shorten(printable(self.generation.node_id), self.short_names)
         return Text(f"messages of {name}, by peer: Enter shows them", no_wrap=True)
 
     def _rows_by_table(self, snapshot: Snapshot, state: ClusterState) -> Iterator[tuple[str, list[Row]]]:
-        address, clock = self.run.gossip_advertise_addr, self.watch_app.clock
+        address, clock = self.generation.gossip_advertise_addr, self.watch_app.clock
         yield "peers", rows.peers(snapshot.recent, address, clock, self.names_by_address())
 
     def on_row_view_selected(self) -> None:
         """Show the messages between the node and the peer under the cursor."""
         if self.active.current is not None:
             _, peer = self.active.current.key
-            self.app.push_screen(PeerMessages(self.run.gossip_advertise_addr, str(peer)))
+            self.app.push_screen(PeerMessages(self.generation.gossip_advertise_addr, str(peer)))
 
 
 class PeerMessages(TableScreen):

@@ -39,7 +39,7 @@ PAUSE_FACTOR = 9
 LONGEST_PAUSE = 1.0
 """The longest time from one snapshot to the next, in seconds."""
 FORGOTTEN_AFTER = 3600 * 10**9
-"""The nanoseconds after which a live view forgets ended runs and problems, so that its memory does not grow."""
+"""The nanoseconds after which a live view forgets ended generations and problems, so that its memory does not grow."""
 SWITCH_INTERVAL = 0.0002
 """The seconds after which the thread that draws lets the engine continue. Python's default is 0.005."""
 WAIT = 0.05

@@ -27,7 +27,7 @@ MS = 1_000_000
 
 @dataclass(frozen=True)
 class Who:
-    """A run: where it is is its number."""
+    """A generation. Its number determines its address."""
 
     number: int
     generation: int = 1

@@ -43,7 +43,7 @@ def test_a_silence_says_who_was_silent_and_for_how_long() -> None:
     owners = Owners(
         [ChitchatId("n", 1, "127.0.0.1:7280")] * 3, lambda event, run, **added: said.append((event, run, added))
     )
-    owners.add_runs(dict.fromkeys(range(3), 0), 0)
+    owners.add_generations(dict.fromkeys(range(3), 0), 0)
     said.clear()
     owners.report_silence(1, 11 * SECOND, observer=0, pause=0, now=100 * SECOND)
     owners.report_silence(1, 0, observer=2, pause=7 * SECOND, now=200 * SECOND)

@@ -17,11 +17,11 @@ def test_nobody_waits_for_an_observer_that_lies_dead_until_it_speaks_again() -> 
         each.has_stated, each.last_digest_at = True, 1
     propagation.give_up_observer(KILLED, 5)
     propagation.watch_version(OWNER, 1, 6, observers)
-    assert [each.version for each in propagation.note_replica(OWNER, at_work.run, 1, 7)] == [1]
+    assert [each.version for each in propagation.note_replica(OWNER, at_work.generation, 1, 7)] == [1]
     killed.last_digest_at = 8
     propagation.watch_version(OWNER, 2, 9, observers)
-    assert propagation.note_replica(OWNER, at_work.run, 2, 10) == []
-    assert [each.version for each in propagation.note_replica(OWNER, killed.run, 2, 11)] == [2]
+    assert propagation.note_replica(OWNER, at_work.generation, 2, 10) == []
+    assert [each.version for each in propagation.note_replica(OWNER, killed.generation, 2, 11)] == [2]
 
 
 def test_what_only_a_dead_observer_lacks_is_everywhere_since_the_others_had_it() -> None:

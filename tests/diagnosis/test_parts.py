@@ -178,7 +178,7 @@ def test_a_repeated_event_is_about_the_run_of_the_last_one() -> None:
         Event(time=0, decimals=6, frame=1, event="stuck", cluster_id="c", node_id=name, generation_id=1)
         for name in "ac"
     ]
-    assert EventSeries(*events).run == ("c", 1)
+    assert EventSeries(*events).generation == ("c", 1)
 
 
 @pytest.mark.parametrize("reach", [{"lags": {"c": 9}}, {"starved": frozenset("c")}])

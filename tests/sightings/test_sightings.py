@@ -196,7 +196,7 @@ def test_a_node_whose_clock_was_set_back_is_the_run_whose_heartbeat_rises():
     for message in gossip.sent + after.sent:
         stage.take(message)
     speaker = stage._endpoints.direction((*end(A.address), *end(B.address), "")).sender
-    assert speaker.run.generation_id == 3
+    assert speaker.generation.generation_id == 3
 
 
 def test_what_was_expected_and_never_came_hides_nothing_later():

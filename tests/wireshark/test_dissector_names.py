@@ -37,8 +37,8 @@ def names_of_engine(capture: Path) -> Iterator[tuple[int, str, str]]:
         cluster.feed(message)
         of = message.datagram
         ends = speakers.at(of.source, of.source_port), speakers.at(of.destination, of.destination_port)
-        runs = (ends[0].run, speakers.pair(*ends).destination.run)
-        source, target = ("" if run is None else ids[run].node_id for run in runs)
+        generations = (ends[0].generation, speakers.pair(*ends).destination.generation)
+        source, target = ("" if generation is None else ids[generation].node_id for generation in generations)
         yield message.frame, source, target
 
 
