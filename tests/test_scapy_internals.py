@@ -1,0 +1,271 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The private names and undocumented behaviour of Scapy that this package relies on.
+
+Scapy may change them in any release. If a test here fails after an upgrade, its message says what is broken and where.
+"""
+
+from __future__ import annotations
+
+import ast
+import re
+import sys
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import pytest
+import scapy
+from scapy import fields
+from scapy.ansmachine import AnsweringMachine
+from scapy.config import conf
+from scapy.fields import ByteField, FlagValue, PacketListField, PadField, ReversePadField
+from scapy.layers.l2 import Ether
+from scapy.packet import Packet, bind_layers, fuzz
+from scapy.volatile import VolatileValue
+
+from tests.support import ROOT
+
+PACKAGE = ROOT / "scapy_chitchat"
+
+
+class Item(Packet):
+    name = "An item"
+    fields_desc = [ByteField("number", 0)]
+
+    @classmethod
+    def dispatch_hook(cls, data: bytes = b"", *_: Any, **options: Any) -> type[Packet]:
+        HOOK_OPTIONS.update(options)
+        return cls
+
+    def _command(self, json: bool = False) -> list[tuple[str, object]]:
+        return [*super()._command(json), ("added", "2")]
+
+
+class Header(Packet):
+    fields_desc = [ByteField("kind", 1)]
+
+
+class Items(Packet):
+    fields_desc = [PacketListField("entries", [], Item)]
+
+
+class Seven(VolatileValue[int]):
+    def _fix(self) -> int:
+        return 7
+
+    def _command_args(self) -> str:
+        return "'argument'"
+
+
+HOOK_OPTIONS: dict[str, Any] = {}
+bind_layers(Header, Item, kind=1)
+
+
+def hook_option(name: str, layer: type[Packet]) -> Any:
+    """Return an option that the dispatch_hook of Item gets while ``layer`` is dissected."""
+    HOOK_OPTIONS.clear()
+    layer(b"\1\2")
+    return HOOK_OPTIONS[name]
+
+
+def init_tests_its_bytes_for_truth() -> bool:
+    frames = []
+
+    class Watched(bytes):
+        def __bool__(self) -> bool:
+            frames.append(sys._getframe(1))
+            return True
+
+    packet = Header(Watched(b"\0"))
+    return frames[0].f_code is Packet.__init__.__code__ and frames[0].f_locals["self"] is packet
+
+
+def fuzz_updates_the_defaults_of_a_copy() -> bool:
+    updated = []
+
+    class Defaults(dict[str, Any]):
+        def update(self, *values: Any) -> None:
+            updated.append(self)
+
+    class Copied(Header):
+        def copy(self) -> Packet:
+            copied = super().copy()
+            copied.default_fields = Defaults(copied.default_fields)
+            return copied
+
+    defaults = fuzz(Copied()).default_fields
+    return any(each is defaults for each in updated)
+
+
+def options_of_a_call_are_kept() -> bool:
+    class Machine(AnsweringMachine[Any]):
+        def sniff(self) -> None:
+            """Open no socket."""
+
+    machine = Machine(opened_socket="at first")
+    machine(opened_socket="later")
+    return (machine.defoptsniff["opened_socket"], machine.optsniff["opened_socket"]) == ("at first", "later")
+
+
+def is_base(name: str, field: type) -> Callable[[], bool]:
+    return lambda: issubclass(field, getattr(fields, name))
+
+
+class Reliance(NamedTuple):
+    names: str
+    """The names as they occur in our source, separated by spaces."""
+    modules: str
+    breaks: str
+    holds: Callable[[], object]
+
+
+STOCK = "`wireshark generate --layer`"
+RELIANCES = [
+    Reliance(
+        "_fix", "wire/fields.py wire/fuzzing.py wire/packet.py fuzz/malformed.py",
+        "fuzz() and the fuzzer cannot draw values",
+        lambda: bytes(Header(kind=Seven())) == b"\7",
+    ),
+    Reliance(
+        "_command", "wire/layers.py wire/packet.py",
+        "command() and json() omit the message type and wrong lengths",
+        lambda: Item(number=1).command() == "Item(number=1, added=2)",
+    ),
+    Reliance(
+        "_command_args", "wire/fuzzing.py",
+        "command() of a fuzzed message cannot be evaluated",
+        lambda: Seven().command() == "Seven('argument')",
+    ),
+    Reliance(
+        "_underlayer", "wire/layers.py wire/packet.py",
+        "a body does not know its protocol version, and other protocols on our ports are taken for chitchat",
+        lambda: isinstance(hook_option("_underlayer", Header), Header) and Item(_underlayer=Header()).underlayer,
+    ),
+    Reliance(
+        "_parent", "wire/packet.py wireshark/stock/choosing.py",
+        f"show2() of an item fails, and {STOCK} calls layers otherwise than Scapy's lists do",
+        lambda: isinstance(hook_option("_parent", Items), Items) and Item(_parent=Items()).parent,
+    ),
+    Reliance(
+        "_internal", "wire/layers.py",
+        "a message without a body, such as BadCluster, is not dissected",
+        lambda: Header(_internal=1).fields == {},
+    ),
+    Reliance(
+        "_name", "wire/binding.py wireshark/names.py",
+        "explore() lists no layers, and Wireshark shows class names",
+        lambda: vars(Item)["_name"] == "An item" and "_name" not in vars(Header),
+    ),
+    Reliance(
+        "__all_slots__", "wire/packet.py",
+        "reading an attribute of a layer fails",
+        lambda: {"fields", "payload", "time"} <= Header.__all_slots__,
+    ),
+    Reliance(
+        "default_fields", "wire/packet.py",
+        "fuzz() leaves digests and deltas empty, unless it calls copy() and then default_fields.update()",
+        fuzz_updates_the_defaults_of_a_copy,
+    ),
+    Reliance(
+        "aliastypes payload_guess", "wire/layers.py wireshark/stock/payloads.py",
+        "other protocols on our ports are not found, and generated dissectors lack payloads",
+        lambda: (Header.aliastypes[0], Header.payload_guess) == (Header, [({"kind": 1}, Item)]),
+    ),
+    Reliance(
+        "ldict", "wire/binding.py integration/contrib.py integration/session.py",
+        "the package cannot be imported",
+        lambda: Ether in conf.layers.ldict[Ether.__module__],
+    ),
+    Reliance(
+        "all_specs", "wire/binding.py",
+        'the package cannot be imported, or load_contrib("chitchat") fails',
+        lambda: isinstance(conf.exts.all_specs, dict),
+    ),
+    Reliance(
+        "num2layer", "integration/captures.py integration/session.py",
+        "frames of captures do not become packets",
+        lambda: conf.l2types.num2layer[1] is Ether,
+    ),
+    Reliance(
+        "layer2num", "integration/session.py",
+        "ChitchatSession finds no messages",
+        lambda: conf.l2types.layer2num[Ether] == 1,
+    ),
+    Reliance(
+        "optsniff defoptsniff", "node/answering.py",
+        "the answering machine does not reply on the socket that it was given",
+        options_of_a_call_are_kept,
+    ),
+    Reliance(
+        "__code__", "wireshark/stock/choosing.py",
+        f"{STOCK} cannot tell which layer a function chooses",
+        init_tests_its_bytes_for_truth,
+    ),
+    Reliance(
+        "_align", "wireshark/stock/kinds.py",
+        f"{STOCK} fails on padded fields",
+        lambda: all(padded(ByteField("a", 0), 4)._align == 4 for padded in (PadField, ReversePadField)),
+    ),
+    Reliance(
+        "_fixvalue", "wireshark/stock/recording.py",
+        f"{STOCK} fails on conditions that name flags",
+        lambda: FlagValue(0, "AB")._fixvalue("B") == 2,
+    ),
+    *(
+        Reliance(name, f"wireshark/stock/{module}.py", f"{STOCK} fails, or misreads fields", is_base(name, field))
+        for name, module, field in [
+            ("_BitField", "kinds", fields.BitField),
+            ("_FieldContainer", "kinds", fields.ConditionalField),
+            ("_PacketField", "kinds", fields.PacketListField),
+            ("_PacketFieldSingle", "kinds", fields.PacketField),
+            ("_StrField", "kinds", fields.StrField),
+            ("_XStrField", "kinds", fields.XStrField),
+            ("_ScalingField", "shapes", fields.ScalingField),
+        ]
+    ),
+]  # fmt: skip
+
+NAMESAKES = {"_pkt", "_socket"}
+"""Private names of our own classes that also occur in Scapy."""
+
+
+@pytest.mark.parametrize("reliance", RELIANCES, ids=lambda each: each.names)
+def test_scapy_still_has_what_we_rely_on(reliance: Reliance) -> None:
+    told = f"Scapy {scapy.VERSION} changed {reliance.names}, so {reliance.breaks}. See {reliance.modules}."
+    try:
+        holds = reliance.holds()
+    except Exception as error:
+        raise AssertionError(told) from error
+    assert holds, told
+
+
+def test_the_listed_modules_use_the_names() -> None:
+    for reliance in RELIANCES:
+        for module in reliance.modules.split():
+            assert set(reliance.names.split()) <= set(re.findall(r"\w+", (PACKAGE / module).read_text())), module
+
+
+def private_names(source: str) -> Iterator[str]:
+    """Yield the names with one leading underscore that a module imports from Scapy, or may use on Scapy's objects."""
+    for node in ast.walk(ast.parse(source)):
+        match node:
+            case ast.ImportFrom(module=str(module)) if module.partition(".")[0] == "scapy":
+                names = [each.name for each in node.names]
+            case ast.ClassDef(bases=[_, *_]):
+                names = [each.name for each in node.body if isinstance(each, ast.FunctionDef)]
+            case ast.Attribute(attr=name) | ast.keyword(arg=str(name)) | ast.Constant(value=str(name)):
+                names = [name]
+            case _:
+                names = []
+        yield from (name for name in names if re.fullmatch(r"_[A-Za-z]\w*", name))
+
+
+def test_every_private_name_that_we_use_is_listed() -> None:
+    """A name counts as Scapy's if one of its top-level modules has it, and our module imports Scapy."""
+    texts = (path.read_text("utf-8") for path in Path(scapy.__file__).parent.glob("*.py"))
+    of_scapy = {name for text in texts for name in re.findall(r"\b_\w+", text)}
+    sources = (path.read_text("utf-8") for path in PACKAGE.rglob("*.py"))
+    used = {name for text in sources if re.search(r"(from|import) scapy\b", text) for name in private_names(text)}
+    listed = {name for each in RELIANCES for name in each.names.split()}
+    assert {"_fix", "_internal", "_BitField"} <= used & of_scapy
+    assert (used & of_scapy) - listed - NAMESAKES == set(), "add these names to RELIANCES, or to NAMESAKES"
