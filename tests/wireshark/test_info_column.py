@@ -1,0 +1,59 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The line that the Info column shows for a message."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from scapy_chitchat import (
+    Chitchat,
+    ChitchatAck,
+    ChitchatBadCluster,
+    ChitchatSyn,
+    ChitchatSynAck,
+    KeyValueOp,
+    NodeDigest,
+    NodeOp,
+)
+from tests.support.tsharks import EVERY_DATAGRAM, Tshark, every_dissector, write_capture
+from tests.wireshark.test_dissector_behaviour import SYN, column, info_of
+
+
+@every_dissector
+def test_info_says_what_is_in_a_message(tshark: Tshark, tmp_path: Path) -> None:
+    delta = [NodeOp(node_id="a"), *(KeyValueOp(key=f"k{each}", version=each) for each in (1, 2)), NodeOp(node_id="b")]
+    more = [NodeOp(node_id="d"), KeyValueOp(key="x"), NodeOp(node_id="e"), NodeOp(node_id="f")]
+    long = KeyValueOp(key="y", value="v" * 41, version=2)
+    own = NodeDigest(node_id="a", ip="10.0.0.1")
+    messages = {
+        bytes(Chitchat() / ChitchatSyn(cluster_id="日本")): "Syn V0, cluster 日本, 0 nodes",
+        bytes(Chitchat() / ChitchatSyn(cluster_id="prod", digest=[own])): "Syn V0, cluster prod, 1 node, a → ?",
+        bytes(Chitchat(version=1) / ChitchatSynAck(digest=[own] * 5, delta=delta)):
+            "[duplicate-digest] SynAck V1, 5 nodes, k1=, k2= of a, a → ?",
+        bytes(Chitchat(version=1) / ChitchatAck(delta=more)): "Ack V1, x= of d, a → ?",
+        bytes(Chitchat() / ChitchatAck(delta=[*delta, *more])): "Ack V0, k1=, k2= of a, x= of d, a → ?",
+        bytes(Chitchat() / ChitchatAck(delta=[*delta, *more, long])): "Ack V0, 4 keys of 5 nodes (k1, ...), a → ?",
+        bytes(Chitchat() / ChitchatAck(delta=[more[0], long])): "Ack V0, y=... of d, a → ?",
+        bytes(Chitchat() / ChitchatAck(delta=[more[0], KeyValueOp(key="z", value="1", status=9), long])):
+            "[Malformed: bad-status] Ack V0, y=... of d, a → ?",
+        bytes(Chitchat() / ChitchatAck()) + b"?": "[trailing-bytes] Ack V0, no changes, a → ?",
+        bytes(Chitchat(version=1) / ChitchatAck()): "Ack V1, no changes, a → ?",
+        bytes(Chitchat() / ChitchatBadCluster()): "BadCluster V0, a → ?",
+        SYN[:-1]: "[Malformed: string-short] Syn V0, 1 node, a → ?",
+        b"nonsense": "[Malformed: bad-magic]",
+        b"\x53": "[Malformed: too-short]",
+        bytes(Chitchat() / ChitchatSyn(cluster_id="a\x1b[2J\n\u202eb\\")):
+            r"Syn V0, cluster a\x1b[2J\x0a\xe2\x80\xaeb\, 0 nodes, a → ?",
+        bytes(Chitchat() / ChitchatSyn(cluster_id="x" * 79 + "日本")): f"Syn V0, cluster {'x' * 79}..., 0 nodes, a → ?",
+    }  # fmt: skip
+    capture = write_capture(tmp_path / "info.pcap", messages)
+    infos = [info for (info,) in column(tshark, capture, info_of(tshark), options=EVERY_DATAGRAM)]
+    assert [info.replace("\\\\", "\\") for info in infos] == list(messages.values())
+
+
+@every_dissector
+def test_of_a_list_that_the_capture_cut_no_number_is_said(tshark: Tshark, tmp_path: Path) -> None:
+    messages = [bytes(Chitchat(version=1) / ChitchatSynAck(digest=[NodeDigest()])), SYN]
+    capture = write_capture(tmp_path / "cut.pcap", messages, cut=12)
+    infos = [info for (info,) in column(tshark, capture, info_of(tshark))]
+    assert infos == ["[cut] SynAck V1", "[cut] Syn V0"]
