@@ -14,6 +14,8 @@ from pathlib import Path
 import pytest
 
 from scapy_chitchat import read_messages
+from scapy_chitchat.records.classes import KeyValueOp
+from scapy_chitchat.records.sections import delta_of
 from tests.support import ROOT
 from tests.support.tools import want
 
@@ -248,3 +250,36 @@ def test_a_new_problem_is_in_the_diagnosis_the_report_and_the_metrics(tmp_path: 
     run(copy, "-c", CLI, "report", capture, "-o", "report.html")
     assert says in (copy / "report.html").read_text(encoding="utf-8")
     run(copy, "-c", "from scapy_chitchat.diagnosis import KINDS; assert 'reset' in KINDS")
+
+
+def package_with(recipe: str, folder: Path) -> Path:
+    """A copy of the package to which a recipe was applied."""
+    apply_recipe(copy_of(folder, "scapy_chitchat"), (FOLDER / recipe).read_text(encoding="utf-8"))
+    return folder
+
+
+def key_values_in(capture: Path) -> list[tuple[str, str]]:
+    deltas = (delta_of(each.message) for each in read_messages(capture))
+    return [(op.key, op.value) for delta in deltas for op in delta if isinstance(op, KeyValueOp)]
+
+
+def test_a_new_strategy_is_listed_and_makes_cases(tmp_path: Path) -> None:
+    copy = package_with("strategy.diff", tmp_path)
+    assert re.search(r"empty-keys .*Set a key without a name", run(copy, "-c", CLI, "fuzz", "list"))
+    run(copy, "-c", CLI, "fuzz", "generate", "--strategy", "empty-keys", "-n", "5", "-w", "cases.pcapng")
+    assert {key for key, _ in key_values_in(copy / "cases.pcapng")} == {""}
+
+
+def test_a_new_rewriting_option_changes_the_messages(tmp_path: Path) -> None:
+    copy, capture = package_with("rewriting.diff", tmp_path), ROOT / "pcaps" / "v0-three-nodes.pcap"
+    run(copy, "-c", CLI, "replay", "--blank-values", "-w", "new.pcapng", str(capture))
+    before = key_values_in(capture)
+    assert key_values_in(copy / "new.pcapng") == [(key, "") for key, _ in before] != before
+
+
+def test_a_new_link_type_is_read_and_in_the_reference(tmp_path: Path) -> None:
+    copy = package_with("link-type.diff", copy_of(tmp_path, "tests", "tools"))
+    tests = run(copy, "-m", "pytest", "-q", "tests/capture/test_wrapped.py", "-k", "front or every_row")
+    assert "4 passed" in tests
+    page = run(copy, "-c", "from tools.reference.link_types import page; print(*page())")
+    assert "| Broadcom DSA tag in front | 282 |" in page
