@@ -19,7 +19,6 @@ class Equivalent(NamedTuple):
 
 
 EQUIVALENT: tuple[Equivalent, ...] = (
-    Equivalent("cli/timeline.py", "return 0", "return 0 -> return None", "either is exit code 0"),
     Equivalent(
         "cluster/tracker.py",
         "if gc_version > gc_version_before:",
