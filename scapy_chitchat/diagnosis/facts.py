@@ -12,7 +12,7 @@ from scapy_chitchat.cluster import Event
 from scapy_chitchat.cluster.reachability import Reach
 
 Generation = tuple[str, int]
-"""The node_id and generation_id of a generation."""
+"""A node_id and a generation_id."""
 _MOST = 1000
 """The number of replaced generations, and of nodes with a kind of event, that are remembered. The oldest go first."""
 _KEPT = (
