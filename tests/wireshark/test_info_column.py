@@ -57,3 +57,13 @@ def test_of_a_list_that_the_capture_cut_no_number_is_said(tshark: Tshark, tmp_pa
     capture = write_capture(tmp_path / "cut.pcap", messages, cut=12)
     infos = [info for (info,) in column(tshark, capture, info_of(tshark))]
     assert infos == ["[cut] SynAck V1", "[cut] Syn V0"]
+
+
+@every_dissector
+def test_a_heartbeat_that_falls_from_the_highest_numbers_does_not_name_the_sender(tshark, tmp_path):
+    def syn(*heartbeats):
+        digest = [NodeDigest(node_id=name, port=9, heartbeat=each) for name, each in zip("ab", heartbeats, strict=True)]
+        return bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=digest))
+
+    capture = write_capture(tmp_path / "high.pcap", [syn(5, 2**63), syn(6, 7)])
+    assert column(tshark, capture, "chitchat.src_node")[1] == ("a",)
