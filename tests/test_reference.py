@@ -70,7 +70,8 @@ def test_every_code_is_described(name: str, prefix: str) -> None:
 
 def test_every_name_of_the_dissector_is_described() -> None:
     names = released("wireshark chitchat.") | released("wireshark preference ")
-    assert first_cells("wireshark-fields.md") == {f"chitchat.{name}" for name in names}
+    fields = {cell for cell in first_cells("wireshark-fields.md") if re.fullmatch(r"chitchat\.\S+", cell)}
+    assert fields == {f"chitchat.{name}" for name in names}
 
 
 def test_every_exit_code_is_described() -> None:

@@ -105,7 +105,7 @@ FILTERS = (
         "messages that update one of the same keys, and a key of one of the same nodes",
     ),
 )
-"""The table in docs/wireshark.md."""
+"""The table in docs/reference/wireshark-fields.md."""
 
 
 def filter_lines() -> list[str]:

@@ -163,8 +163,7 @@ def example() -> str:
 
 def test_the_page_names_only_metrics_and_alerts_that_exist() -> None:
     assert not unknown_in(PAGE)
-    current = PAGE.partition("| former alert |")[0]
-    assert set(re.findall(r"`(Chitchat\w+)`", current)) <= {rule["alert"] for rule in rules()}
+    assert set(re.findall(r"`(Chitchat\w+)`", PAGE)) <= {rule["alert"] for rule in rules()}
 
 
 @pytest.mark.long

@@ -185,10 +185,11 @@ def test_a_cluster_file_can_be_named_by_text(tmp_path: Path):
 def test_the_example_of_the_manual_gives_a_real_node_a_key_and_then_a_panic(peer: Path):
     page = (ROOT / "docs" / "scapy.md").read_text()
     sections = page.partition("## Send a crafted SynAck\n")[2].partition("## Answer as a node\n")[0]
-    send, send_as_root, fuzzing = re.findall(r"```python\n(.*?)```", sections, re.S)
+    send, fuzzing = re.findall(r"```python\n(.*?)```", sections, re.S)
+    send = f"from scapy.all import *\nfrom scapy_chitchat import *\n{send}"
     without_digest = re.sub(r" +digest=.*\n", "", send)
     large = random.Random(1).randbytes(3000).hex()  # so that the Ack has several fragments
-    words = f"node --version 0.13 --node-id n --cluster-id test --listen 127.0.0.1:7280 --key k={large}"
+    words = f"node --version 0.13 --node-id n --cluster-id demo --listen 127.0.0.1:7280 --key k={large}"
     with namespace("manual") as inside:
         node = subprocess.Popen(
             [*inside, peer, *words.split(), "--interval", "3600000"], stdin=subprocess.PIPE, stdout=subprocess.PIPE
@@ -197,7 +198,7 @@ def test_the_example_of_the_manual_gives_a_real_node_a_key_and_then_a_panic(peer
             node.stdout.readline()
             ignored, done = (
                 subprocess.run([*inside, sys.executable, "-c", program], capture_output=True, text=True, timeout=300)
-                for program in (without_digest, send + send_as_root + fuzzing)
+                for program in (without_digest, send + fuzzing)
             )
         finally:
             node.kill()
@@ -205,6 +206,6 @@ def test_the_example_of_the_manual_gives_a_real_node_a_key_and_then_a_panic(peer
     ack = "Chitchat V0 Ack delta=1 nodes/1 keys\n"
     assert ack in ignored.stdout, ignored.stderr
     assert "made-up" not in ignored.stdout
-    assert done.stdout.count(ack) == 2, done.stderr
+    assert ack in done.stdout, done.stderr
     assert "made-up {'colour': 'blue'}\n" in done.stdout
     assert re.search("no answer to .*(non-ascii-key|lowered-max-version)", done.stdout)

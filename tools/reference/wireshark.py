@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 from scapy_chitchat.wireshark.dissector import CHITCHAT, lua
 from scapy_chitchat.wireshark.experts import EXPERTS
+from scapy_chitchat.wireshark.filters import FILTERS
 from scapy_chitchat.wireshark.tables import Tables
 from tools.reference.markdown import code, paragraph, table
 
@@ -16,11 +17,14 @@ _PREFERENCE = re.compile(r'prefs\.(\w+) = Pref\.(\w+)\(\s*"([^"]+)",\s*(\w+),\s*
 
 
 def page() -> Iterator[str]:
-    yield "# Wireshark fields"
+    yield "# Wireshark filters and fields"
     yield paragraph(
         """Use these names in display filters, in columns and with `tshark -T fields -e NAME`. The Lua dissector and the
         C dissector have the same names."""
     )
+    yield "## Filters"
+    yield "The profile has a button for each of these."
+    yield table(("filter", "shows"), ((code(each.condition), each.shows) for each in FILTERS))
     yield "## Fields"
     yield table(("field", "label", "type", "meaning"), _fields())
     yield "## Expert items"

@@ -1,0 +1,81 @@
+#!/bin/sh
+# SPDX-License-Identifier: GPL-2.0-or-later
+# The cluster of docs/guide.md: three real chitchat nodes on the loopback interface, in the background.
+#
+#     examples/cluster.sh start       starts alice, bob and carol, or starts them afresh
+#     examples/cluster.sh stop carol  ends one node
+#     examples/cluster.sh stop        ends all nodes
+#
+# A node reads its commands from a FIFO (tests/peer/README.md), so no process is ever ended by its name or number.
+set -eu
+cd "$(dirname "$0")/.."
+peer=${CHITCHAT_PEER:-tests/peer/target/release/chitchat-peer}
+folder=build/cluster
+
+fail() {
+    echo "cluster.sh: $*" >&2
+    exit 1
+}
+
+# Opened for reading, too, a FIFO takes the command even if the node has ended.
+tell() { [ -p "$folder/$1" ] && echo "$2" 1<>"$folder/$1"; }
+
+stop() {
+    tell "$1" '{"op":"quit"}' || return 1
+    for _ in $(seq 100); do
+        [ -p "$folder/$1" ] && sleep 0.05
+    done
+    rm -f "$folder/$1"
+}
+
+start() {
+    mkfifo "$folder/$1"
+    : >"$folder/$1.log"
+    (
+        trap '' HUP
+        "$peer" node --version 0.13 --cluster-id demo --node-id "$1" --listen "$2" --seed 127.0.0.1:7280 \
+            --key "role=$3" 0<>"$folder/$1" || true
+        rm -f "$folder/$1"
+    ) >>"$folder/$1.log" 2>&1 &
+    until grep -q '"ready"' "$folder/$1.log"; do
+        [ -p "$folder/$1" ] || fail "$1 could not start at $2: $(cat "$folder/$1.log")"
+        sleep 0.05
+    done
+    echo "$1 listens on $2"
+}
+
+# Nodes send a key only when it changes, so bob counts his jobs.
+work() {
+    jobs=0
+    while sleep 1 && [ "$(cat "$folder/started")" = $$ ]; do
+        jobs=$((jobs + 1))
+        tell bob "{\"op\":\"set\",\"key\":\"jobs\",\"value\":\"$jobs\"}" || break
+    done
+}
+
+case ${1:-}/${2:-} in
+start/)
+    if [ ! -x "$peer" ]; then
+        command -v cargo >/dev/null || fail "the nodes are written in Rust: install Rust 1.91 or later, from rustup.rs."
+        echo "Building the nodes, which takes a few minutes the first time." >&2
+        cargo build --release --quiet --manifest-path tests/peer/Cargo.toml
+    fi
+    mkdir -p $folder
+    echo $$ >$folder/started
+    for node in alice bob carol; do stop $node || true; done
+    start alice 127.0.0.1:7280 leader
+    start bob 127.0.0.2:7280 worker
+    start carol 127.0.0.3:7280 worker
+    work </dev/null >/dev/null 2>&1 &
+    sleep 3 # until all know each other
+    ;;
+stop/)
+    for node in alice bob carol; do stop $node || true; done
+    ;;
+stop/alice | stop/bob | stop/carol)
+    stop "$2" || fail "$2 is not running."
+    ;;
+*)
+    fail "say 'start', 'stop', or 'stop' with one of alice, bob and carol."
+    ;;
+esac

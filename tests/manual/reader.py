@@ -1,0 +1,148 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Follows a page as a reader would: types its examples in their order, and compares what they print with the page.
+
+    python -m tests.manual.reader PAGE [--quick] [--without-nodes]
+
+Run it in an empty folder and in a network namespace, because the examples send. A block is left out if its first line
+is a comment that says what the tests do instead. Numbers in printed lines may differ, as may the order of the lines,
+and ``…`` stands for any text.
+"""
+
+from __future__ import annotations
+
+import doctest
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from tests.support import ROOT
+
+LEFT_OUT = re.compile(r"# (Not run by the tests|The tests run this)")
+INSTALLATION = re.compile(r"python3 -m venv \.venv && \.venv/bin/pip install [^&]*&& ")
+"""What .ci/run does with the README's commands. A test has no package index."""
+NEEDS_NODES = re.compile(r"cluster\.sh|\bsniff\b|\bprobe\b|\breplay\b|\bfuzz\b|findings/")
+EXIT_CODES = {"diagnose": 3, "fuzz run": 1, "fuzz reproduce": 1, "fuzz minimize": 1, "sudo timeout": 124}
+"""The code besides 0 with which a command says that it has done its work."""
+SUDO = '#!/bin/sh\nPATH=/usr/sbin:/usr/bin:/sbin:/bin exec "$@"\n'
+"""Like the real one, it does not search the virtual environment."""
+
+
+class Block(NamedTuple):
+    """An example of a page."""
+
+    language: str
+    text: str
+    saved_as: str
+    """The file in which the page tells the reader to save it, if any."""
+
+
+def blocks(page: str) -> Iterator[Block]:
+    """Yield the examples of a page that are run."""
+    for found in re.finditer(r"(?ms)(?:[Ss]ave this (?:\w+ )?as\s`([\w.]+)`:\n\n)?^```(\w*)\n(.*?)^```$", page):
+        if not LEFT_OUT.match(found[3]):
+            yield Block(found[2], found[3], found[1] or "")
+
+
+def commands(text: str) -> Iterator[tuple[str, list[str]]]:
+    """Yield the commands of a block, each with the lines that the page shows as its output."""
+    lines, has_prompts = text.splitlines(), text.startswith("$ ")
+    while lines:
+        command = lines.pop(0).removeprefix("$ ")
+        while command.endswith("\\") or command.count('"') % 2 or ("<<'END'" in command and command[-4:] != "\nEND"):
+            command += f"\n{lines.pop(0)}"
+        shown = []
+        while has_prompts and lines and not lines[0].startswith("$ "):
+            shown.append(lines.pop(0))
+        yield command, shown
+
+
+def lacking(shown: list[str], printed: str) -> list[str]:
+    """Return the lines of the page that are like no printed one."""
+
+    def plain(line: str) -> str:
+        return " ".join(
+            re.sub(r"\d+([,.]\d+)*", "0", line).replace("messages", "message").replace("times", "time").split()
+        )
+
+    lines = [plain(line) for line in printed.splitlines()]
+    patterns = {line: ".*".join(map(re.escape, plain(line).split("…"))) for line in shown if line.strip("… ")}
+    return [line for line, pattern in patterns.items() if not any(re.fullmatch(pattern, each) for each in lines)]
+
+
+def type_in(command: str, shown: list[str]) -> None:
+    """Run a command in a shell that has the variables of the earlier ones."""
+    print("$", command, flush=True)
+    if command.endswith("# until Ctrl-C"):
+        command = f"timeout --preserve-status --signal INT 8 {command}"
+    script = f"set -a -o pipefail; . ./variables\n{command}\ncode=$?; export -p >variables; exit $code"
+    with Path("printed").open("w+") as output:  # a pipe would be kept open by what runs in the background
+        code = subprocess.run(["bash", "-c", script], stdout=output, stderr=output, check=False).returncode
+        output.seek(0)
+        printed = output.read()
+    Path("printed").unlink()
+    allowed = {0, *(code for words, code in EXIT_CODES.items() if words in command)}
+    if code not in allowed or "Traceback" in printed or lacking(shown, printed):
+        sys.exit(f"{printed[-3000:]}\nexit code {code}; not printed: {lacking(shown, printed)}")
+
+
+def follow(block: Block, names: dict[str, Any], *, has_nodes: bool) -> None:
+    """Do what a block says. ``names``: those of the reader's Python session."""
+    if block.saved_as:
+        Path(block.saved_as).write_text(block.text)
+    elif block.language != "python":
+        for command, shown in commands(block.text):
+            if (has_nodes or not NEEDS_NODES.search(command)) and "-m pytest -n auto" not in command:
+                type_in(INSTALLATION.sub("", command), shown)
+    elif has_nodes or not NEEDS_NODES.search(block.text):
+        print(block.text, flush=True)
+        if not block.text.startswith(">>> "):
+            if "# until Ctrl-C" in block.text:
+                threading.Timer(3, os.kill, (os.getpid(), signal.SIGINT)).start()
+            exec(block.text, names)
+            return
+        session = doctest.DocTestParser().get_doctest(block.text, names, "the page", None, 0)
+        options = doctest.ELLIPSIS | doctest.NORMALIZE_WHITESPACE | doctest.IGNORE_EXCEPTION_DETAIL
+        if doctest.DocTestRunner(optionflags=options).run(session, clear_globs=False).failed:
+            sys.exit(1)
+        names.update(session.globs)
+
+
+def prepare_clone() -> None:
+    """Make the current folder look like a clone with its environment, and the home of its user."""
+    for name in ("pcaps", "lua", "tests"):
+        Path(name).symlink_to(ROOT / name)
+    shutil.copytree(ROOT / "examples", "examples")
+    Path(".venv").symlink_to(sys.prefix)
+    Path("variables").touch()
+    Path("bin").mkdir()
+    Path("bin/sudo").write_text(SUDO)
+    Path("bin/sudo").chmod(0o755)
+    for name in ("XDG_CONFIG_HOME", "WIRESHARK_CONFIG_DIR", "COLUMNS", "SUDO_UID", "PYTEST_ADDOPTS"):
+        os.environ.pop(name, None)
+    os.environ.update(HOME=os.getcwd(), PATH=f"{os.getcwd()}/bin:{sys.prefix}/bin:{os.environ['PATH']}")
+
+
+def main() -> None:
+    """``--quick`` waits 14 s where the page waits longer, and starts the guide's cluster first."""
+    page = Path(sys.argv[1]).read_text()
+    prepare_clone()
+    try:
+        if "--quick" in sys.argv:
+            page = re.sub(r"(timeout |--seconds |seconds=)[26]0\b", r"\g<1>14", page)
+            type_in("examples/cluster.sh start", [])
+        names: dict[str, Any] = {}
+        for block in blocks(page):
+            follow(block, names, has_nodes="--without-nodes" not in sys.argv)
+    finally:
+        subprocess.run(["examples/cluster.sh", "stop"], check=True)
+
+
+if __name__ == "__main__":
+    main()
