@@ -124,6 +124,8 @@ class Reach(NamedTuple):
     """The live nodes that have set keys which the capture lacks, so that it cannot tell their readiness."""
     knows_nobody: frozenset[str] = frozenset()
     """The live nodes whose digests name only themselves."""
+    is_probed: bool = False
+    """Whether a probe has told the keys from before the capture."""
     generations: dict[str, list[int]] = {}
     """The nodes with many generations in the digests, and when each started; 0 if that is unknown."""
 
@@ -176,6 +178,7 @@ def reach(tracker: Tracker, pairs: list[GenerationPair]) -> Reach:
         failed=_since(tracker, living, "ingester.status", "failed"),
         unknown_readiness=sorted(ids[each].node_id for each in living if not _is_known(tracker, each, "readiness")),
         knows_nobody=frozenset(name for name, observer in speaking if len(observer.last_digest) == 1),
+        is_probed=tracker.is_probed,
         generations=_generations(tracker),
         stuck={
             ids[generation].node_id: node_figures(tracker, generation, observers, tracker.time).behind

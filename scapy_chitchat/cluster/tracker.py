@@ -66,6 +66,7 @@ class Tracker:
         self.decimals = 6
         self.began = 0
         """The time of the first message."""
+        self.is_probed = False
         self.stated_at = 0
         """The time of the last message with a digest."""
 
@@ -325,7 +326,9 @@ class Tracker:
         history, life = self.histories[subject], self.lives[subject]
         new, contested = history.add(section, sender_version, self.time)
         for version in new:
-            self.propagation.follow_version(subject, version, life.version_since, self.time, self.observers.values())
+            owner = self.observers.get(subject)
+            since = life.version_since if owner and owner.replicas.max_version_of(subject) >= version.version else 0
+            self.propagation.follow_version(subject, version, since, self.time, self.observers.values())
             if history.newest(version.key) is version:
                 earlier = history.before(version)
                 self.emit(

@@ -143,7 +143,7 @@ def missing(facts: ClusterFacts) -> Iterator[Problem]:
 def _not_ready(since_by_node: dict[str, int], facts: ClusterFacts) -> Iterator[Problem]:
     """Yield a problem for the live nodes whose ingester has failed, and one for those that stay NOT_READY.
 
-    For nodes that were NOT_READY before the capture, 10 s are a warning. A note is a warning if no node is ready.
+    For nodes that a probe found NOT_READY, 10 s are a warning. A note is a warning if no node is ready.
     """
     if failed := sorted(facts.reach.failed):
         yield Problem(
@@ -157,7 +157,8 @@ def _not_ready(since_by_node: dict[str, int], facts: ClusterFacts) -> Iterator[P
             check="Check the log, and the disk of the write-ahead log.",
             next=f"timeline --key ingester.status --key readiness{only(failed)}",
         )
-    slower = max(facts.now - _SLOWER_START, min(facts.reach.began, facts.now - _SLOW_START // 2))
+    probed = min(facts.reach.began, facts.now - _SLOW_START // 2) if facts.reach.is_probed else 0
+    slower = max(facts.now - _SLOWER_START, probed)
     for severity, latest in zip(SEVERITIES, (facts.now - _NOT_READY, slower, facts.now - _SLOW_START), strict=True):
         if nodes := sorted(name for name, since in since_by_node.items() if since <= latest):
             severity = "warning" if severity == "note" and len(nodes) == len(facts.reach.started) else severity

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import os
 
-from scapy_chitchat.cluster import Settings
+from scapy_chitchat.capture import read_messages
+from scapy_chitchat.cluster import Cluster, Settings
 from tests.cluster.telling import A, B, C, Telling, Who, introduced, kv
+from tests.support import PCAPS
 
 
 def test_empty_sections_again_and_again_are_stuck() -> None:
@@ -179,6 +181,14 @@ def test_a_followed_key_shows_its_way_and_who_is_behind() -> None:
         ("n3", True, None),
         ("n2", False, "no-round"),
     ]
+
+
+def test_a_version_that_its_owner_has_not_stated_yet_spreads_from_its_first_message():
+    cluster = Cluster(Settings(follow=("readiness", "*")))
+    list(cluster.events(read_messages(PCAPS / "quickwit-metastore-killed.pcap.gz")))
+    steps = cluster.followed()
+    assert len(steps) == 6
+    assert all(0 <= step.first_time - step.owner_time < 2 * 10**9 for step in steps)
 
 
 def test_events_and_states_are_json_with_the_captures_decimals() -> None:
