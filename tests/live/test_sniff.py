@@ -322,8 +322,9 @@ def test_all_that_tcpdump_sees_of_a_real_cluster_is_shown_and_decoded(tmp_path: 
 def test_a_logger_that_ends_does_not_end_the_capture(lab) -> None:
     reading, writing = os.pipe()
     running = lab.start("sniff", "-i e1", wait=False, stderr=writing)
-    os.read(reading, 1000)
-    os.close(reading), os.close(writing)
+    os.close(writing)
+    with open(reading) as lines:
+        assert any("listening on" in line for line in lines)  # from then on it handles the signal
     running.process.send_signal(signal.SIGUSR1)
     time.sleep(1)
     lab.send(SYN)
