@@ -26,6 +26,7 @@ stop() {
         [ -p "$folder/$1" ] && sleep 0.05
     done
     rm -f "$folder/$1"
+    echo "$1 has ended"
 }
 
 start() {
@@ -58,11 +59,11 @@ start/)
     if [ ! -x "$peer" ]; then
         command -v cargo >/dev/null || fail "the nodes are written in Rust: install Rust 1.91 or later, from rustup.rs."
         echo "Building the nodes, which takes a few minutes the first time." >&2
-        cargo build --release --quiet --manifest-path tests/peer/Cargo.toml
+        cargo build --release --manifest-path tests/peer/Cargo.toml
     fi
     mkdir -p $folder
     echo $$ >$folder/started
-    for node in alice bob carol; do stop $node || true; done
+    for node in alice bob carol; do stop $node >/dev/null || true; done
     start alice 127.0.0.1:7280 leader
     start bob 127.0.0.2:7280 worker
     start carol 127.0.0.3:7280 worker
