@@ -31,7 +31,9 @@ def words(counts: dict[str, Counter[str]]) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=(__doc__ or "").split("\n")[0])
-    parser.add_argument("captures", type=Path, nargs="*", default=sorted(PCAPS.glob("*.pcap*")))
+    parser.add_argument(
+        "captures", type=Path, nargs="*", default=sorted([*PCAPS.glob("*.pcap"), *PCAPS.glob("*.pcap.gz")])
+    )
     parser.add_argument("--seeds", type=int, default=5)
     given = parser.parse_args()
     tshark, total = Tshark(), {name: Counter[str]() for name in PASSES}
