@@ -10,6 +10,7 @@ import ast
 import subprocess
 import sys
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 from typing import TypeGuard
 
@@ -172,9 +173,14 @@ def test_no_modules_import_each_other_in_a_circle() -> None:
         needs = {name: below for name, below in needs.items() if name not in free}
 
 
+@cache
+def _top_level(path: Path) -> list[ast.stmt]:
+    return ast.parse(path.read_text()).body
+
+
 def _imported_at_start(path: Path) -> Iterator[str]:
     """The modules that a module imports when it is imported itself."""
-    for node in ast.parse(path.read_text()).body:
+    for node in _top_level(path):
         if isinstance(node, ast.ImportFrom) and node.module:
             yield node.module
             yield from (f"{node.module}.{each.name}" for each in node.names)
@@ -220,7 +226,7 @@ SHARED_NAMES = {
 def test_a_class_name_has_one_meaning() -> None:
     homes: dict[str, list[str]] = {}
     for path in modules():
-        for node in ast.parse(path.read_text()).body:
+        for node in _top_level(path):
             if isinstance(node, ast.ClassDef):
                 homes.setdefault(node.name, []).append(name_of(path))
     assert {name: found for name, found in homes.items() if len(found) > 1 and name not in SHARED_NAMES} == {}
