@@ -149,7 +149,7 @@ def test_nobody_there_is_said(sink: Sink) -> None:
 @pytest.mark.parametrize("stop", [signal.SIGINT, signal.SIGTERM])
 def test_a_stopped_replay_says_what_it_sent(sink: Sink, stop: signal.Signals) -> None:
     command = [sys.executable, "-c", "from scapy_chitchat.cli import main; main()", "replay"]
-    options = ["--to", sink.text, "--cluster-id", "c", "--loop", "0", "--rate", "500", str(THREE)]
+    options = ["--to", sink.text, "--type", "Syn", "--loop", "0", "--rate", "500", str(THREE)]
     process = subprocess.Popen([*command, *options], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
     try:
         sink.socket.settimeout(PATIENCE)
