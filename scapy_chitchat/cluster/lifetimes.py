@@ -3,10 +3,10 @@
 
 A generation's own heartbeat, max_version and last_gc_version never fall, and no other node has higher ones. All digests
 in the capture repeat its heartbeat. If that rises in any of them, the generation is alive. If it hardly rises for long,
-the node stood still.
+the node stalled.
 
 Two generations may claim the same node_id or address. The one whose heartbeat rises has it. If both heartbeats rise,
-there are two living nodes.
+there are two live nodes.
 """
 
 from __future__ import annotations

@@ -140,7 +140,7 @@ class Peers:
         if pair.back is pair and is_loopback(peer.address):
             others = (self._ids[generation].gossip_advertise_addr for generation in digest.places)
             if not all(map(is_loopback, others)):
-                return None  # each node of several hosts reaches itself there, whoever advertises the address
+                return None  # on several hosts, each node reaches itself at this address, not its owner
         if known is not None and known in digest.places and self._ids[known].gossip_advertise_addr != peer.address:
             return known
         advertising, places = self._advertising.get(peer.address, ()), digest.places

@@ -212,7 +212,7 @@ def digests(facts: ClusterFacts) -> Iterator[Problem]:
 
 
 def same_names(facts: ClusterFacts) -> Iterator[Problem]:
-    """Yield a problem for each node_id that two living nodes have."""
+    """Yield a problem for each node_id that two live nodes have."""
     for node_id, series in facts.events.by_kind["same-name"].items():
         has_come_back = _has_come_back(node_id, facts)
         why = " The first was silent and got a successor, but has come back." * has_come_back
