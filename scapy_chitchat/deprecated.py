@@ -139,6 +139,16 @@ class TargetLook:
         return self.may_send(messages)
 
 
+class ViewRuns:
+    """The base class that gives ``Target.view`` the deprecated attribute ``runs``."""
+
+    @property
+    def runs(self: Any) -> Any:
+        """Deprecated: the same as ``generations``."""
+        _warn("Target.view.runs", "Target.view.generations")
+        return self.generations
+
+
 def untold(members: Iterable[ToldMember]) -> tuple[str, ...]:
     """Return the node_ids of the ``members`` whose keys the probed node did not tell."""
     return tuple(member.node_id for member in members if member.max_version and not member.told_up_to)

@@ -9,7 +9,7 @@
 - A **target** is the node under test (target.py). Its **neighbours** are nodes of its cluster that get no cases.
 - A **fake node** is a made-up member of the cluster. Most cases are about one or more of them.
 - A **lie** is what a section claims about a node: changes, last_gc_version and from_version_excluded.
-- A **run** is a node from one start to the next. Each has a generation_id of its own.
+- A **generation** is a node from one start to the next. Each has a generation_id of its own.
 - A **probe** is a Syn that asks the target for all that it holds. The answer also shows that the target lives.
 - **patience** is the number of seconds without an answer after which a target counts as dead.
 - An **oracle** finds faults in a target that still answers (oracles/).

@@ -44,7 +44,7 @@ class CaseBatch(NamedTuple):
     kept_back: int = 0
     """Number of cases that were left out, because they contain addresses of other machines."""
     reusable: frozenset[int] = frozenset()
-    """Indexes of the cases that name no node of the target's cluster: they are the same for every run of the target."""
+    """Indexes of the cases that name no node of the target's cluster: they fit every generation of the target."""
 
     @property
     def messages(self) -> CaseMessages:

@@ -294,7 +294,7 @@ class Campaign:
         context = replace(self.target.context, captured=())  # the BatchMaker has the capture already
         if not STRATEGIES[strategy].learns:
             return context
-        return replace(context, held=tuple(self.target.view.runs.values()), corpus=tuple(self._corpus.cases))
+        return replace(context, held=tuple(self.target.view.generations.values()), corpus=tuple(self._corpus.cases))
 
     def _keep_to_the_rate(self, messages: int) -> None:
         now = time.monotonic()
@@ -386,15 +386,15 @@ class Campaign:
         if self.target.starts > starts or not self._saves_starts():
             self._restart_unless_late()
 
-    def _is_kept(self, finding: CampaignFinding, run_seconds: float) -> bool:
+    def _is_kept(self, finding: CampaignFinding, lived: float) -> bool:
         """Return True if a finding is kept, although its case did not fail in every try.
 
-        Keep a restart, unless the target also restarts without a case. ``run_seconds``: how long the target ran before
+        Keep a restart, unless the target also restarts without a case. ``lived``: how long the target ran before
         it restarted. Keep other findings only if their case could not be tried, for lack of time or of fresh targets.
         """
         if finding.is_restart:
             # a node that restarts by itself does so again within twice as long as it lived
-            return not Trial(self.target, finding).fails_alone(min(max(2 * run_seconds, 1.0), 10.0))
+            return not Trial(self.target, finding).fails_alone(min(max(2 * lived, 1.0), 10.0))
         return not finding.tries
 
     def _add_finding(

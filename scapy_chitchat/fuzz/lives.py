@@ -26,38 +26,43 @@ periods of some 100 ms forgets members in this time."""
 @strategy(share=1, structured=True)
 def lives(draw: Draw, case_number: int) -> CaseMessages:
     """Play nodes that gossip, stop, and start again with a higher, lower or the same generation_id."""
-    runs = [entry(run, draw.between(1, 3)) for run in draw.some(FAKE_NODES, 3) or FAKE_NODES[:1]]
+    generations = [entry(generation, draw.between(1, 3)) for generation in draw.some(FAKE_NODES, 3) or FAKE_NODES[:1]]
     messages: list[bytes] = []
     for _ in range(draw.between(1, 3)):
         for _ in range(draw.between(1, HEARTBEATS)):
-            runs = [structs.replace(run, heartbeat=min(run.heartbeat + 1, MAX_U64)) for run in runs]
-            messages += [encode(_gossip(draw, runs)), Pause(SHORT)]
-        writer = draw.below(len(runs))
-        runs[writer], message = _write(draw, runs[writer])
+            generations = [
+                structs.replace(generation, heartbeat=min(generation.heartbeat + 1, MAX_U64))
+                for generation in generations
+            ]
+            messages += [encode(_gossip(draw, generations)), Pause(SHORT)]
+        writer = draw.below(len(generations))
+        generations[writer], message = _write(draw, generations[writer])
         messages.append(encode(message))
         if draw.chance(40):
             messages.append(Pause(LONG))
-        stopped = draw.below(len(runs))
-        runs[stopped] = _restart(draw, runs[stopped])
-    return (*messages, encode(_gossip(draw, runs)))
+        stopped = draw.below(len(generations))
+        generations[stopped] = _restart(draw, generations[stopped])
+    return (*messages, encode(_gossip(draw, generations)))
 
 
-def _gossip(draw: Draw, runs: list[NodeDigest]) -> Message:
-    """Return a Syn or a SynAck whose digest has the entries ``runs``."""
+def _gossip(draw: Draw, generations: list[NodeDigest]) -> Message:
+    """Return a Syn or a SynAck whose digest has the entries ``generations``."""
     version = draw_version(draw)
-    return syn(draw, runs, version) if draw.chance(50) else syn_ack(runs, (), version)
+    return syn(draw, generations, version) if draw.chance(50) else syn_ack(generations, (), version)
 
 
-def _write(draw: Draw, run: NodeDigest) -> tuple[NodeDigest, Message]:
-    """Let a run write some keys. Return its new digest entry, and an Ack with the keys."""
-    changes = key_values(draw, 4, run.max_version)
-    highest = reached(changes[-1]) if changes else run.max_version
-    collected = draw.pick((run.last_gc_version, run.last_gc_version, highest))
-    message = ack(section(id_of(run), changes, collected, run.max_version), draw_version(draw))
-    return entry(id_of(run), run.heartbeat, collected, highest), message
+def _write(draw: Draw, generation: NodeDigest) -> tuple[NodeDigest, Message]:
+    """Let a generation write some keys. Return its new digest entry, and an Ack with the keys."""
+    changes = key_values(draw, 4, generation.max_version)
+    highest = reached(changes[-1]) if changes else generation.max_version
+    collected = draw.pick((generation.last_gc_version, generation.last_gc_version, highest))
+    message = ack(section(id_of(generation), changes, collected, generation.max_version), draw_version(draw))
+    return entry(id_of(generation), generation.heartbeat, collected, highest), message
 
 
-def _restart(draw: Draw, run: NodeDigest) -> NodeDigest:
+def _restart(draw: Draw, generation: NodeDigest) -> NodeDigest:
     """Return the digest entry of a restarted node. Its generation_id may be lower, as if its clock was set back."""
-    generation = draw.pick((run.generation_id, min(run.generation_id + 1, MAX_U64), max(run.generation_id - 1, 0)))
-    return entry(id_of(run)._replace(generation_id=generation), draw.between(1, 2))
+    generation = draw.pick(
+        (generation.generation_id, min(generation.generation_id + 1, MAX_U64), max(generation.generation_id - 1, 0))
+    )
+    return entry(id_of(generation)._replace(generation_id=generation), draw.between(1, 2))

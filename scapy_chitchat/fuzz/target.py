@@ -51,7 +51,7 @@ ASK_AGAIN = 0.25
 """Seconds after which a probe is repeated. The time doubles with each probe, up to a second."""
 
 ANSWER_TRIES = 8
-"""The number of times that a question about certain runs is asked."""
+"""The number of times that a question about certain generations is asked."""
 
 QUEUE_MESSAGES, QUEUE_BYTES = 160, 96 * 1024
 """Messages and bytes that a node's socket can hold: Linux gives it 208 KiB, and 768 bytes to a small datagram."""
@@ -155,10 +155,10 @@ class Target(TargetLook):
         self.process: Process | None = None
         """The process, if the fuzzer started the target."""
         self.lived = 0.0
-        """Seconds for which the last run lived before a supervisor restarted it, as far as that was seen."""
+        """Seconds for which the last generation lived before a supervisor restarted it, as far as that was seen."""
         self._is_cluster_given = cluster_id is not None
         self._port = NodePort(address)
-        self._run_start = 0.0
+        self._generation_start = 0.0
         self._versions = cycle(asking.VERSIONS)
         self._version = next(self._versions)
         """The protocol version of the next probe."""
@@ -186,7 +186,7 @@ class Target(TargetLook):
         self.start_seconds = time.monotonic() - started
 
     def _begin_oracles(self) -> None:
-        self._run_start = time.monotonic()
+        self._generation_start = time.monotonic()
         self.recent.clear()
         for oracle in self.oracles if self.knows_cluster else ():
             oracle.begin(self)
@@ -194,7 +194,7 @@ class Target(TargetLook):
     def _start_process(self, seed: str) -> None:
         """Start the node if there is a command, and wait until it answers. ``seed``: the address of a node to join."""
         self.end()
-        self._discard_answers()  # a late one would be about the run before
+        self._discard_answers()  # a late one would be about the generation before
         if self.command:
             require_startable(self.command)
             self._port.require_free()
@@ -222,7 +222,7 @@ class Target(TargetLook):
             neighbour.backtraces = self.backtraces
             neighbour._start_process(self.address_text)
         members = tuple(neighbour.context.receiver for neighbour in self.neighbours)
-        entries = [neighbour.ask_all().runs[run] for neighbour, run in zip(self.neighbours, members, strict=True)]
+        entries = [neighbour.ask_all().generations[neighbour.context.receiver] for neighbour in self.neighbours]
         self.context = replace(self.context, members=members)
         until = time.monotonic() + START_SECONDS
         while not self.ask_all().holds(entries):
@@ -290,7 +290,7 @@ class Target(TargetLook):
         If the fuzzer did not start the node, keep a known id that the digest still has: a case may have made up a newer
         run. Raises TargetDownError if the node has members on other machines, and ``allow_remote`` is False.
         """
-        runs = list(self.view.runs)
+        runs = list(self.view.generations)
         if runs and (self.process or self.context.receiver not in runs):
             own_runs = [run for run in runs if run.gossip_advertise_addr == self.address_text] or runs
             self.context = replace(self.context, receiver=max(own_runs, key=lambda run: run.generation_id))
@@ -396,12 +396,12 @@ class Target(TargetLook):
         return self.view
 
     def ask_about(self, run: ChitchatId) -> View:
-        """Ask the node what it holds of one run. An answer about all runs may have no room for this run's keys."""
+        """Ask the node what it holds of the generation ``run``. An answer about all may have no room for its keys."""
         return View(self._answer_to(self.view.digest_without(run)))
 
     def answer_to(self, view: View) -> bytes:
         """Return the target's answer to a Syn from a node that holds ``view``, or no bytes if there is none."""
-        return self._answer_to(view.runs.values())
+        return self._answer_to(view.generations.values())
 
     def _answer_to(self, digest: Iterable[NodeDigest]) -> bytes:
         question = asking.syn(self._version, self.context.cluster_id, digest)
@@ -425,8 +425,8 @@ class Target(TargetLook):
             return []
         failures = {failure.group: failure for oracle in self.oracles for failure in oracle.check(self, wanted)}
         self.recent.clear()
-        if RESTART in failures or self.context.receiver not in self.view.runs:
-            self.lived = time.monotonic() - self._run_start
+        if RESTART in failures or self.context.receiver not in self.view.generations:
+            self.lived = time.monotonic() - self._generation_start
             self._learn_receiver()
             self._begin_oracles()
         return [failure for group, failure in failures.items() if wanted(group)]

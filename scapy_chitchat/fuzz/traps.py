@@ -183,11 +183,11 @@ def _own_version_at_its_end(draw: Draw, fake_node: ChitchatId) -> Iterable[Messa
 
 @_trap
 def _gossip_with_itself(draw: Draw, fake_node: ChitchatId) -> Iterable[Message]:
-    """Yield messages that name earlier runs at the receiver's own address, so that the receiver gossips with itself."""
+    """Yield messages that name earlier generations at the receiver's address, so that it gossips with itself."""
     own = draw.context.receiver
     older = [own._replace(generation_id=max(own.generation_id - age, 0)) for age in (1, 2)]
     for heartbeat in (1, 2, 3):
-        yield syn(draw, [entry(run, heartbeat) for run in older])
+        yield syn(draw, [entry(generation, heartbeat) for generation in older])
 
 
 @_trap
@@ -206,9 +206,9 @@ def _duplicate_ids(draw: Draw, fake_node: ChitchatId) -> Iterable[Message]:
 
 
 @_trap
-def _several_runs_at_one_address(draw: Draw, fake_node: ChitchatId) -> Iterable[Message]:
-    """Yield a digest with three runs of a node at one address. The receiver cannot tell which of them sent it."""
-    yield syn(draw, [entry(fake_node._replace(generation_id=run), 2 + run) for run in (1, 2, 3)])
+def _several_generations_at_one_address(draw: Draw, fake_node: ChitchatId) -> Iterable[Message]:
+    """Yield a digest with three generations of a node at one address. The receiver cannot tell which sent it."""
+    yield syn(draw, [entry(fake_node._replace(generation_id=generation), 2 + generation) for generation in (1, 2, 3)])
 
 
 # --- the same again, and other times ---

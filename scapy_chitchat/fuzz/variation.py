@@ -105,10 +105,10 @@ def _restart_nodes(draw: Draw, messages: list[bytes]) -> list[bytes]:
     """Change the generation_ids of all nodes from a random message on, as if the nodes were restarted."""
     later = draw.pick((1, 1, -1))
 
-    def run(node: ChitchatId) -> ChitchatId:
+    def restarted(node: ChitchatId) -> ChitchatId:
         return node._replace(generation_id=min(max(node.generation_id + later, 0), MAX_U64))
 
-    return _change_records(lambda message: with_ids(message, run), messages, draw.below(len(messages)))
+    return _change_records(lambda message: with_ids(message, restarted), messages, draw.below(len(messages)))
 
 
 def _merge_nodes(draw: Draw, messages: list[bytes]) -> list[bytes]:
@@ -168,7 +168,7 @@ def readdress(messages: Sequence[bytes], origin: CampaignFinding | Context, cont
         if node.node_id not in nodes:
             return node
         old, new = nodes[node.node_id]
-        # another run of the node, or one at another address, stays different in the same way
+        # another generation of the node, or one at another address, stays different in the same way
         generation_id = min(max(node.generation_id + new.generation_id - old.generation_id, 0), MAX_U64)
         has_own_address = node.gossip_advertise_addr == old.gossip_advertise_addr
         address = new.gossip_advertise_addr if has_own_address else node.gossip_advertise_addr

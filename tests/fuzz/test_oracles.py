@@ -83,7 +83,7 @@ MAKERS: dict[Failure, Callable[[Context], Message]] = {
     failures.COLLECTED: lambda context: written(context.members[-1], last_gc_version=MAX_U64),
     failures.DROPPED: lambda context: written(context.members[-1], last_gc_version=7),
     failures.MADE_UP: lambda context: syn_ack([entry(STRANGER)], ()),
-    failures.OTHER_RUN: lambda context: syn_ack([entry(context.members[-1]._replace(generation_id=9))], ()),
+    failures.OTHER_GENERATION: lambda context: syn_ack([entry(context.members[-1]._replace(generation_id=9))], ()),
 }
 """A message that makes each failure of a node's state."""
 

@@ -153,8 +153,8 @@ MISLEADS: dict[str, tuple[str, Has]] = {
         "the-same-twice",
         lambda case: case[0] == case[1] and case[2] == case[3] and isinstance(read(case)[2], Ack),
     ),
-    "several runs at the speaker's address": (
-        "several-runs-at-one-address",
+    "several generations at the speaker's address": (
+        "several-generations-at-one-address",
         lambda case: len(entries(case)) > len({entry.gossip_advertise_addr for entry in entries(case)}) == 1,
     ),
     "a restarted node gossips with itself": (

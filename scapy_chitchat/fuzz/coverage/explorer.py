@@ -61,7 +61,7 @@ class Explorer:
         return bool(self.coverage.take_new())
 
     def has_new_code(self) -> bool:
-        """Return True if the target's present run has reached code that no earlier run reached."""
+        """Return True if the target's present generation has reached code that no earlier one reached."""
         return bool(self.coverage.new())
 
     def keep(self, cases: Sequence[CaseMessages], start: Callable[[], None]) -> CaseMessages:

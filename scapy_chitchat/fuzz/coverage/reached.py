@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Collects which of chitchat's source code a target has reached, in all its runs."""
+"""Collects which of chitchat's source code a target has reached, in all its generations."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ class CodeCoverage:
         self.reached: set[Place] = set()
         self._counters_of: dict[Place, list[Sum]] = {}
         self._unreached: dict[Place, list[Sum]] = {}
-        """The places that no run has reached yet."""
+        """The places that no generation of the target has reached yet."""
         self._profile: Profile | None = None
 
     def close(self) -> None:
@@ -105,7 +105,7 @@ class CodeCoverage:
             self._profile = None
 
     def new(self) -> set[Place]:
-        """Return the places in the code that the target's present run has reached, but no earlier run."""
+        """Return the places in the code that the target's present generation has reached, but no earlier one."""
         if not self._profile:
             return set()
         places = _ran(self._unreached, self._profile.counters())

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from scapy_chitchat.fuzz.oracles.amplification import Amplification
 from scapy_chitchat.fuzz.oracles.costs import Costs
+from scapy_chitchat.fuzz.oracles.generations import OwnGeneration, Strangers
 from scapy_chitchat.fuzz.oracles.neighbours import Neighbours
-from scapy_chitchat.fuzz.oracles.runs import OwnRun, Strangers
 from scapy_chitchat.fuzz.oracles.witness import Witness
 from scapy_chitchat.fuzz.target import Oracle, Target, free_address
 from scapy_chitchat.net.udp import Address
@@ -19,7 +19,7 @@ __all__ = ["all_oracles", "watched_target"]
 
 def all_oracles() -> tuple[Oracle, ...]:
     """Return an oracle of each kind. They remember what they have seen, so every target needs oracles of its own."""
-    return (Witness(), OwnRun(), Strangers(), Amplification(), Costs(), Neighbours())
+    return (Witness(), OwnGeneration(), Strangers(), Amplification(), Costs(), Neighbours())
 
 
 def watched_target(

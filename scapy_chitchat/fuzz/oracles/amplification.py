@@ -48,8 +48,8 @@ class Amplification:
 
 def _written(target: Target) -> int:
     """Return the size of all operations that the target and the other real members have written, in bytes."""
-    runs = (target.context.receiver, *target.context.members)
-    ops = (op for run in runs for op in target.view.keys(run).values())
+    generations = (target.context.receiver, *target.context.members)
+    ops = (op for generation in generations for op in target.view.keys(generation).values())
     return sum(len(op.key) + len(op.value) + OPERATION_SIZE for op in ops)
 
 

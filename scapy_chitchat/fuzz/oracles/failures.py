@@ -9,7 +9,7 @@ from __future__ import annotations
 from scapy_chitchat.fuzz.finding import RESTART
 from scapy_chitchat.fuzz.target import Failure
 
-# the node's own run
+# the node's own generation
 RESTARTED = Failure(RESTART, kind="exit")
 """The generation_id or the heartbeat shows it, even if a supervisor hides the failure."""
 OWN_WRITTEN = Failure("a node's own keys are written from outside", kind="poisoned")
@@ -40,8 +40,8 @@ DROPPED = Failure("keys are dropped that their owner still has", kind="amnesia")
 # members that only a case has named
 MADE_UP = Failure("anybody brings in members that never were", kind="poisoned", by_design=True)
 """A digest that names them is enough."""
-OTHER_RUN = Failure("anybody brings in a younger run of a living member", kind="poisoned", by_design=True)
-"""Programs that use the newest run of a node_id then use the wrong one."""
+OTHER_GENERATION = Failure("anybody brings in a younger run of a living member", kind="poisoned", by_design=True)
+"""Programs that use the newest generation of a node_id then use the wrong one."""
 
 # costs
 TAKES_GIGABYTE = Failure("takes more than a gigabyte of memory to read one message", kind="growth")
@@ -70,7 +70,7 @@ SPREADS = {
     ),
     OWN_DROPPED.group: Failure("a message to one node makes another drop its own keys", kind="amnesia"),
 }
-"""For the group of a failure of a node's own run: the same failure at a neighbour."""
+"""For the group of a failure of a node's own generation: the same failure at a neighbour."""
 SPREADS_HEARTBEAT = Failure("one heartbeat far ahead makes a living member dead for all nodes", kind="stuck")
 """As HEARTBEAT."""
 SPREADS_MADE_UP = Failure("members that never were spread to nodes that got no case", kind="poisoned", by_design=True)

@@ -11,7 +11,7 @@ import time
 from collections.abc import Iterator
 
 import scapy_chitchat.fuzz.oracles.failures as failures
-from scapy_chitchat.fuzz.oracles.runs import FAR, Planted, changed_from_outside, named_in
+from scapy_chitchat.fuzz.oracles.generations import FAR, Planted, changed_from_outside, named_in
 from scapy_chitchat.fuzz.target import Failure, Target, Wanted
 from scapy_chitchat.fuzz.view import View
 
@@ -56,7 +56,7 @@ def _check_neighbour(
 ) -> Iterator[Failure]:
     """Yield the failures that ``messages`` to the target have caused at a neighbour.
 
-    ``before``: what the neighbour held before. ``planted``: the key-values in the neighbours' own runs that came from
+    ``before``: what the neighbour held before. ``planted``: the key-values in the neighbours' own state that came from
     messages. New ones are added.
     """
     if neighbour.process and neighbour.process.has_panicked():
@@ -65,10 +65,10 @@ def _check_neighbour(
     spreads = failures.SPREADS
     for failure in changed_from_outside(neighbour, before, messages, lambda own: wanted(spreads[own].group), planted):
         yield spreads[failure.group]
-    runs = neighbour.view.runs
-    if any(runs[member].heartbeat > FAR for member in target.context.members if member in runs):
+    generations = neighbour.view.generations
+    if any(generations[member].heartbeat > FAR for member in target.context.members if member in generations):
         yield failures.SPREADS_HEARTBEAT
     if wanted(failures.SPREADS_MADE_UP.group):
-        known = {*before.runs, *target.context.members, target.context.receiver}
-        if (runs.keys() - known) & named_in(messages):
+        known = {*before.generations, *target.context.members, target.context.receiver}
+        if (generations.keys() - known) & named_in(messages):
             yield failures.SPREADS_MADE_UP

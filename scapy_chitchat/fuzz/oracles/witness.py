@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from scapy_chitchat.fuzz.messages import entry, section, syn_ack
 from scapy_chitchat.fuzz.oracles.failures import COLLECTED, DROPPED, HEARTBEAT, IGNORED, KEPT_ALIVE, VERSION, WRITTEN
-from scapy_chitchat.fuzz.oracles.runs import FAR
+from scapy_chitchat.fuzz.oracles.generations import FAR
 from scapy_chitchat.fuzz.target import Failure, Target, Wanted
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.codec import encode
@@ -35,8 +35,8 @@ class Witness:
     """An honest member that the fuzzer plays, to check the target's copy of this member."""
 
     def __init__(self) -> None:
-        self._generation = 0
-        self._run = ChitchatId(NODE_ID, 0, ADDRESS)
+        self._generation_id = 0
+        self._id = ChitchatId(NODE_ID, 0, ADDRESS)
         self._heartbeat = self._version = 0
         self._keys: dict[str, KeyValueOp] = {}
         self._is_known = False
@@ -47,13 +47,13 @@ class Witness:
         Its generation_id is 1 if the fuzzer has started the target. Otherwise it rises with each call, because the
         target may still know the member.
         """
-        self._generation = 1 if target.process else self._generation + 1
-        self._run = ChitchatId(NODE_ID, self._generation, ADDRESS)
+        self._generation_id = 1 if target.process else self._generation_id + 1
+        self._id = ChitchatId(NODE_ID, self._generation_id, ADDRESS)
         self._heartbeat, self._version, self._keys = 0, 0, {}
         for key in KEYS:
             self.write(key)
         others = tuple(member for member in target.context.members if member.node_id != NODE_ID)
-        target.context = replace(target.context, members=(*others, self._run))
+        target.context = replace(target.context, members=(*others, self._id))
         self._is_known = any(self._is_known_correctly(target) for _ in range(INTRODUCTIONS))
 
     def write(self, key: str) -> None:
@@ -64,16 +64,16 @@ class Witness:
     def _gossip(self, target: Target) -> None:
         """Send the target the member's next heartbeat, and the key-values that the target lacks."""
         self._heartbeat += 1
-        held = target.view.runs.get(self._run)
+        held = target.view.generations.get(self._id)
         since = held.max_version if held else 0
         newer = sorted((op for op in self._keys.values() if op.version > since), key=lambda op: op.version)
-        delta = section(self._run, newer, from_version_excluded=since) if newer else []
-        target.tell(encode(syn_ack([entry(self._run, self._heartbeat, 0, self._version)], delta)))
+        delta = section(self._id, newer, from_version_excluded=since) if newer else []
+        target.tell(encode(syn_ack([entry(self._id, self._heartbeat, 0, self._version)], delta)))
         target.ask_all()
 
     def _is_known_correctly(self, target: Target) -> bool:
         self._gossip(target)
-        return self._run in target.view.runs and not list(self._differences(target))
+        return self._id in target.view.generations and not list(self._differences(target))
 
     def check(self, target: Target, wanted: Wanted) -> Iterator[Failure]:
         """Yield a failure for each error in the target's copy of the member that more gossip does not correct."""
@@ -93,7 +93,7 @@ class Witness:
 
     def _differences(self, target: Target, wanted: Wanted = lambda group: True) -> Iterator[Failure]:
         """Yield a failure for each error in the target's copy of the member. A missing copy is no error."""
-        held = target.view.runs.get(self._run)
+        held = target.view.generations.get(self._id)
         if held is None:
             return
         if held.heartbeat > self._heartbeat + FAR:
@@ -106,9 +106,9 @@ class Witness:
             yield IGNORED
         if held.last_gc_version > self._version + FAR:
             yield COLLECTED
-        keys = target.view.keys(self._run)
+        keys = target.view.keys(self._id)
         are_keys_missing = wanted(DROPPED.group) and bool(self._keys.keys() - keys.keys())
-        if are_keys_missing and target.ask_about(self._run).lacks(self._run, self._keys.values()):
+        if are_keys_missing and target.ask_about(self._id).lacks(self._id, self._keys.values()):
             yield DROPPED
         if any(key not in self._keys or op.value != _value_of(op.version) for key, op in keys.items()):
             yield WRITTEN

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Checks the runs that a node knows: its own, which only the node itself may change, and members that never existed.
+"""Checks the generations that a node knows: its own, which only it may change, and those of forged members.
 
 A node under load writes all the time, so a change alone proves nothing. It comes from a case if the case claimed
 exactly this value, or if the version is one that no node reaches by writing.
@@ -25,13 +25,13 @@ FAR = 2**32
 
 
 def named_in(messages: Iterable[bytes]) -> set[ChitchatId]:
-    """Return all runs that the messages name."""
-    return {run for message in _read(messages) for run in named_nodes(message)}
+    """Return all generations that the messages name."""
+    return {generation for message in _read(messages) for generation in named_nodes(message)}
 
 
-def _sections_about(run: ChitchatId, messages: Iterable[bytes]) -> Iterator[Section]:
+def _sections_about(generation: ChitchatId, messages: Iterable[bytes]) -> Iterator[Section]:
     for message in _read(messages):
-        yield from (section for section in sections(delta_of(message)) if id_of(section.node) == run)
+        yield from (section for section in sections(delta_of(message)) if id_of(section.node) == generation)
 
 
 def _read(messages: Iterable[bytes]) -> Iterator[Message]:
@@ -40,7 +40,7 @@ def _read(messages: Iterable[bytes]) -> Iterator[Message]:
             yield decode(data, limit=LARGEST_DECODED)
 
 
-class OwnRun:
+class OwnGeneration:
     """Finds changes to the target's own keys and versions that the target did not make itself."""
 
     def __init__(self) -> None:
@@ -48,43 +48,43 @@ class OwnRun:
         self._planted: Planted = set()
 
     def begin(self, target: Target) -> None:
-        """Remember what the target now holds of its own run."""
+        """Remember what the target now holds of its own generation."""
         self._before = target.view
         self._planted = set()
 
     def check(self, target: Target, wanted: Wanted) -> Iterator[Failure]:
-        """Yield a failure if the target was restarted, and for each way in which messages have changed its own run."""
+        """Yield a failure if the target was restarted, and for each way in which messages changed its own state."""
         before, self._before = self._before, target.view
         if _is_restarted(target.context.receiver, before, target.view):
             yield failures.RESTARTED
         yield from changed_from_outside(target, before, target.recent, wanted, self._planted)
 
 
-def _is_restarted(run: ChitchatId, before: View, after: View) -> bool:
-    """Return True if the node was restarted between two views of it. ``run``: the node's id in the first view.
+def _is_restarted(generation: ChitchatId, before: View, after: View) -> bool:
+    """Return True if the node was restarted between two views of it. ``generation``: the node's id in the first view.
 
     If its heartbeat fell but its last_gc_version rose, it did not restart: a message has reset the node's own data.
     """
-    old, new = before.runs.get(run), after.runs.get(run)
+    old, new = before.generations.get(generation), after.generations.get(generation)
     if new is None:
-        return any(other.node_id == run.node_id for other in after.runs)
+        return any(other.node_id == generation.node_id for other in after.generations)
     return old is not None and new.heartbeat < old.heartbeat < FAR and new.last_gc_version <= old.last_gc_version
 
 
 Planted = set[tuple[str, str, int]]
-"""Key, value and version of everything in a node's own run that comes from messages. Losing these is no failure."""
+"""Key, value and version of everything in a node's own state that comes from messages. Losing these is no failure."""
 
 
 def changed_from_outside(
     target: Target, before: View, messages: Sequence[bytes], wanted: Wanted, planted: Planted
 ) -> Iterator[Failure]:
-    """Yield a failure for each way in which ``messages`` changed the target's own run.
+    """Yield a failure for each way in which ``messages`` changed the target's own generation.
 
-    ``before``: what the target held before. ``planted``: the key-values in the target's own run that came from
+    ``before``: what the target held before. ``planted``: the key-values in the target's own generation that came from
     messages. New ones are added.
     """
     own, after = target.context.receiver, target.view
-    was, now = before.runs.get(own), after.runs.get(own)
+    was, now = before.generations.get(own), after.generations.get(own)
     if was is None or now is None:  # the node was restarted
         return
     if now.max_version > was.max_version + FAR:
@@ -114,18 +114,24 @@ class Strangers:
         self._newest_generations: dict[str, int] = {}
 
     def begin(self, target: Target) -> None:
-        """Remember the runs that the target knows now."""
+        """Remember the generations that the target knows now."""
         self._newest_generations = {}
-        for run in (*target.view.runs, *target.context.members):
-            self._newest_generations[run.node_id] = max(run.generation_id, self._newest_generations.get(run.node_id, 0))
+        for generation in (*target.view.generations, *target.context.members):
+            self._newest_generations[generation.node_id] = max(
+                generation.generation_id, self._newest_generations.get(generation.node_id, 0)
+            )
 
     def check(self, target: Target, wanted: Wanted) -> Iterator[Failure]:
-        """Yield a failure if the target knows a run that only a case has named."""
-        if not (wanted(failures.MADE_UP.group) or wanted(failures.OTHER_RUN.group)):
+        """Yield a failure if the target knows a generation that only a case has named."""
+        if not (wanted(failures.MADE_UP.group) or wanted(failures.OTHER_GENERATION.group)):
             return
-        new = [run for run in target.view.runs if run.generation_id > self._newest_generations.get(run.node_id, -1)]
+        new = [
+            generation
+            for generation in target.view.generations
+            if generation.generation_id > self._newest_generations.get(generation.node_id, -1)
+        ]
         made_up = set(new) & named_in(target.recent) if new else set()
-        if any(run.node_id not in self._newest_generations for run in made_up):
+        if any(generation.node_id not in self._newest_generations for generation in made_up):
             yield failures.MADE_UP
-        if any(run.node_id in self._newest_generations for run in made_up):
-            yield failures.OTHER_RUN
+        if any(generation.node_id in self._newest_generations for generation in made_up):
+            yield failures.OTHER_GENERATION
