@@ -26,6 +26,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     command_help = "Command that starts the node of the fixture chitchat_node; {listen} stands for the node's address."
     group.addoption("--chitchat-node", metavar="COMMAND", help=command_help)
     group.addoption("--chitchat-findings", metavar="FOLDER", default="findings", help="Folder to write findings to.")
+    group.addoption(
+        "--chitchat-start-timeout", metavar="SECONDS", type=float, default=20.0, help="Time for the node to start."
+    )
     parser.addini(NAME, command_help)
 
 
@@ -62,8 +65,9 @@ def _running_node(request: pytest.FixtureRequest) -> Iterator[NodeUnderTest]:
             "no node to test: give the command that starts it with --chitchat-node or in the ini file", pytrace=False
         )
     try:
-        node = NodeUnderTest(command, findings=Path(config.getoption("--chitchat-findings")))
+        findings, seconds = Path(config.getoption("--chitchat-findings")), config.getoption("--chitchat-start-timeout")
+        node = NodeUnderTest(command, findings=findings, start_timeout=seconds)
     except (TargetDownError, ValueError) as error:
-        pytest.fail(str(error), pytrace=False)
+        pytest.fail(str(error).replace("--start-timeout", "--chitchat-start-timeout"), pytrace=False)
     with node:
         yield node

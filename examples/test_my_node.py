@@ -14,15 +14,12 @@ from pathlib import Path
 from scapy_chitchat import Chitchat, ChitchatSynAck, NodeDigest
 from scapy_chitchat.testing.node import NodeUnderTest
 
-KNOWN = ("chitchat-*/src/state.rs:*", "chitchat-*/src/listener.rs:*")
-"""Panics in the published crate, which these tests ignore."""
-
 CAPTURE = Path(__file__).parent.parent / "pcaps" / "v0-three-nodes.pcap"
 
 
 def test_survives_hostile_messages(chitchat_node: NodeUnderTest) -> None:
-    """Send cases of the fuzzer. The same seed gives the same cases in every run."""
-    chitchat_node.assert_survives(500, seed=1, strategies=["numbers", "truncation"], known=KNOWN)
+    """Send cases of the fuzzer. The known failures of the published crate do not count."""
+    chitchat_node.assert_survives(500, seed=1, strategies=["numbers", "truncation"], known="crate")
 
 
 def test_survives_a_member_with_the_highest_heartbeat(chitchat_node: NodeUnderTest) -> None:

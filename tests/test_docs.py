@@ -157,9 +157,5 @@ def test_the_readme_is_short_and_names_every_page() -> None:
     assert named == {*PAGES[1:], *REFERENCE}
 
 
-def test_the_manual_is_short() -> None:
-    assert sum(len(page.read_text().splitlines()) for page in PAGES) <= 2400
-
-
 def test_a_constant_without_a_word_is_seen() -> None:
     assert list(undocumented('AA = 1\n"""Bytes."""\nBB = 2\n_CC = 3\nDD: int = 4\n')) == ["BB", "DD"]

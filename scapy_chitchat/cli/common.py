@@ -158,7 +158,8 @@ class StatusLine:
         """Show the current text, unless the last update was less than EVERY_SECONDS ago."""
         if self._shown and time.monotonic() >= self._next:
             self._next = time.monotonic() + self.EVERY_SECONDS
-            print(f"\r\x1b[K{self._text()}", end="", file=sys.stderr, flush=True)
+            # without line wrap, so that the next update replaces all of a text that is wider than the terminal
+            print(f"\r\x1b[K\x1b[?7l{self._text()}\x1b[?7h", end="", file=sys.stderr, flush=True)
 
     def clear(self) -> None:
         """Remove the status line, so that something else can be printed."""

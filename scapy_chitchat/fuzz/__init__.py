@@ -5,7 +5,7 @@
   which is what is known of the receiver: the same four give the same bytes on every machine.
 - A **block** is a piece of a delta, or of a digest in V1. It has a type, a length, and data, which may be compressed.
 - An **item** is an entry of a digest, or an operation of a delta.
-- A **strategy** makes cases. They are in structured.py, liar.py, lives.py, traps.py, variation.py and malformed.py.
+- A **strategy** makes cases. That of keys.py attacks the application, and all others attack chitchat.
 - A **target** is the node under test (target.py). Its **neighbours** are nodes of its cluster that get no cases.
 - A **fake node** is a made-up member of the cluster. Most cases are about one or more of them.
 - A **lie** is what a section claims about a node: changes, last_gc_version and from_version_excluded.
@@ -34,7 +34,7 @@ From Python, a campaign against a node that is started for it:
 
 from __future__ import annotations
 
-from scapy_chitchat.fuzz import liar, lives, malformed, structured, traps, variation
+from scapy_chitchat.fuzz import keys, liar, lives, malformed, structured, traps, variation
 from scapy_chitchat.fuzz.campaign import Campaign, CampaignProgress, Plan
 from scapy_chitchat.fuzz.draw import Context
 from scapy_chitchat.fuzz.finding import CampaignFinding, read_finding
@@ -61,6 +61,7 @@ __all__ = [
     "TargetDownError",
     "case",
     "cases",
+    "keys",
     "liar",
     "lives",
     "malformed",

@@ -7,9 +7,8 @@ waits for the other.
 
 from __future__ import annotations
 
-import sys
 from collections import Counter, deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -73,6 +72,17 @@ def _fits(messages: Sequence[bytes]) -> bool:
     return is_small and pause_seconds(messages) <= MOST_WAITING
 
 
+def shares_of(cases: int, strategies: Sequence[str]) -> dict[str, int]:
+    """Divide a number of cases among strategies by their shares. Single cases come first, up to a quarter of all."""
+    counts = {name: min(STRATEGIES[name].single_cases, cases // 4) for name in strategies}
+    left, shares = cases - sum(counts.values()), sum(STRATEGIES[name].share for name in strategies)
+    for name in strategies:
+        part = left * STRATEGIES[name].share // shares
+        counts[name] += part
+        left, shares = left - part, shares - STRATEGIES[name].share
+    return counts
+
+
 class BatchMaker:
     """Makes batches of cases. The cases of each strategy come in the order of their numbers."""
 
@@ -131,13 +141,13 @@ class BatchQueue:
     def __init__(
         self,
         maker: tuple[int, tuple[bytes, ...], bool],
-        choose: Callable[[], tuple[str, int]],
+        choose: Callable[[Sequence[str]], tuple[str, int]],
         context_for: Callable[[str], Context],
-        cases: int | None,
+        cases: Mapping[str, int],
     ) -> None:
-        """``maker``: the arguments for a BatchMaker. ``cases``: how many to make in all, or None for no limit.
+        """``maker``: the arguments for a BatchMaker. ``cases``: how many to make of each strategy.
 
-        ``choose``: returns the strategy of the next batch, and the most cases that the batch may have.
+        ``choose``: gets the strategies with cases left. Returns that of the next batch, and the most cases for it.
         ``context_for``: returns the context for the cases of a strategy.
         """
         self._end_process: Callable[[], None] = lambda: None
@@ -150,7 +160,7 @@ class BatchQueue:
         self._thread = ThreadPoolExecutor(1)
         self._choose = choose
         self._context_for = context_for
-        self._cases_left = sys.maxsize if cases is None else cases
+        self._cases_left = Counter(cases)
         self._orders: deque[_Order] = deque()
         self._to_make: deque[_Order] = deque()
 
@@ -159,7 +169,7 @@ class BatchQueue:
         self._order()
         order = self._orders.popleft()
         batch = order.batch.result()
-        self._cases_left += order.most - len(batch.cases)
+        self._cases_left[order.strategy] += order.most - len(batch.cases)
         self._order()
         return batch
 
@@ -168,10 +178,10 @@ class BatchQueue:
 
         If a strategy needs to know what the target holds, its batch is only made when it is the first in the queue.
         """
-        while self._cases_left and len(self._orders) < AHEAD:
-            strategy, most = self._choose()
-            most = min(most, self._cases_left)
-            self._cases_left -= most
+        while (left := list(+self._cases_left)) and len(self._orders) < AHEAD:
+            strategy, most = self._choose(left)
+            most = min(most, self._cases_left[strategy])
+            self._cases_left[strategy] -= most
             self._orders.append(_Order(strategy, most))
         for place, order in enumerate(self._orders):
             learns = STRATEGIES[order.strategy].learns

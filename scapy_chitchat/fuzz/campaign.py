@@ -8,27 +8,32 @@ because cases leave data in the node.
 
 In a run that is limited by time, reducing gets a fixed share of it. While starts have taken more time than cases, the
 target is only restarted if it has failed, and the strategies that made it fail wait.
+
+The strategy ``keys`` has tests of its own instead of batches (key_search.py). They come first.
 """
 
 from __future__ import annotations
 
 import math
+import sys
 import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 
-from scapy_chitchat.fuzz.batches import BatchQueue, CaseBatch
+from scapy_chitchat.fuzz.batches import BatchQueue, CaseBatch, shares_of
 from scapy_chitchat.fuzz.coverage.corpus import Corpus
 from scapy_chitchat.fuzz.coverage.explorer import Explorer
 from scapy_chitchat.fuzz.draw import Context, Draw
 from scapy_chitchat.fuzz.finding import RESTART, CampaignFinding, folder_name, remove_finding, write_finding
+from scapy_chitchat.fuzz.key_search import Hit, KeySearch
 from scapy_chitchat.fuzz.known import Known
 from scapy_chitchat.fuzz.pause import pause_seconds
 from scapy_chitchat.fuzz.process import TargetDownError
-from scapy_chitchat.fuzz.registry import STRATEGIES, Case
+from scapy_chitchat.fuzz.registry import KEYS, STRATEGIES, Case, CaseMessages
 from scapy_chitchat.fuzz.target import Failure, Target, is_reachable
 from scapy_chitchat.fuzz.trial import QUICK_SECONDS, Trial, narrow_finding
 from scapy_chitchat.fuzz.variation import with_captured
@@ -45,6 +50,9 @@ QUICK, SLOW = 0.02, 0.2
 LONG_PAUSES = 0.1
 """Seconds of pauses above which a strategy is used less often. Pauses would take a fifth of the time otherwise."""
 
+STALLED = 0.5
+"""Seconds for a batch above which its strategy is used far less often: it has sent a decompression bomb."""
+
 LARGEST_BATCH = 128
 """The most cases between two probes. A batch doubles while the target is quick."""
 
@@ -60,12 +68,15 @@ NARROWING_SHARE = 1 / 3
 FREE_START_SECONDS = 1.0
 """Seconds by which starts may exceed the time for cases before restarts are avoided."""
 
-LEAST_WEIGHT = 60
+LEAST_WEIGHT = 25
 """The lowest weight of a strategy. At the start it is 100 times its share."""
 
 
 UNTRIED_SHARE = 25
 """Percentage of batches for single cases until each has had its turn: reducing what they find takes seconds."""
+
+QUICK_WAIT = 0.3
+"""Seconds up to which a finding of ``keys`` may take to show, so that a run that is limited by time tries it again."""
 
 
 @dataclass(frozen=True)
@@ -158,8 +169,11 @@ class Campaign:
         self._captured = captured
         self._corpus = corpus or Corpus()
         self._explorer = explorer
-        names = plan.strategies or tuple(STRATEGIES)
+        self._names = tuple(dict.fromkeys(plan.strategies or STRATEGIES))
+        names = [name for name in self._names if name != KEYS]
         self._weights = {name: STRATEGIES[name].share * 100 for name in names}
+        self.keys: KeySearch | None = None
+        """The search of the strategy ``keys``, once it has begun."""
         if explorer and "variation" in names:
             self._weights["variation"] *= explorer.varied
         self._chooser = Draw(plan.seed, Context())
@@ -176,6 +190,7 @@ class Campaign:
 
     def run(self) -> None:
         """Send cases until the plan is done, or until the first finding if the plan says so. Raises TargetDownError."""
+        self.progress.doing, self.target.while_starting = "starting the node", self._watch
         self._start_target()
         self.progress.started, self.progress.narrowing = time.monotonic(), 0.0
         self._end = math.inf if self.plan.seconds is None else self.plan.seconds
@@ -184,20 +199,32 @@ class Campaign:
         self.target.context = with_captured(self.target.context, self._captured)
         if self._explorer:
             self._explorer.prepare(self._start_target)
+        count = self.plan.cases
+        if KEYS in self._names:
+            most = None if count is None else shares_of(count, self._names)[KEYS]
+            start = partial(self._start_target, checks_state=False)
+            self.keys = KeySearch(self.target, start, self.plan.seed, most, is_alone=not self._weights)
+            self._test_keys()
+        if self._weights and count != self.progress.cases and not self._has_enough():
+            self._run_batches()
+        if not self.progress.cases:
+            why = ", because all named other machines: see --allow-remote" if self.progress.kept_back else ""
+            raise TargetDownError(f"no case was sent{why}")
+
+    def _run_batches(self) -> None:
+        """Send batches until the plan is done. At least one is sent, however short the time is."""
         maker = (self.plan.seed, self.target.context.captured, self.target.allow_remote)
-        with closing(BatchQueue(maker, self._choose, self._context_for, self.plan.cases)) as queue:
-            while self.plan.cases != 0:  # at least one batch, however short the time is
+        count = sys.maxsize if self.plan.cases is None else self.plan.cases - self.progress.cases
+        with closing(BatchQueue(maker, self._choose, self._context_for, shares_of(count, [*self._weights]))) as queue:
+            while not (self.progress.cases and (self._is_over() or self._has_enough())):
                 batch = queue.take()
                 self.progress.kept_back += batch.kept_back
                 if self._should_refresh(batch):
                     self._start_target()
                 self._run_batch(batch)
                 self._watch()
-                if self._is_over() or self._has_enough():
-                    break
-        if not self.progress.cases:
-            why = ", because all named other machines: see --allow-remote" if self.progress.kept_back else ""
-            raise TargetDownError(f"no case was sent{why}")
+                if self.plan.cases is None:
+                    self._test_keys()
 
     def _should_refresh(self, batch: CaseBatch) -> bool:
         """Return True if the target is restarted before this batch: data of earlier cases could prevent a failure."""
@@ -230,9 +257,9 @@ class Campaign:
         is_time_up = self.progress.seconds >= self._end
         return is_time_up or (self.plan.cases is not None and self.progress.cases >= self.plan.cases)
 
-    def _start_target(self) -> None:
+    def _start_target(self, *, checks_state: bool = True) -> None:
         started = time.monotonic()
-        self.target.start()
+        self.target.start() if checks_state else self.target.start_unchecked()
         if self._explorer:
             self._explorer.coverage.begin()
         self._history.clear()
@@ -252,13 +279,14 @@ class Campaign:
         started = time.monotonic()
         self.target.send(messages)
         failure = self.target.failure()
-        self._resize_batches(batch.strategy, time.monotonic() - started - pause_seconds(messages), failure)
+        seconds = time.monotonic() - started - pause_seconds(messages)
+        self._resize_batches(batch.strategy, seconds, failure)
         progress.cases += len(batch.cases)
         progress.messages += len(messages)
         progress.by_strategy[batch.strategy] += len(batch.cases)
         self._cases_since_start += len(batch.cases)
-        if pause_seconds(messages) > LONG_PAUSES:
-            self._lower_weight(batch)
+        if pause_seconds(messages) > LONG_PAUSES or seconds > STALLED:
+            self._lower_weight(batch, 0.25 if seconds > STALLED else 0.8)
         asked = time.monotonic()
         verdicts = [] if failure else self.target.verdicts(self._is_wanted)
         progress.judging += time.monotonic() - asked
@@ -270,15 +298,15 @@ class Campaign:
         elif self._explorer and self._explorer.has_new_code():
             self._history += self._explorer.keep(batch.cases, self._start_target)
 
-    def _choose(self) -> tuple[str, int]:
-        """Choose the strategy of the next batch. Return its name, and the largest number of cases for the batch."""
-        untried = [name for name in self._weights if self._times_chosen[name] < STRATEGIES[name].single_cases]
+    def _choose(self, names: Sequence[str]) -> tuple[str, int]:
+        """Choose one of these strategies for the next batch. Return it, and the most cases for the batch."""
+        untried = [name for name in names if self._times_chosen[name] < STRATEGIES[name].single_cases]
         if self._saves_starts():
             strategy = self._safe_strategy()
         elif untried and self._chooser.chance(UNTRIED_SHARE):
             strategy = self._chooser.pick(untried)
         else:
-            strategy = self._chooser.weighted([(weight, name) for name, weight in self._weights.items()])
+            strategy = self._chooser.weighted([(self._weights[name], name) for name in names])
         self._times_chosen[strategy] += 1
         return strategy, self._batch_sizes[strategy]
 
@@ -310,6 +338,51 @@ class Campaign:
         elif batch_seconds < QUICK:
             self._batch_sizes[strategy] = min(size * 2, LARGEST_BATCH)
 
+    # --- the application's keys ---
+
+    def _test_keys(self) -> None:
+        """Run the tests of the strategy ``keys`` that are due, and leave a fresh target for the other strategies."""
+        search, progress = self.keys, self.progress
+        starts, hit = self.target.starts, None
+        while search and not self._has_enough() and not (search.tested and progress.seconds >= self._end):
+            if not (deviations := search.next_test(progress.seconds - progress.reducing)):
+                break
+            self._show(KEYS)
+            tested, messages = search.tested, search.messages
+            failed = search.test(deviations)
+            progress.cases += search.tested - tested
+            progress.by_strategy[KEYS] = search.tested
+            progress.messages += search.messages - messages
+            progress.failures += bool(failed)
+            hit = failed or hit
+            if hit and not (self.plan.stop_on_first and search.is_narrowing):  # the first finding shall name its cause
+                self._handle_hit(hit)
+                hit = None
+            if failed and not self.target.command:
+                self._start_target()
+        if hit:
+            self._handle_hit(hit)
+        if self.target.command and self.target.starts > starts:
+            self._restart_unless_late()
+
+    def _handle_hit(self, hit: Hit) -> None:
+        """Add a finding for a failed test of keys, unless an earlier one has a case with no more members."""
+        earlier = self._finding_of(hit.failure.group)
+        if earlier and (earlier.known or 0 < len(earlier.deviations) <= len(hit.deviations)):
+            earlier.seen += 1
+            return
+        finding = self._new_finding(hit.failure, KEYS, 0, hit.messages, self.target.context, earlier)
+        finding.waits, finding.deviations = hit.waits, hit.deviations
+        finding.tries = finding.reproduced = int(bool(self.target.command))  # each test had a fresh target
+        finding.unfinished = not finding.cause
+        folder = self._save(finding, earlier)
+        is_quick = hit.waits <= QUICK_WAIT and not finding.is_silence
+        if finding.cause and finding.tries and not finding.known and (is_quick or self.plan.cases is not None):
+            with self._reducing():
+                narrow_finding(finding, self.target, tell=self._show, limit=self._reducing_limit(finding))
+            finding.unfinished = False
+            write_finding(finding, folder)
+
     # --- failures ---
 
     def _handle_failure(self, failure: Failure, batch: CaseBatch) -> None:
@@ -317,9 +390,10 @@ class Campaign:
         self._fatal[batch.strategy] += 1
         earlier = self._finding_of(failure.group)
         # another case is only reduced if none was reproducible until now
-        if earlier and (earlier.confirmed or earlier.known or earlier.seen >= MOST_ATTEMPTS or not self.target.command):
+        is_settled = earlier and (earlier.confirmed or earlier.known or earlier.of_crate)
+        if earlier and (is_settled or earlier.seen >= MOST_ATTEMPTS or not self.target.command):
             earlier.seen += 1
-            self._lower_weight(batch)
+            self._lower_weight(batch, 0.5 if earlier.of_crate else 0.8)
         else:
             with self._reducing():
                 self._add_finding(failure, batch, earlier, self.target.context)
@@ -341,14 +415,14 @@ class Campaign:
             self.progress.narrowing += seconds
             self.progress.reducing += seconds
 
-    def _lower_weight(self, batch: CaseBatch) -> None:
-        """Use the strategy of this batch less often, because it had long pauses or repeated a known failure.
+    def _lower_weight(self, batch: CaseBatch, factor: float) -> None:
+        """Use the strategy of this batch less often, because it took long or repeated a known failure.
 
         Do nothing if the batch ``is_single_case``, because the strategy's other cases test something else.
         """
         weight = self._weights.get(batch.strategy)
         if weight and not batch.is_single_case:
-            self._weights[batch.strategy] = max(weight * 8 // 10, LEAST_WEIGHT)
+            self._weights[batch.strategy] = max(int(weight * factor), LEAST_WEIGHT)
 
     def _is_wanted(self, group: str) -> bool:
         """Return True if oracles should look for failures of this group.
@@ -404,31 +478,8 @@ class Campaign:
 
         ``earlier``: the finding that this one replaces. ``context``: the target's ids during the batch.
         """
-        findings = self.progress.findings
-        finding = CampaignFinding(
-            group=failure.group,
-            symptom=failure.symptom,
-            strategy=batch.strategy,
-            seed=self.plan.seed,
-            first_case=batch.first,
-            to=self.target.address_text,
-            spawn=self.target.command,
-            cluster_id=context.cluster_id,
-            receiver=context.receiver,
-            members=context.members,
-            nodes=1 + len(self.target.neighbours),
-            messages=batch.messages,
-            seen=earlier.seen + 1 if earlier else 1,
-            after_seconds=earlier.after_seconds if earlier else self.progress.seconds,
-            stderr=failure.stderr,
-            kind=failure.kind,
-            by_design=failure.by_design,
-            known=self.plan.known.has(failure.group),
-        )
-        place = findings.index(earlier) if earlier else len(findings)
-        findings[place : place + 1] = [finding]
-        folder = self.folder / folder_name(place + 1, failure.group)
-        write_finding(finding, folder)
+        finding = self._new_finding(failure, batch.strategy, batch.first, batch.messages, context, earlier)
+        folder = self._save(finding, earlier)
         if (self.target.command or finding.is_restart) and not finding.known:
             try:
                 limit = self._reducing_limit(finding)
@@ -438,6 +489,47 @@ class Campaign:
                 finding.messages += failure.shown_by
                 write_finding(finding, folder)
         return finding
+
+    def _new_finding(
+        self,
+        failure: Failure,
+        strategy: str,
+        first_case: int,
+        messages: CaseMessages,
+        context: Context,
+        earlier: CampaignFinding | None,
+    ) -> CampaignFinding:
+        return CampaignFinding(
+            group=failure.group,
+            symptom=failure.symptom,
+            strategy=strategy,
+            seed=self.plan.seed,
+            first_case=first_case,
+            to=self.target.address_text,
+            spawn=self.target.command,
+            cluster_id=context.cluster_id,
+            receiver=context.receiver,
+            members=context.members,
+            nodes=1 + len(self.target.neighbours),
+            messages=messages,
+            seen=earlier.seen + 1 if earlier else 1,
+            after_seconds=earlier.after_seconds if earlier else self.progress.seconds,
+            stderr=failure.stderr,
+            kind=failure.kind,
+            by_design=failure.by_design,
+            known=self.plan.known.has(failure.group),
+            path=failure.path,
+        )
+
+    def _save(self, finding: CampaignFinding, earlier: CampaignFinding | None) -> Path:
+        """List a finding, in place of the ``earlier`` one if there is one, and write it. Return its folder."""
+        findings = self.progress.findings
+        place = findings.index(earlier) if earlier else len(findings)
+        findings[place : place + 1] = [finding]
+        number = sum(each.section == finding.section for each in findings[: place + 1])
+        folder = self.folder / folder_name(number, finding)
+        write_finding(finding, folder)
+        return folder
 
     def _reducing_limit(self, finding: CampaignFinding) -> float:
         """Return the most seconds for reducing and confirming a finding: no limit if no cases are lost by it."""
@@ -451,7 +543,7 @@ class Campaign:
             return max(plan.seconds - progress.seconds, LEAST_NARROWING)
         else:
             total = max(plan.seconds * NARROWING_SHARE, LEAST_NARROWING)
-        if finding.by_design:  # these are known of all nodes, and must leave time for real findings
+        if finding.section:  # these are known of all nodes, and must leave time for new findings
             return min(total / 4 - progress.reducing, total / 16)
         left = total - progress.reducing
         return min(left, max(left * NARROWING_SHARE, LEAST_NARROWING, 1.5 * self.target.start_seconds))

@@ -11,7 +11,7 @@ from xml.etree import ElementTree
 
 from scapy_chitchat.fuzz.finding import minimize_command, repetitions
 from scapy_chitchat.fuzz.report import Report, ReportedFinding
-from scapy_chitchat.net.text import printable
+from scapy_chitchat.net.text import one_line, printable
 
 
 def as_junit(report: Report) -> bytes:
@@ -48,8 +48,8 @@ def _case(suite: ElementTree.Element, strategy: str, name: str) -> ElementTree.E
 
 
 def _add_finding(suite: ElementTree.Element, finding: ReportedFinding, *, has_command: bool) -> None:
-    case = _case(suite, finding.strategy, printable(finding.group))
-    symptom = printable(finding.symptom)
+    case = _case(suite, finding.strategy, printable(finding.title))
+    symptom = one_line(finding.details or finding.title)
     if not finding.fails:
         why = "known" if finding.known else "allowed by the protocol"
         ElementTree.SubElement(case, "skipped", {"message": f"{why}: {symptom}"})

@@ -6,21 +6,26 @@ from __future__ import annotations
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
 
-from scapy_chitchat.fuzz.titles import title_of
+from scapy_chitchat.fuzz.crate import is_of_crate
+from scapy_chitchat.fuzz.titles import title_of, without_reason
 from scapy_chitchat.net.files import Format
 
 FORMAT = Format("scapy-chitchat.known", 1)
 """The format of a list of known findings, which a comment may name. A list that names none is of version 1."""
 
+CRATE = "crate"
+"""The word that stands for the known failures of the published crate."""
+
 
 class Known:
     """Findings that are no failures: their titles, or their groups. ``*`` and ``?`` are wildcards.
 
-    ``chitchat-*/src/state.rs:*`` stands for all panics in this file, in every version of the crate.
+    ``chitchat-*/src/state.rs:*`` stands for all panics in this file, in every version of the crate, and the word
+    ``crate`` for the known failures of the published crate.
     """
 
     def __init__(self, patterns: Iterable[str] = ()) -> None:
-        self.patterns = tuple(patterns)
+        self.patterns = (patterns,) if isinstance(patterns, str) else tuple(patterns)
 
     @classmethod
     def of(cls, text: str) -> Known:
@@ -36,6 +41,11 @@ class Known:
 
     def has(self, group: str) -> bool:
         """Return True if the list has this finding. ``group``: the place of the panic, otherwise the symptom."""
+        if CRATE in self.patterns and is_of_crate(group):
+            return True
+        return self._names(group) or self._names(without_reason(group))
+
+    def _names(self, group: str) -> bool:
         title = title_of(group)
         first_word = title.partition(" ")[0] + " "  # a pattern for groups, such as *node*, must not match titles
         return any(
@@ -48,7 +58,7 @@ class Known:
     def unmet(self, groups: Iterable[str]) -> list[str]:
         """Return the patterns that match no finding. ``groups``: the place or the symptom of each finding."""
         groups = list(groups)
-        return [pattern for pattern in self.patterns if not any(map(Known([pattern]).has, groups))]
+        return [pattern for pattern in self.patterns if pattern != CRATE and not any(map(Known([pattern]).has, groups))]
 
 
 def _strip(line: str) -> str:

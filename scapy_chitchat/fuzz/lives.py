@@ -62,7 +62,7 @@ def _write(draw: Draw, generation: NodeDigest) -> tuple[NodeDigest, Message]:
 
 def _restart(draw: Draw, generation: NodeDigest) -> NodeDigest:
     """Return the digest entry of a restarted node. Its generation_id may be lower, as if its clock was set back."""
-    generation = draw.pick(
+    generation_id = draw.pick(
         (generation.generation_id, min(generation.generation_id + 1, MAX_U64), max(generation.generation_id - 1, 0))
     )
-    return entry(id_of(generation)._replace(generation_id=generation), draw.between(1, 2))
+    return entry(id_of(generation)._replace(generation_id=generation_id), draw.between(1, 2))

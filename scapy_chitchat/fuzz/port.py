@@ -47,6 +47,7 @@ class NodePort:
         if self._was_direct and others and process.exit_code is None and others & sockets_at(self._address):
             raise self._taken_error()
         self.is_indirect = not self._was_direct
+        process.is_wrapper = not own or process.has_children()
 
     def _is_taken(self) -> bool:
         """Return True if the port cannot be bound, also because of a socket at 0.0.0.0 or ::, or with SO_REUSEPORT."""

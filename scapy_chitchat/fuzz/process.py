@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Starts the process of a target, reads its panics and costs, and ends it with all processes that it started."""
+"""Starts the process of a target, reads its costs, and ends it with all processes that it started."""
 
 from __future__ import annotations
 
@@ -8,40 +8,19 @@ import re
 import shlex
 import signal
 import subprocess
-import tempfile
+import uuid
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
-from typing import IO, NamedTuple
+from typing import NamedTuple
 
+from scapy_chitchat.fuzz.log import NodeLog
 from scapy_chitchat.net.text import printable
 
 
 class TargetDownError(Exception):
     """The target cannot be tested. The message is one line and says what to do."""
-
-
-_PANIC = re.compile(r"panicked at (?:'(?P<old>.*?)', )?(?P<file>[^\s:]+):(?P<line>\d+)(?::\d+)?:?(?:\n(?P<text>.*))?")
-
-
-class Panic(NamedTuple):
-    """A panic of a Rust program: its place in the source code, and its text."""
-
-    place: str
-    """File and line, as ``chitchat-0.13.0/src/delta.rs:398``."""
-    text: str
-
-
-def find_panic(stderr: str) -> Panic | None:
-    """Return the first panic that a Rust program wrote to standard error, or None if there is none."""
-    match = _PANIC.search(stderr)
-    if not match:
-        return None
-    # the folders above the package differ between machines
-    package, source, path = match["file"].rpartition("/src/")
-    file = f"{package.rpartition('/')[2]}{source}{path}"
-    return Panic(f"{file}:{match['line']}", (match["old"] or match["text"] or "").strip())
 
 
 def describe_exit(code: int) -> str:
@@ -115,12 +94,18 @@ def _usage(pid: int) -> Usage | None:
 
 _SIZE = re.compile(r"^Vm(RSS|HWM):\s+(\d+) kB$", re.MULTILINE)
 
-MOST_STDERR = 64 * 1024
-"""Bytes of the end of standard error that are read."""
+MARK = "SCAPY_CHITCHAT_NODE"
+"""An environment variable by which the descendants of a command are found, even if they have left its process group."""
 
 
-PANIC_SECONDS = 0.02
-"""Seconds to wait for the rest of a panic's text, which comes in several writes."""
+def _marked(mark: str) -> list[int]:
+    """Return the ids of the processes with this value of MARK, as far as /proc shows them."""
+    pids = []
+    for process in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):
+            if f"{MARK}={mark}\0".encode() in (process / "environ").read_bytes():
+                pids.append(int(process.name))
+    return pids
 
 
 class Process:
@@ -134,21 +119,22 @@ class Process:
             raise TargetDownError(f"cannot start {command!r}: {error}") from None
         if not words:
             raise TargetDownError(f"cannot start {command!r}: no command")
-        self._stderr: IO[bytes] = tempfile.TemporaryFile()  # noqa: SIM115
+        self.log = NodeLog()
+        self._mark = uuid.uuid4().hex
         try:
             self._process = subprocess.Popen(
                 words,
                 stdin=subprocess.PIPE,
-                stdout=subprocess.DEVNULL,
-                stderr=self._stderr,
+                stdout=self.log.file,
+                stderr=self.log.file,
                 start_new_session=True,
-                env={**os.environ, **(environment or {})},
+                env={**os.environ, **(environment or {}), MARK: self._mark},
             )
         except OSError as error:
+            self.log.file.close()
             raise TargetDownError(f"cannot start {command!r}: {error.strerror}") from None
-        self._test_start: int | None = None
-        self._read_up_to = 0
-        self._panicked = False
+        self.is_wrapper = True
+        """False once it is known that the process is the node itself, and has started no other."""
 
     @property
     def pid(self) -> int:
@@ -160,30 +146,18 @@ class Process:
         """The exit code of the process, or None while it runs. A negative code stands for a signal."""
         return self._process.poll()
 
-    def stderr(self, start: int = 0) -> str:
-        """Return what the process wrote to standard error after ``start`` bytes: no more than the last MOST_STDERR."""
-        size = os.fstat(self._stderr.fileno()).st_size
-        start = max(size - MOST_STDERR, start)
-        return os.pread(self._stderr.fileno(), size - start, start).decode(errors="replace")
+    def stderr(self) -> str:
+        """Return what the process wrote to both streams: the part around a panic, or else the end."""
+        return self.log.text()
 
-    def begin_test(self) -> None:
-        """Count panics from now on, and ignore what the process wrote before."""
-        self._test_start = self._read_up_to = os.fstat(self._stderr.fileno()).st_size
-
-    def has_panicked(self) -> bool:
-        """Return True if the process reported a panic since ``begin_test``. Only new output is read."""
-        size = os.fstat(self._stderr.fileno()).st_size
-        if self._test_start is not None and size > self._read_up_to and not self._panicked:
-            start = max(self._read_up_to - 200, self._test_start)
-            self._panicked = b"panicked at" in os.pread(self._stderr.fileno(), size - start, start)
-            self._read_up_to = size
-        return self._panicked
-
-    def panic(self) -> Panic | None:
-        """Return the first panic since ``begin_test``; None if it is not in the last MOST_STDERR bytes of output."""
+    def wait(self, seconds: float) -> None:
+        """Wait until the process has ended, but for no more than ``seconds``."""
         with suppress(subprocess.TimeoutExpired):
-            self._process.wait(PANIC_SECONDS)
-        return find_panic(self.stderr(self._test_start or 0))
+            self._process.wait(seconds)
+
+    def has_children(self) -> bool:
+        """Return True if the process has started others that still run, as far as /proc shows them."""
+        return bool(_children(self.pid))
 
     def usage(self) -> Usage | None:
         """Return the memory and processor time that the node has used, or None if the system does not report them."""
@@ -210,17 +184,27 @@ class Process:
                         links.append(str(descriptor.readlink()))
         return {int(link[8:-1]) for link in links if link.startswith("socket:[")}
 
-    def terminate(self, seconds: float) -> None:
-        """Send SIGTERM, which a wrapper can pass on to its node, and wait for the end for at most ``seconds``."""
-        with suppress(ProcessLookupError, PermissionError, subprocess.TimeoutExpired):
-            os.killpg(self.pid, signal.SIGTERM)
-            self._process.wait(seconds)
+    def end(self, seconds: float = 0.0) -> None:
+        """Kill the process and all that it started. A wrapper first gets SIGTERM, and ``seconds`` to clean up.
 
-    def end(self) -> None:
-        """Kill the process and all that it started."""
-        with suppress(ProcessLookupError):
-            os.killpg(self._process.pid, signal.SIGKILL)
-        self._process.wait()
-        if self._process.stdin:
-            self._process.stdin.close()
-        self._stderr.close()
+        The node itself gets no SIGTERM, because an orderly shutdown would slow every restart.
+        """
+        is_wrapper = self.is_wrapper or self.has_children()
+        try:
+            if is_wrapper:
+                self._signal_group(signal.SIGTERM)
+                self.wait(seconds)
+        finally:
+            self._signal_group(signal.SIGKILL)
+            for pid in _marked(self._mark) if is_wrapper else ():
+                with suppress(ProcessLookupError, PermissionError):
+                    os.kill(pid, signal.SIGKILL)
+            self._process.wait()
+            if self._process.stdin:
+                self._process.stdin.close()
+            self.log.file.close()
+
+    def _signal_group(self, number: int) -> None:
+        # macOS answers EPERM if only a zombie is left (xnu, killpg1 in bsd/kern/kern_sig.c)
+        with suppress(ProcessLookupError, PermissionError):
+            os.killpg(self.pid, number)

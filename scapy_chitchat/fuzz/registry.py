@@ -43,6 +43,9 @@ Strategy.__init__ = with_different(Strategy.__init__)  # type: ignore[method-ass
 STRATEGIES: dict[str, Strategy] = {}
 """All strategies, by name."""
 
+KEYS = "keys"
+"""The strategy that needs the keys of a real member: from a capture, or in a campaign also from the target."""
+
 
 def strategy(
     *, share: int, structured: bool = False, learns: bool = False, single_cases: int = 0
@@ -91,7 +94,8 @@ def case(strategy: str, seed: int, number: int, context: Context) -> Case:
 
 def cases(seed: int, strategies: Sequence[str] = (), context: Context = ANY_NODE, first: int = 0) -> Iterator[Case]:
     """Yield cases without end, of these strategies or of all. ``first``: the number of cases to skip."""
-    chosen = [STRATEGIES[name] for name in strategies or STRATEGIES]
+    usable = [name for name in STRATEGIES if name != KEYS or context.captured]
+    chosen = [STRATEGIES[name] for name in strategies or usable]
     # in each round, a strategy has as many turns as its share says, and they are spread evenly
     turns = sorted(
         ((turn + 0.5) / strategy.share, place, turn)

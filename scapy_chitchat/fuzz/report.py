@@ -11,6 +11,7 @@ import msgspec
 from scapy_chitchat import __version__
 from scapy_chitchat.fuzz.campaign import Campaign
 from scapy_chitchat.fuzz.finding import CampaignFinding, Kind
+from scapy_chitchat.fuzz.log import excerpt
 
 
 class SourceLine(NamedTuple):
@@ -24,13 +25,17 @@ class SourceLine(NamedTuple):
     line: int
 
 
-_SOURCE = re.compile(r"(?P<crate>.+?)(?:-(?P<version>\d+\.\d+\.\d+[^/]*))?/(?P<file>src/.+):(?P<line>\d+)")
+_SOURCE = re.compile(
+    r"(?:(?P<crate>\S+?)(?:-(?P<version>\d+\.\d+\.\d+[^/]*))?/(?=src/))?(?P<file>\S+):(?P<line>\d+)",
+)
 
 
 def source_of(group: str) -> SourceLine | None:
     """Return the line of code in a group such as ``chitchat-0.13.0/src/state.rs:237``; None for other groups."""
     match = _SOURCE.fullmatch(group)
-    return SourceLine(match["crate"], match["version"] or "", match["file"], int(match["line"])) if match else None
+    return (
+        SourceLine(match["crate"] or "", match["version"] or "", match["file"], int(match["line"])) if match else None
+    )
 
 
 class ReportedFinding(msgspec.Struct, omit_defaults=True):
@@ -62,6 +67,19 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
     """True if the time for reducing the case ran out."""
     unconfirmed: bool = False
     """True if the case was not tried on a fresh node. The finding counts all the same."""
+    title: str = ""
+    """The name of the finding for people."""
+    cause: str = ""
+    """The key and the value that make the application fail."""
+    of_crate: bool = False
+    """True if this is a known failure of the published chitchat crate."""
+    path: str = ""
+    """The source file of a panic, as the node's log has it."""
+
+    @property
+    def details(self) -> str:
+        """The text of a panic and the cause, as far as the finding has them."""
+        return "; ".join(filter(None, (self.symptom * (self.symptom != self.group), self.cause)))
 
     @classmethod
     def of(cls, finding: CampaignFinding) -> ReportedFinding:
@@ -87,14 +105,18 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
             crate_version=source.version,
             file=source.file,
             line=source.line,
-            stderr=finding.stderr[-MOST_STDERR:],
+            stderr=excerpt(finding.stderr, MOST_STDERR),
             unfinished=finding.unfinished,
             unconfirmed=not finding.tries,
+            title=finding.title,
+            cause=finding.cause,
+            of_crate=finding.of_crate,
+            path=finding.path,
         )
 
 
 MOST_STDERR = 4000
-"""Characters of the end of a target's standard error that a report contains. The finding's folder has more."""
+"""Characters of a target's log that a report contains. The finding's folder has more."""
 
 
 class Report(msgspec.Struct):

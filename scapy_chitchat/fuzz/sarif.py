@@ -1,19 +1,20 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Writes the result of a campaign as SARIF 2.1.0, which code hosts show beside the code.
 
-A panic is at its line of the crate's source code. Code hosts need a file for every result, so any other finding is at
+A panic is at its line of source code. Code hosts need a file for every result, so any other finding is at
 the README of its folder.
 """
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from urllib.parse import quote
 
 import msgspec
 
 from scapy_chitchat.fuzz.report import Report, ReportedFinding
-from scapy_chitchat.net.text import printable
+from scapy_chitchat.net.text import one_line, printable
 from scapy_chitchat.records.base import JsonObject
 
 SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"
@@ -50,15 +51,14 @@ def as_sarif(report: Report) -> bytes:
     run = {
         "tool": {"driver": driver},
         "invocations": [invocation],
-        "results": [_result(finding, ids.index(finding.kind)) for finding in report.findings],
+        "results": [_result(finding, ids.index(finding.kind), report.spawn) for finding in report.findings],
     }
     log = {"$schema": SCHEMA, "version": "2.1.0", "runs": [run]}
     return msgspec.json.format(msgspec.json.encode(log), indent=2) + b"\n"
 
 
-def _result(finding: ReportedFinding, rule: int) -> JsonObject:
-    where = f"{finding.crate} {finding.crate_version}".strip()
-    what = f"{printable(finding.symptom)}{f', in {where}' if where else ''}"
+def _result(finding: ReportedFinding, rule: int, spawn: str) -> JsonObject:
+    what = one_line(": ".join(filter(None, (finding.title, finding.details))))
     how = f"Found by strategy {finding.strategy}; the case is in {printable(finding.folder)}."
     if finding.unconfirmed:
         how += " It is unconfirmed: fuzz minimize tries it on a fresh node."
@@ -67,7 +67,7 @@ def _result(finding: ReportedFinding, rule: int) -> JsonObject:
         "ruleIndex": rule,
         "level": "note" if finding.by_design else "error",
         "message": {"text": f"{what}. {how}"},
-        "locations": [{"physicalLocation": _location(finding)}],
+        "locations": [{"physicalLocation": _location(finding, spawn)}],
         "partialFingerprints": {"group/v1": finding.group},
     }
     if finding.known:
@@ -75,10 +75,26 @@ def _result(finding: ReportedFinding, rule: int) -> JsonObject:
     return result
 
 
-def _location(finding: ReportedFinding) -> JsonObject:
+def _source_path(finding: ReportedFinding, spawn: str) -> str:
+    """Return the source file of a panic, relative to the root of the user's repository if it is in there.
+
+    Cargo logs such a file relative to its workspace. That is this folder, or one above a file in the command ``spawn``.
+    """
+    here = Path.cwd()
+    root = next((folder for folder in (here, *here.parents) if (folder / ".git").exists()), here)
+    named = [here / word.strip("'\"") for word in re.split(r"[\s=]+", spawn) if "/" in word]
+    for workspace in (*(folder for path in named for folder in path.parents), here, *here.parents):
+        source = (workspace / finding.path).resolve()
+        if source.is_file() and source.is_relative_to(root) and not finding.crate_version:
+            return source.relative_to(root).as_posix()
+    is_relative = finding.path and not finding.path.startswith("/")
+    return finding.path if is_relative else finding.group.rpartition(":")[0]
+
+
+def _location(finding: ReportedFinding, spawn: str) -> JsonObject:
     """Return where SARIF shows a finding: at its line of source code, or else at the README of its folder."""
     if finding.file:
-        uri, line = quote(finding.group.rpartition(":")[0]), finding.line
+        uri, line = quote(_source_path(finding, spawn)), finding.line
     else:
         readme = Path(finding.folder, "README.txt").resolve()
         here = Path.cwd()

@@ -20,20 +20,23 @@ from itertools import cycle
 from typing import Protocol
 
 from scapy_chitchat.deprecated import TargetLook
+from scapy_chitchat.fuzz.crate import TOO_LARGE
 from scapy_chitchat.fuzz.draw import DEFAULT_RECEIVER, Context
 from scapy_chitchat.fuzz.finding import RESTART, SILENCE, Kind
+from scapy_chitchat.fuzz.log import crash_reason, find_panic, last_words
 from scapy_chitchat.fuzz.messages import entry, syn_ack
 from scapy_chitchat.fuzz.pause import Pause
 from scapy_chitchat.fuzz.port import RELEASE_SECONDS, NodePort
 from scapy_chitchat.fuzz.process import Process, TargetDownError, describe_exit, fill_placeholders, require_startable
 from scapy_chitchat.fuzz.registry import CaseMessages
+from scapy_chitchat.fuzz.titles import with_reason
 from scapy_chitchat.fuzz.view import View
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.queues import listens_for_all
 from scapy_chitchat.net.targets import stays_here
-from scapy_chitchat.net.text import printable
 from scapy_chitchat.net.udp import Address, Line, connected_to
 from scapy_chitchat.node import asking
+from scapy_chitchat.node.belonging import answer_to, other_than
 from scapy_chitchat.records.classes import NodeDigest, Syn
 from scapy_chitchat.records.codec import DecodeError, decode, encode
 from scapy_chitchat.records.identity import ChitchatId
@@ -42,7 +45,10 @@ from scapy_chitchat.wire.headers import ANSWERED_BY, type_of
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MessageType
 
 START_SECONDS = 20.0
-"""The longest time that a started node may take to answer."""
+"""The longest time that a started node may take to answer, by default."""
+
+PANIC_SECONDS = 0.02
+"""Seconds to wait for the rest of a panic's text, which comes in several writes."""
 
 START_ASK = 0.005
 """Seconds between probes to a node that is starting."""
@@ -58,6 +64,9 @@ QUEUE_MESSAGES, QUEUE_BYTES = 160, 96 * 1024
 
 HEARTBEAT_SECONDS, MOST_HEARTBEATS = 0.3, 20
 """Seconds between the heartbeats that make a node send a Syn, and their number. It gossips about once a second."""
+
+OBSERVER = "fuzz-observer"
+"""The node_id of the member that learns a node's cluster_id."""
 
 
 # --- what happened ---
@@ -77,6 +86,8 @@ class Failure:
     """True if anybody can cause the failure, because chitchat has no authentication: it is no fault of this target."""
     shown_by: CaseMessages = ()
     """Messages that make the failure visible after the case, such as a question whose answer is too large."""
+    path: str = ""
+    """The source file of a panic, as the log has it."""
 
     @property
     def group(self) -> str:
@@ -132,6 +143,12 @@ class Target(TargetLook):
         """The value of ``{node_id}`` in the command."""
         self.environment: Mapping[str, str] = {}
         """Additional environment variables for the process."""
+        self.start_timeout = START_SECONDS
+        """The longest time that a started node may take to answer."""
+        self.while_starting: Callable[[], None] = lambda: None
+        """Called again and again while a node starts, to show progress."""
+        self.probe_digest: Sequence[NodeDigest] = ()
+        """The digest of probes. Answers lack the keys that it claims to have, and so stay small."""
         self.backtraces = True
         """False to suppress backtraces, even if RUST_BACKTRACE asks for them: each takes a tenth of a second."""
         self.recent: list[bytes] = []
@@ -182,10 +199,19 @@ class Target(TargetLook):
             self._start_process(self.address_text)
         if self.neighbours:
             self._start_neighbours()
-        self._begin_oracles()
+        self.begin_oracles()
         self.start_seconds = time.monotonic() - started
 
-    def _begin_oracles(self) -> None:
+    def start_unchecked(self) -> None:
+        """Do the same as ``start``, but give the node no member of an oracle. Do not call ``verdicts`` afterwards."""
+        oracles, self.oracles = self.oracles, ()
+        try:
+            self.start()
+        finally:
+            self.oracles = oracles
+
+    def begin_oracles(self) -> None:
+        """Let the oracles take the node's present state as correct."""
         self._generation_start = time.monotonic()
         self.recent.clear()
         for oracle in self.oracles if self.knows_cluster else ():
@@ -213,18 +239,18 @@ class Target(TargetLook):
         else:
             self._learn_receiver()
         if self.process:
-            self.process.begin_test()
+            self.process.log.begin_test()
 
     def _start_neighbours(self) -> None:
         """Start the neighbours, and wait until the target knows them. Raises TargetDownError."""
         for neighbour in self.neighbours:
             neighbour.context, neighbour._is_cluster_given = self.context, True
-            neighbour.backtraces = self.backtraces
+            neighbour.backtraces, neighbour.start_timeout = self.backtraces, self.start_timeout
             neighbour._start_process(self.address_text)
         members = tuple(neighbour.context.receiver for neighbour in self.neighbours)
         entries = [neighbour.ask_all().generations[neighbour.context.receiver] for neighbour in self.neighbours]
         self.context = replace(self.context, members=members)
-        until = time.monotonic() + START_SECONDS
+        until = time.monotonic() + self.start_timeout
         while not self.ask_all().holds(entries):
             if time.monotonic() > until:
                 raise TargetDownError("the other nodes do not join the target: does the command use {seed}?")
@@ -235,10 +261,8 @@ class Target(TargetLook):
         for neighbour in self.neighbours:
             neighbour.end()
         if self.process:
-            if self._port.is_indirect:  # SIGKILL would end only the wrapper
-                self.process.terminate(RELEASE_SECONDS)
-            self.process.end()
-            self.process = None
+            process, self.process = self.process, None
+            process.end(RELEASE_SECONDS)
 
     def close(self) -> None:
         """End the same nodes as ``end``, and close the sockets. The target cannot be used any more."""
@@ -250,24 +274,29 @@ class Target(TargetLook):
 
     def _first_answer(self) -> bytes:
         """Wait until the node answers a probe, and return the answer. Raises TargetDownError."""
-        until = time.monotonic() + (START_SECONDS if self.command else self.patience)
+        until = time.monotonic() + (self.start_timeout if self.command else self.patience)
         while (answer := self._ask(START_ASK if self.command else ASK_AGAIN)) is None:
             self._require_running()
+            self.while_starting()
             if time.monotonic() > until:
-                if self.starts > 1 and not self.command:
-                    raise TargetDownError(
-                        "the node does not answer any more, and the fuzzer cannot restart it: see --spawn"
-                    )
-                raise TargetDownError(
-                    f"nothing answers at {self.address_text}: is a node there, and does it listen at this address?"
-                )
+                raise TargetDownError(self._why_no_first_answer())
         return answer
+
+    def _why_no_first_answer(self) -> str:
+        if self.process:
+            return (
+                f"nothing answers at {self.address_text} after {self.start_timeout:g} s: check that the node listens "
+                f"there, or give it more time with --start-timeout; its log: {last_words(self.process.stderr())}"
+            )
+        if self.starts > 1:
+            return "the node does not answer any more, and the fuzzer cannot restart it: see --spawn"
+        return f"nothing answers at {self.address_text}: is a node there, and does it listen at this address?"
 
     def _require_running(self) -> None:
         """Raise TargetDownError if the process that was just started has ended."""
         if self.process and (code := self.process.exit_code) is not None:
-            last_line = printable(self.process.stderr().strip().rpartition("\n")[2]) or "it wrote nothing"
-            raise TargetDownError(f"the target ended at once, with {describe_exit(code)}: {last_line}")
+            why = last_words(self.process.stderr())
+            raise TargetDownError(f"the node ended before it answered, with {describe_exit(code)}: {why}")
 
     def _identify(self, answer: bytes) -> None:
         """Set ``is_node``: True if a chitchat node sent this first answer. If so, learn its cluster_id and id."""
@@ -285,23 +314,33 @@ class Target(TargetLook):
         self._learn_receiver()
 
     def _learn_receiver(self) -> None:
-        """Find the node's own id in its digest: the newest run at its address.
+        """Find the node's own id in its digest.
 
         If the fuzzer did not start the node, keep a known id that the digest still has: a case may have made up a newer
-        run. Raises TargetDownError if the node has members on other machines, and ``allow_remote`` is False.
+        generation. Raises TargetDownError if the node has members on other machines, and ``allow_remote`` is False.
         """
-        runs = list(self.view.generations)
-        if runs and (self.process or self.context.receiver not in runs):
-            own_runs = [run for run in runs if run.gossip_advertise_addr == self.address_text] or runs
-            self.context = replace(self.context, receiver=max(own_runs, key=lambda run: run.generation_id))
+        known = list(self.view.generations)
+        if known and (self.process or self.context.receiver not in known):
+            self.context = replace(self.context, receiver=max(self._own_ids(), key=lambda own: own.generation_id))
         own_address = self.context.receiver.gossip_advertise_addr
-        others = {run.gossip_advertise_addr for run in runs} - {own_address}
+        others = {member.gossip_advertise_addr for member in known if member.node_id != OBSERVER} - {own_address}
         elsewhere = sorted(address for address in others if not stays_here(address))
         if elsewhere and not self.allow_remote:
             raise TargetDownError(
                 f"the node has members on other machines ({elsewhere[0]}), which would receive the hostile data: use a "
                 "node without them, or add --allow-remote"
             )
+
+    def _own_ids(self) -> list[ChitchatId]:
+        """Return the ids in the node's digest that may be its own.
+
+        A node that listens at 0.0.0.0 advertises another address. Its heartbeat shows it then, which each probe raises.
+        """
+        before = self.view.generations
+        own = [member for member in before if member.gossip_advertise_addr == self.address_text]
+        if not own and len(before) > 1:
+            own = asking.risen(before.values(), self.ask_all().generations.values())
+        return own or list(before)
 
     def may_send(self, messages: Iterable[bytes]) -> bool:
         """Return True if the messages may be sent: they have no addresses of other machines, or these are allowed."""
@@ -358,8 +397,8 @@ class Target(TargetLook):
     # --- health ---
 
     def question(self) -> bytes:
-        """Return a probe: a Syn with an empty digest."""
-        return asking.syn(self._version, self.context.cluster_id)
+        """Return a probe: a Syn with ``probe_digest``, which is usually empty."""
+        return asking.syn(self._version, self.context.cluster_id, self.probe_digest)
 
     def _ask(self, patience: float) -> bytes | None:
         """Send probes until the node answers one, and return the answer, or None after ``patience`` seconds."""
@@ -389,6 +428,22 @@ class Target(TargetLook):
     def answer_size(self) -> int:
         """The size of the last answer to a probe in bytes. It grows with what the node holds."""
         return self.view.size
+
+    @property
+    def heartbeat(self) -> int:
+        """The node's own heartbeat in its last answer to a probe; 0 if the answer has none."""
+        own = self.view.generations.get(self.context.receiver)
+        return own.heartbeat if own else 0
+
+    @property
+    def shows_costs(self) -> bool:
+        """True if the memory and the CPU time of the node itself can be measured."""
+        return self.process is not None and not self._port.is_indirect and self.process.usage() is not None
+
+    def cpu_seconds(self) -> float:
+        """Return the CPU time that the node has used, or 0 if the system does not report it."""
+        usage = self.process.usage() if self.process else None
+        return usage.seconds if usage else 0.0
 
     def ask_all(self) -> View:
         """Ask the node for everything that it holds. If it does not answer, return its last answer."""
@@ -428,16 +483,16 @@ class Target(TargetLook):
         if RESTART in failures or self.context.receiver not in self.view.generations:
             self.lived = time.monotonic() - self._generation_start
             self._learn_receiver()
-            self._begin_oracles()
+            self.begin_oracles()
         return [failure for group, failure in failures.items() if wanted(group)]
 
     def _is_gone(self) -> bool:
         """Return True if the process has ended or panicked, so that waiting for an answer is useless."""
-        return self.process is not None and (self.process.exit_code is not None or self.process.has_panicked())
+        return self.process is not None and (self.process.exit_code is not None or self.process.log.has_panic())
 
     def _accept(self, data: bytes, sender: Address) -> bytes | None:
         """Return a received datagram if it is the target's answer to a probe, and None otherwise."""
-        if sender[:2] != self._probe_line.address[:2]:
+        if sender[1] != self._probe_line.address[1]:  # a node at 0.0.0.0 may answer from another of its addresses
             return None
         kinds = (MessageType.SynAck,) if self.knows_cluster else ANSWERED_BY[MessageType.Syn]
         return data if not self.is_node or type_of(data) in kinds else None
@@ -448,25 +503,29 @@ class Target(TargetLook):
         answer = self._ask(self.patience if patience is None else patience)
         if self._port.is_indirect and self.process and self.process.exit_code is not None:
             self._port.require_free()  # if the listener stays, it never was this command's node
-        if answer is not None and not (self.process and self.process.has_panicked()):
+        if answer is not None and not (self.process and self.process.log.has_panic()):
             self.slowest = max(self.slowest, time.monotonic() - started)
             return None
         return self._symptom(answered=answer is not None)
 
     def seen_panic(self) -> Failure | None:
         """Return the panic that the target has reported since the test began, or None. It may still answer."""
-        return self._symptom(answered=True) if self.process and self.process.has_panicked() else None
+        return self._symptom(answered=True) if self.process and self.process.log.has_panic() else None
 
     def _symptom(self, *, answered: bool) -> Failure:
-        panic = self.process.panic() if self.process and self.process.has_panicked() else None
-        stderr, code = (self.process.stderr(), self.process.exit_code) if self.process else ("", None)
-        if panic:
-            return Failure(f"panicked: {panic.text}", panic.place, stderr, "panic")
+        has_panicked = self.process is not None and self.process.log.has_panic()
+        if self.process and has_panicked:
+            self.process.wait(PANIC_SECONDS)
+        log, code = (self.process.stderr(), self.process.exit_code) if self.process else ("", None)
+        if panic := find_panic(log) if has_panicked else None:
+            placeless = "panicked, and still answers" if answered else "panicked"
+            symptom = f"panicked: {panic.text}" if panic.place else placeless
+            return Failure(symptom, panic.place, log, "panic", path=panic.path)
         if code is not None:
-            return Failure(f"ended with {describe_exit(code)}", "", stderr, "exit")
-        if answered:
-            return Failure("panicked, and still answers", "", stderr, "panic")
-        return Failure(SILENCE, "", stderr, "silence")
+            return Failure(with_reason(f"ended with {describe_exit(code)}", crash_reason(log)), "", log, "exit")
+        reads = self.knows_cluster and answer_to(self.address, other_than(self.context.cluster_id), 1, ASK_AGAIN)
+        is_too_large = reads and self._ask(ASK_AGAIN) is None  # a node that was only slow has caught up by now
+        return Failure(with_reason(SILENCE, TOO_LARGE if is_too_large else crash_reason(log)), "", log, "silence")
 
 
 def free_address(address: Address) -> Address:
@@ -486,8 +545,10 @@ def _learn_cluster_id(node: Address, local_address: Address) -> str | None:
     with socket.socket(socket.AF_INET6 if zone else socket.AF_INET, socket.SOCK_DGRAM) as member_socket:
         member_socket.setblocking(False)
         member_socket.bind((host, 0, *zone))
-        member = ChitchatId("fuzz-observer", time.time_ns(), join_address(host, member_socket.getsockname()[1]))
-        for heartbeat in range(1, MOST_HEARTBEATS + 1):
+        member = ChitchatId(OBSERVER, time.time_ns(), join_address(host, member_socket.getsockname()[1]))
+        for step in range(1, MOST_HEARTBEATS + 1):
+            # A lone node also gossips with a dead member. A live one without keys might crash its application.
+            heartbeat = max(step - 4, 1)
             with suppress(ConnectionRefusedError):
                 member_socket.sendto(encode(syn_ack([entry(member, heartbeat)], ())), node)
             until = time.monotonic() + HEARTBEAT_SECONDS

@@ -9,6 +9,7 @@ TITLES = {
     "no longer answers a Syn": "The node no longer answers a Syn",
     "ends, and something starts it again": "The node exits, and a supervisor restarts it",
     "panicked, and still answers": "The node panics, but still answers",
+    "panicked": "The node panics",
     "a node's own keys are written from outside": "A message overwrites the node's own keys",
     "a node's own version is put far ahead from outside": "A message sets the node's own max_version far ahead",
     "a node's own last_gc_version is put far ahead from outside": (
@@ -65,10 +66,21 @@ TITLES = {
 """The title for each group that is a fixed text."""
 
 
+def with_reason(group: str, reason: str) -> str:
+    """Return the group of those failures of ``group`` that have this reason, such as a stack overflow."""
+    return f"{group}: {reason}" if reason else group
+
+
+def without_reason(group: str) -> str:
+    """Return a group without its reason. In lists of known findings and stored findings, it stands for any reason."""
+    return group.partition(": ")[0]
+
+
 def title_of(group: str) -> str:
     """Return the sentence that names a group of failures in reports. For an unknown group, return the group."""
+    group, _, reason = group.partition(": ")
     if re.fullmatch(r"\S+:\d+", group):
-        return f"The node panics at {group}"
-    if group.startswith("ended with "):
-        return f"The node ends with {group.removeprefix('ended with ')}"
-    return TITLES.get(group, group)
+        group = f"The node panics at {group}"
+    elif group.startswith("ended with "):
+        group = f"The node ends with {group.removeprefix('ended with ')}"
+    return with_reason(TITLES.get(group, group), reason)

@@ -9,11 +9,14 @@ from collections.abc import Callable, Iterator, Sequence
 
 from scapy_chitchat.fuzz.amplifiers import smaller_amplifiers
 from scapy_chitchat.fuzz.finding import CampaignFinding
-from scapy_chitchat.fuzz.narrow import Narrower, grows
+from scapy_chitchat.fuzz.narrow import Fails, Narrower, grows
+from scapy_chitchat.fuzz.oracles.failures import OF_NEIGHBOURS, OF_WITNESS
+from scapy_chitchat.fuzz.oracles.witness import NODE_ID as WITNESS
 from scapy_chitchat.fuzz.process import TargetDownError
 from scapy_chitchat.fuzz.registry import CaseMessages
 from scapy_chitchat.fuzz.target import Failure, Target
-from scapy_chitchat.fuzz.variation import raise_numbers, readdress
+from scapy_chitchat.fuzz.titles import without_reason
+from scapy_chitchat.fuzz.variation import only_members, raise_numbers, readdress
 
 FIRM_TRIES = 5
 """The number of tries for a finding. A case is reproducible if it fails in all of them."""
@@ -86,6 +89,10 @@ def _narrow(trial: Trial, history: CaseMessages, seconds: float, tell: Callable[
         tell(f"reducing, try {tries}: {finding.title}")
         return trial.fails(messages, patience)
 
+    if finding.deviations:
+        _drop_members(finding, fails, has_time)
+        _confirm(trial, [finding.messages], patience, max(seconds, CONFIRM_SECONDS), tell)
+        return
     candidates = filter(None, _candidates(finding, history))
     # a busy node changes by itself, so what an oracle found has to occur twice
     start = next((case for case in candidates if fails(case) and (finding.kind in ENDS or fails(case))), None)
@@ -103,11 +110,17 @@ def _narrow(trial: Trial, history: CaseMessages, seconds: float, tell: Callable[
         finally:
             finding.messages = narrower.messages
         steps = list(dict.fromkeys(reversed(narrower.steps)))
-    old_backtraces, target.backtraces = target.backtraces, True
-    try:
-        _confirm(trial, steps, patience if finding.is_silence else target.patience, max(seconds, CONFIRM_SECONDS), tell)
-    finally:
-        target.backtraces = old_backtraces
+    _confirm(trial, steps, patience, max(seconds, CONFIRM_SECONDS), tell)
+
+
+def _drop_members(finding: CampaignFinding, fails: Fails, has_time: Callable[[], bool]) -> None:
+    """Halve the members in a case of the strategy ``keys``. Their keys stay, so that they still look like real ones."""
+    while len(names := list(finding.deviations)) > 1 and has_time():
+        halves = (names[: len(names) // 2], names[len(names) // 2 :])
+        cases = ((half, only_members(finding.messages, set(half))) for half in halves)
+        if not (smaller := next((each for each in cases if fails(each[1])), None)):
+            return
+        finding.deviations, finding.messages = {name: finding.deviations[name] for name in smaller[0]}, smaller[1]
 
 
 def _confirm(
@@ -119,6 +132,8 @@ def _confirm(
     """
     finding = trial.finding
     until = time.monotonic() + seconds
+    trial.backtraces = True
+    patience = patience if finding.is_silence else trial.target.patience
     for messages in cases:
         finding.messages, finding.tries, finding.reproduced = messages, 0, 0
         for _ in range(FIRM_TRIES):
@@ -170,16 +185,53 @@ class Trial:
         """Seconds after which the last target failed by itself."""
         self.took = 0.0
         """Seconds of the last try, without the start."""
+        self.backtraces = target.backtraces
+        """True to let the targets of the next tries log backtraces."""
 
     @property
     def has_time(self) -> bool:
         """True if another target can be started before the deadline."""
         return time.monotonic() + self.target.start_seconds < self._deadline
 
+    @property
+    def _checks_state(self) -> bool:
+        """False if the application is tested, which must not meet the members of the state checks."""
+        return not (self.finding.deviations and self.target.command)
+
+    def start(self) -> None:
+        """Start a fresh target. Raises TargetDownError."""
+        usual, self.target.backtraces = self.target.backtraces, self.backtraces
+        try:
+            self.target.start() if self._checks_state else self.target.start_unchecked()
+        finally:
+            self.target.backtraces = usual
+
+    def require_check(self) -> None:
+        """Raise TargetDownError if the running target could fail like the finding without that being seen."""
+        if why := self._why_unchecked():
+            raise TargetDownError(f"the finding could not be checked: {why}")
+
+    def _why_unchecked(self) -> str:
+        finding, target = self.finding, self.target
+        needs_cluster = finding.kind not in ENDS or finding.is_restart
+        if not finding.messages:
+            return "its case.pcapng has no message"
+        if not target.knows_cluster and (needs_cluster or target.is_node):
+            return "the node's cluster_id is unknown; give it with --cluster-id"
+        if finding.kind == "panic" and not target.process:
+            return "the node still answers, but only its log can show a panic; use --spawn"
+        if without_reason(finding.group) in OF_NEIGHBOURS and not target.neighbours:
+            return "it needs several nodes; use a --spawn with {listen}, {node_id} and {seed}"
+        if finding.kind in ("growth", "slow") and not target.shows_costs:
+            return "memory and CPU time are measured only on Linux, with --spawn, and not in another container"
+        if finding.group in OF_WITNESS and not any(each.node_id == WITNESS for each in target.view.generations):
+            return "the node has not accepted the member with which its state is checked"
+        return ""
+
     def fails(self, messages: CaseMessages, patience: float) -> bool:
         """Return True if a fresh target fails after these messages in the same way as the finding."""
         failure = self.failure(messages, patience)
-        if failure is None or failure.group != self.finding.group:
+        if failure is None or not self.finding.is_like(failure.group):
             return False
         self.stderr, self.last_failing = failure.stderr, messages
         return True
@@ -193,7 +245,7 @@ class Trial:
         """Send the messages to a fresh target, and return how it fails, or None if it does not."""
         if not self.has_time:
             raise _TimeUpError
-        self.target.start()
+        self.start()
         is_stored_case = messages is self.finding.messages
         messages = readdress(messages, self.finding, self.target.context)
         if not self.target.may_send(messages):
@@ -209,7 +261,7 @@ class Trial:
             self.waited = waited
             time.sleep(0.02)
             failure = self.target.failure(patience)
-        verdicts = [] if failure else self.target.verdicts(lambda group: group == self.finding.group)
+        verdicts = [] if failure or not self._checks_state else self.target.verdicts(self.finding.is_like)
         failure = failure or self.target.seen_panic() or next(iter(verdicts), None)
         self.took = time.monotonic() - started
         return failure

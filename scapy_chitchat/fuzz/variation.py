@@ -3,7 +3,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 
 from msgspec import structs
@@ -12,10 +12,21 @@ from scapy_chitchat.fuzz.draw import ANY_NODE, Context, Draw
 from scapy_chitchat.fuzz.finding import CampaignFinding
 from scapy_chitchat.fuzz.pause import Pause
 from scapy_chitchat.fuzz.registry import STRATEGIES, CaseMessages, strategy
-from scapy_chitchat.records.classes import Item, KeyValueOp, Message, NodeDigest, NodeOp, SetMaxVersionOp, Syn
+from scapy_chitchat.net.hosts import to_loopback
+from scapy_chitchat.records.classes import (
+    DeltaItem,
+    Item,
+    KeyValueOp,
+    Message,
+    NodeDigest,
+    NodeOp,
+    SetMaxVersionOp,
+    Syn,
+    SynAck,
+)
 from scapy_chitchat.records.codec import decode, encode
 from scapy_chitchat.records.identity import ChitchatId, id_of
-from scapy_chitchat.records.sections import delta_of, digest_of, with_ids
+from scapy_chitchat.records.sections import delta_of, digest_of, joined, sections, with_ids
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64, STREAM_LIMIT, ProtocolVersion
 
 Variation = Callable[[Draw, list[bytes]], list[bytes]]
@@ -180,6 +191,33 @@ def readdress(messages: Sequence[bytes], origin: CampaignFinding | Context, cont
         return with_ids(message, new_id)
 
     return tuple(_change_records(readdressed, messages, limit=STREAM_LIMIT))
+
+
+def only_members(messages: Sequence[bytes], node_ids: Collection[str]) -> CaseMessages:
+    """Return SynAcks without the members of other names, and without the SynAcks that are then empty."""
+    empty = SynAck()
+
+    def reduced(message: Message) -> Message:
+        digest = tuple(entry for entry in digest_of(message) if entry.node_id in node_ids)
+        delta = joined(each for each in sections(delta_of(message)) if each.node.node_id in node_ids)
+        return structs.replace(empty, digest=digest, delta=delta)
+
+    return tuple(data for data in _change_records(reduced, messages, limit=STREAM_LIMIT) if data != encode(empty))
+
+
+def with_loopback_values(messages: Sequence[bytes]) -> CaseMessages:
+    """Return the messages with loopback hosts instead of all others in their keys and values."""
+
+    def moved(op: DeltaItem) -> DeltaItem:
+        if not isinstance(op, KeyValueOp):
+            return op
+        key, value = to_loopback(op.key, op.value)
+        return structs.replace(op, key=key, value=value)
+
+    def changed(message: Message) -> Message:
+        return structs.replace(message, delta=tuple(map(moved, delta))) if (delta := delta_of(message)) else message
+
+    return tuple(_change_records(changed, messages, limit=STREAM_LIMIT))
 
 
 def with_captured(context: Context, captured: Sequence[bytes]) -> Context:

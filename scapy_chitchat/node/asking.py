@@ -16,6 +16,7 @@ from typing import TypeVar
 from scapy_chitchat.net.udp import LARGEST_DATAGRAM, Address, Line
 from scapy_chitchat.records.classes import NodeDigest, Syn, SynAck
 from scapy_chitchat.records.codec import encode
+from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.wire.protocol import ProtocolVersion
 
 VERSIONS = (ProtocolVersion.V0, ProtocolVersion.V1)
@@ -40,6 +41,12 @@ def telling_nothing(version: int, digest: Iterable[NodeDigest] = ()) -> bytes:
     for a datagram. Nodes do not check the cluster of a SynAck. ``version``: the protocol version.
     """
     return encode(SynAck(version, digest=tuple(digest)))
+
+
+def risen(before: Iterable[NodeDigest], after: Iterable[NodeDigest]) -> list[ChitchatId]:
+    """Return the members whose heartbeat has risen between two answers of a node. The node itself is among them."""
+    heartbeats = {id_of(entry): entry.heartbeat for entry in before}
+    return [id_of(entry) for entry in after if entry.heartbeat > heartbeats.get(id_of(entry), entry.heartbeat)]
 
 
 def ask(

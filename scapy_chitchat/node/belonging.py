@@ -21,7 +21,7 @@ TRIES, TIMEOUT = 4, 0.5
 """How often a node is asked, and how many seconds it has for each answer."""
 
 
-def answer_to(address: Address, cluster_id: str, tries: int = TRIES) -> bytes | None:
+def answer_to(address: Address, cluster_id: str, tries: int = TRIES, timeout: float = TIMEOUT) -> bytes | None:
     """Return the SynAck or BadCluster with which a node answers a Syn of this cluster; None if it does not answer.
 
     The Syn names no member, so nothing changes on the node except its own heartbeat.
@@ -33,10 +33,10 @@ def answer_to(address: Address, cluster_id: str, tries: int = TRIES) -> bytes | 
     with Line(address) as line:
         for version in islice(cycle(VERSIONS), tries):
             try:
-                if data := ask(line, syn(version, cluster_id), TIMEOUT, answer):
+                if data := ask(line, syn(version, cluster_id), timeout, answer):
                     return data
             except ConnectionRefusedError:  # the node may be starting
-                time.sleep(TIMEOUT)
+                time.sleep(timeout)
     return None
 
 
@@ -52,6 +52,8 @@ class ClusterGuard:
         """The clusters to which the node has answered BadCluster."""
         self.is_silent = False
         """True if the node did not answer."""
+        self.first_answer = b""
+        """The SynAck with which the node has confirmed its cluster."""
         self.last_answer: bytes | None = None
         """The answer to the Syn that ``has_stopped`` has sent."""
         self._stated = stated
@@ -67,7 +69,7 @@ class ClusterGuard:
 
     def _ask(self, cluster_id: str) -> None:
         answer = answer_to(self.address, cluster_id)
-        if answer is None and answer_to(self.address, _other_than(cluster_id), len(VERSIONS)) is None:
+        if answer is None and answer_to(self.address, other_than(cluster_id), len(VERSIONS)) is None:
             self.is_silent = True
             # A node of another cluster answers each Syn that it reads. A stalled one has not read them.
             queue = queue_at(self.address) if is_here(str(self.address[0])) else None
@@ -79,14 +81,15 @@ class ClusterGuard:
         if answer and type_of(answer) is MessageType.BadCluster:
             self.others.add(cluster_id)
         else:
-            self.cluster_id = cluster_id
+            self.cluster_id, self.first_answer = cluster_id, answer or b""
 
     def has_stopped(self) -> bool:
         """Return True if the node does not answer now. It may leave a large SynAck out, but never a BadCluster."""
         own = self.cluster_id or ""
         self.last_answer = answer_to(self.address, own)
-        return not (self.last_answer or answer_to(self.address, _other_than(own)))
+        return not (self.last_answer or answer_to(self.address, other_than(own)))
 
 
-def _other_than(cluster_id: str) -> str:
+def other_than(cluster_id: str) -> str:
+    """Return the name of another cluster. A node that reads answers its Syns with a BadCluster, which always fits."""
     return f"not {cluster_id}"[:100]

@@ -19,7 +19,7 @@ from scapy_chitchat.net.udp import Address, connected_to
 from scapy_chitchat.node import asking
 from scapy_chitchat.node.belonging import ClusterGuard
 from scapy_chitchat.replay.messages import Outgoing, Tally, kind_of
-from scapy_chitchat.replay.rewrite import Rewriting
+from scapy_chitchat.replay.rewrite import UNCHANGED, Rewriting
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 
 LONGEST_SLEEP = 0.5
@@ -72,6 +72,12 @@ class ToNode:
         self.tally = tally
         self._on_answer = on_answer
         self._sent = 0
+        self._own_address = self.socket.getsockname()[:2]
+
+    def is_echo(self, datagram: Datagram) -> bool:
+        """Return True if a captured datagram is from or to this channel's socket."""
+        ends = (datagram.source, datagram.source_port), (datagram.destination, datagram.destination_port)
+        return self._own_address in ends
 
     def send(self, message: Outgoing) -> None:
         """Send one message to the node, as one datagram."""
@@ -84,6 +90,8 @@ class ToNode:
             except ConnectionRefusedError:  # the error belongs to an earlier datagram, and this one was not sent
                 self.tally.nobody += 1
         self._sent += 1
+        if message.kind == "Syn" and not self.tally.first_syn_ack:
+            self.tally.answered_syn = message.data
         if self._sent % _READ_ANSWERS_EVERY == 0:
             self._take_answers()
 
@@ -137,7 +145,10 @@ class ToNode:
             except ConnectionRefusedError:
                 self.tally.nobody += 1
                 continue
-            self.tally.answers[kind_of(data)] += 1
+            kind = kind_of(data)
+            self.tally.answers[kind] += 1
+            if kind == "SynAck" and not self.tally.first_syn_ack:
+                self.tally.first_syn_ack = data
             if self._on_answer:
                 (there, their_port, *_), (here, our_port, *_) = self._address, self.socket.getsockname()
                 number = self.tally.answers.total()
@@ -192,6 +203,12 @@ _BROADCAST = b"\xff" * 6
 LINK_SECONDS = 1.5
 """Seconds to wait for a link: Linux notes that one is up at most a second later (net/core/link_watch.c)."""
 
+ECHO_NANOSECONDS, ECHO_SLACK = 10**8, 1000
+"""How much later than its sending a packet may be captured, and how much earlier, because timestamps are rounded."""
+
+MOST_REMEMBERED = 100_000
+"""How many sent datagrams are remembered, to recognize them in a live capture."""
+
 
 class ToInterface:
     """Sends whole packets to an interface, with its link layer, and in fragments if they are too large for its MTU.
@@ -228,6 +245,13 @@ class ToInterface:
             self._packets.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.encode())
         self._rewriting = wish
         self._ident = 0
+        self._sent_at: dict[int, int] = {}
+        """When each of the latest datagrams was last sent, by its hash."""
+
+    def is_echo(self, datagram: Datagram) -> bool:
+        """Return True if a datagram was captured right after this channel had sent the same between the same ends."""
+        sent_at = self._sent_at.get(hash((*endpoints(datagram, UNCHANGED), datagram.data)), 0)
+        return 0 <= datagram.nanoseconds - sent_at + ECHO_SLACK < ECHO_NANOSECONDS
 
     def send(self, message: Outgoing) -> None:
         """Send one message to the interface, in one packet or in fragments."""
@@ -238,6 +262,9 @@ class ToInterface:
             2, "big"
         )
         self._ident += 1
+        if len(self._sent_at) >= MOST_REMEMBERED:
+            self._sent_at = dict(sorted(self._sent_at.items(), key=lambda item: item[1])[MOST_REMEMBERED // 2 :])
+        self._sent_at[hash((*ends, message.data))] = time.time_ns()
         for packet in ip_packets(ends, message.data, self._ident, self._mtu):
             if self._packets and ":" not in ends.source:
                 self._packets.sendto(packet, (ends.destination, 0))

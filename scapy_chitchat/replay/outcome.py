@@ -5,14 +5,16 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
+from contextlib import suppress
 
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.text import counted, printable
 from scapy_chitchat.node.belonging import ClusterGuard
+from scapy_chitchat.records.classes import Syn
 from scapy_chitchat.records.codec import DecodeError, decode
-from scapy_chitchat.records.sections import digest_of
 from scapy_chitchat.replay.gaps import GapFinder
 from scapy_chitchat.replay.messages import NAMES_ELSEWHERE, NOT_ITS_CLUSTER, REFUSED, Messages, Tally
+from scapy_chitchat.replay.restarts import digest_in, has_restarted
 
 _LOOPBACK_ADVICE = "the node would send gossip there; change the addresses with --to-loopback, or add --allow-remote"
 
@@ -53,10 +55,7 @@ def remarks(messages: Messages) -> Iterator[str]:
 
 def ignored_deltas(gaps: GapFinder, guard: ClusterGuard) -> str:
     """Return a line about the deltas that the node has ignored; empty if there are none. Call ``failures`` first."""
-    try:
-        digest = digest_of(decode(guard.last_answer)) if guard.last_answer else ()
-    except DecodeError:
-        digest = ()
+    digest = tuple(digest_in(guard.last_answer).values())
     if not (members := gaps.ignored(digest)):
         return ""
     names = ", ".join(map(printable, members[:3])) + (" …" if len(members) > 3 else "")
@@ -101,6 +100,17 @@ def _why_nothing_was_sent(messages: Messages) -> str:
     return "" if captures.failed else captures.nothing_found(messages.filter.ports or ())
 
 
+def _has_restarted(tally: Tally, guard: ClusterGuard) -> bool:
+    """Return True if the node has restarted since it first answered a Syn of the replay, or one of the guard."""
+    cluster_id = guard.cluster_id
+    with suppress(DecodeError):
+        if cluster_id is None and isinstance(syn := decode(tally.answered_syn), Syn):
+            cluster_id = syn.cluster_id
+    if cluster_id is None or not (first := tally.first_syn_ack or guard.first_answer):
+        return False
+    return has_restarted(guard.address, cluster_id, first, tally.answers["SynAck"])
+
+
 def _trouble_of_node(tally: Tally, guard: ClusterGuard) -> str:
     node = join_address(*guard.address[:2])
     if not tally.answers and guard.cluster_id is None:
@@ -110,6 +120,8 @@ def _trouble_of_node(tally: Tally, guard: ClusterGuard) -> str:
             return f"nothing at {node} answered"
     elif guard.has_stopped():
         return f"the node at {node} stopped answering during the replay: look at its log"
+    elif _has_restarted(tally, guard):
+        return f"the node at {node} restarted during the replay, and has lost what was sent before: look at its log"
     elif tally.nobody:
         return f"the node at {node} was down during a part of the replay: look at its log"
     if tally.dropped:

@@ -12,8 +12,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
+from scapy_chitchat.net.hosts import has_other_host, may_have_host
 from scapy_chitchat.net.targets import stays_here
-from scapy_chitchat.records.classes import Message, NodeOp
+from scapy_chitchat.records.classes import KeyValueOp, Message, NodeOp
 from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.outlines import outline, subject
@@ -39,7 +40,8 @@ class HeardNodes(NamedTuple):
     nodes: Collection[ChitchatId]
     """The nodes that the message contains; none if a node refuses the message."""
     elsewhere: bool
-    """True if an address may be on another machine, even if only nodes of other versions read so far."""
+    """True if an address may be on another machine, even if only nodes of other versions read so far. Addresses in
+    keys and values count too, because the node's application may connect to them."""
 
 
 def names_elsewhere(data: bytes, own: str = "") -> bool:
@@ -55,14 +57,18 @@ def heard_nodes(data: bytes, reader_address: str = "") -> HeardNodes:
     try:
         parts = outline(data, LARGEST_DECODED)
         nodes: Collection[ChitchatId] = [*(parts.digest[0].heads if parts.digest else ()), *map(subject, parts.delta)]
-        return HeardNodes(nodes, any_elsewhere(nodes, reader_address))
+        if not may_have_host(b"".join(parts.delta)):
+            return HeardNodes(nodes, any_elsewhere(nodes, reader_address))
     except ValueError:  # an unusual message, which a node may accept all the same
         pass
     try:
-        nodes = named_nodes(decode(data, limit=LARGEST_DECODED))
+        message = decode(data, limit=LARGEST_DECODED)
     except DecodeError as error:
-        return HeardNodes((), tells_elsewhere(error, reader_address))
-    return HeardNodes(nodes, any_elsewhere(nodes, reader_address))
+        hosts = (has_other_host(op["key"], op["value"]) for op in error.partial.get("delta", ()) if "value" in op)
+        return HeardNodes((), tells_elsewhere(error, reader_address) or any(hosts))
+    nodes = named_nodes(message)
+    hosts = (has_other_host(op.key, op.value) for op in delta_of(message) if type(op) is KeyValueOp)
+    return HeardNodes(nodes, any_elsewhere(nodes, reader_address) or any(hosts))
 
 
 def tells_elsewhere(error: DecodeError, reader_address: str = "") -> bool:

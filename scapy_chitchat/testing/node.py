@@ -12,8 +12,9 @@ from scapy_chitchat.fuzz.campaign import Campaign, CampaignProgress, Plan
 from scapy_chitchat.fuzz.finding import CampaignFinding
 from scapy_chitchat.fuzz.known import Known
 from scapy_chitchat.fuzz.oracles import all_oracles
-from scapy_chitchat.fuzz.target import Target, free_address
-from scapy_chitchat.net.text import printable
+from scapy_chitchat.fuzz.target import START_SECONDS, Target, free_address
+from scapy_chitchat.fuzz.variation import with_loopback_values
+from scapy_chitchat.net.text import counted, printable
 from scapy_chitchat.replay.messages import Messages, Pace
 from scapy_chitchat.replay.rewrite import LoopbackAddresses, Rewriting
 
@@ -26,17 +27,25 @@ class NodeUnderTest:
     """
 
     def __init__(
-        self, command: str, *, cluster_id: str | None = None, findings: Path = Path("findings"), patience: float = 5.0
+        self,
+        command: str,
+        *,
+        cluster_id: str | None = None,
+        findings: Path = Path("findings"),
+        patience: float = 5.0,
+        start_timeout: float = START_SECONDS,
     ) -> None:
         """``cluster_id``: None to learn it from the node. ``patience``: seconds without an answer that are a failure.
 
         ``findings``: the folder for the cases that make the node fail. It is created when it is needed.
+        ``start_timeout``: how many seconds the node may take to start and answer.
 
         Raises ValueError for a command without ``{listen}``, and TargetDownError if the node does not start or answer.
         """
         if "{listen}" not in command:
             raise ValueError(f"{command!r} has no {{listen}}: put it where the command has the node's address")
         self._target = Target(free_address(("127.0.0.1", 0)), command, cluster_id, patience)
+        self._target.start_timeout = start_timeout
         self._findings = findings
         try:
             self._target.start()
@@ -72,9 +81,12 @@ class NodeUnderTest:
         """Send cases. If the node fails, raise an AssertionError that names the finding and the folder of its case.
 
         ``cases``: the cases, or how many to generate with ``seed`` and ``strategies``. ``known``: findings that are no
-        failure, by place or symptom, with wildcards. ``state``: True to check the node's state and costs, too. Raises
-        ValueError if there is no case, or if all contain addresses of other machines.
+        failure, by place or symptom, with wildcards; ``"crate"`` stands for those of the published crate. ``state``:
+        True to check the node's state and costs, too. Raises ValueError if there is no case, if all contain addresses
+        of other machines, or if the state cannot be checked.
         """
+        if state and not self._target.knows_cluster:
+            raise ValueError("the node's state cannot be checked, because its cluster_id is unknown")
         self._target.oracles = all_oracles() if state else ()
         count = cases if isinstance(cases, int) else None
         plan = Plan(seed, tuple(strategies), count, stop_on_first=True, known=Known(known))
@@ -82,6 +94,7 @@ class NodeUnderTest:
         if count is not None and count > 0:
             campaign.run()
         elif not isinstance(cases, int):
+            self._target.begin_oracles()
             campaign.run_cases(case if isinstance(case, Case) else _as_case(case) for case in cases)
         if not campaign.progress.cases:
             why = "all cases name addresses beyond this machine's loopback"
@@ -94,18 +107,19 @@ class NodeUnderTest:
         """Send the messages of captures as fast as the node reads them. Raises AssertionError if the node fails.
 
         ``captures``: paths of files. ``rewriting``: a ``scapy_chitchat.replay.Rewriting`` with the changes to make. By
-        default, the messages get the node's cluster_id and loopback addresses.
+        default, the messages get the node's cluster_id and loopback addresses. Those in values are always moved.
         """
         if rewriting is None:
             taken_addresses = {str(self._target.address[0])}
             rewriting = Rewriting(self.context.cluster_id, loopback=LoopbackAddresses(taken_addresses))
         messages = Messages(captures, rewriting=rewriting, pace=Pace(asap=True))
-        return self.assert_survives(message.data for message in messages)
+        return self.assert_survives(with_loopback_values([message.data]) for message in messages)
 
 
 def _describe(finding: CampaignFinding) -> str:
-    what = f"{finding.symptom}, at {finding.group}" if finding.group != finding.symptom else finding.title
-    return printable(f"{what}: {finding.repetitions}, {len(finding.messages)} messages in {finding.folder}")
+    size = f"{finding.repetitions}, {counted(len(finding.messages), 'message')} in {finding.folder}"
+    advice = ['this is a known failure of the chitchat crate; known="crate" accepts those'] * finding.of_crate
+    return "\n  ".join([printable(finding.title), *finding.details, printable(size), *advice])
 
 
 def _as_case(messages: CaseMessages | bytes) -> Case:

@@ -22,7 +22,7 @@ from scapy_chitchat.fuzz.draw import FAKE_NODES
 from scapy_chitchat.fuzz.finding import CampaignFinding, as_python, evaluate, read_finding, write_finding
 from scapy_chitchat.fuzz.messages import ack, entry, section, syn_ack
 from scapy_chitchat.fuzz.pause import Pause
-from scapy_chitchat.fuzz.process import Process, TargetDownError, find_panic
+from scapy_chitchat.fuzz.process import Process, TargetDownError
 from scapy_chitchat.fuzz.target import Failure, Target
 from scapy_chitchat.fuzz.trial import narrow_finding
 from scapy_chitchat.fuzz.variation import readdress
@@ -85,13 +85,6 @@ def test_messages_for_another_target_get_its_ids() -> None:
     (changed,) = readdress((data,), some_finding(()), there)
     message: Any = decode(changed)
     assert (message.digest[0].generation_id, message.delta[0].generation_id) == (1000, 1001)
-
-
-def test_panics_are_read_from_standard_error() -> None:
-    new = "thread 'x' (12) panicked at /there/chitchat-0.13.0/src/state.rs:237:9:\nassertion failed: a >= b\nstack"
-    assert find_panic(f"log line\n{new}") == ("chitchat-0.13.0/src/state.rs:237", "assertion failed: a >= b")
-    assert find_panic("thread 'main' panicked at 'oh', src/main.rs:2:5") == ("src/main.rs:2", "oh")
-    assert find_panic("all is well") is None
 
 
 # --- running: against made-up targets ---
@@ -311,7 +304,7 @@ def test_nobody_there_is_said() -> None:
         target.start()
     target.close()
     failing = Target(("127.0.0.1", free_port()), f"{sys.executable} -c 'raise SystemExit(\"not today\")'")
-    with pytest.raises(TargetDownError, match="ended at once, with exit code 1: not today"):
+    with pytest.raises(TargetDownError, match="ended before it answered, with exit code 1: not today"):
         failing.start()
     failing.close()
     with pytest.raises(TargetDownError, match="cannot start"):
@@ -353,13 +346,13 @@ def test_a_real_node_is_stopped_and_the_case_reproduces(peer: Path, tmp_path: Pa
         "-n", "4000", "--stop-on-first", "-o", tmp_path / "found",
     )  # fmt: skip
     assert done.returncode == 1, done.stderr
-    assert "1 finding," in done.stdout
-    assert "reproduced 5 of 5" in done.stdout
+    assert "no findings besides those of the crate" in done.stdout
+    assert "without --known crate:\n  1. The node panics at chitchat" in done.stdout
     found = [read_finding(path.parent) for path in (tmp_path / "found").rglob("finding.json")]
     (finding,) = (finding for finding in found if finding.fails)
     folder = finding.folder
     assert finding.group.startswith(f"chitchat-{version}")
-    assert finding.cluster_id == "unguessable"
+    assert (finding.cluster_id, finding.reproduced) == ("unguessable", 5)
     assert sum(map(len, finding.messages)) < 400
     again = run("reproduce", folder, "-n", "2", "--trust")
     assert again.returncode == 1

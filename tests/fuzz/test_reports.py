@@ -82,10 +82,10 @@ def test_junit_has_a_test_for_each_finding_and_each_quiet_strategy(report: Repor
     outcomes = {case.attrib["name"]: [part.tag for part in case] for case in suite}
     assert outcomes == {
         "no finding": [],
-        PANIC: ["failure", "system-err"],
-        "chitchat-0.13.0/src/delta.rs:1": ["skipped"],
+        f"The node panics at {PANIC}": ["failure", "system-err"],
+        "The node panics at chitchat-0.13.0/src/delta.rs:1": ["skipped"],
         "anybody does it": ["skipped"],
-        "no longer answers a Syn": ["failure"],
+        "The node no longer answers a Syn": ["failure"],
         "answers": ["error"],
     }
     counts = {name: suite.attrib[name] for name in ("tests", "failures", "errors", "skipped")}

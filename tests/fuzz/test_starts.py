@@ -83,7 +83,6 @@ def test_a_port_that_is_taken_before_a_restart_is_noticed(node: str, monkeypatch
         target.start()
         target.start()
         assert target.process
-        target.process.terminate(5)
         target.end()
         monkeypatch.setattr(port, "RELEASE_SECONDS", 0.0)
         with listener(*target.address), pytest.raises(TargetDownError, match="another process"):
@@ -244,9 +243,9 @@ def test_a_finding_has_the_number_of_its_folder_and_a_title(tmp_path: Path) -> N
         running = Campaign(target, Plan(strategies=("order",), cases=3), tmp_path)
         running.run()
     text = "\n".join(summary(running))
-    assert "  2. The node drops keys that their owner still has\n" in text
+    assert "--known crate:\n  1. The node drops keys that their owner still has;" in text
     assert "  1. Any sender can write the keys of another member;" in text
-    assert read_finding(tmp_path / "02-The-node-drops-keys-that-their-owner-sti").group == failures.DROPPED.group
+    assert read_finding(tmp_path / "crate-01-The-node-drops-keys-that-their-owner-sti").group == failures.DROPPED.group
 
 
 def test_each_failure_has_a_title_by_which_it_can_be_known() -> None:

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from contextlib import closing
 from itertools import cycle
 
@@ -23,7 +24,7 @@ def test_batches_come_in_the_order_in_which_they_were_chosen() -> None:
 
     ahead = dict.fromkeys(CHOSEN, 0)
     firsts = dict.fromkeys(CHOSEN, 0)
-    with closing(BatchQueue((3, (), True), lambda: (next(names), 2), known, None)) as supply:
+    with closing(BatchQueue((3, (), True), lambda _: (next(names), 2), known, dict.fromkeys(CHOSEN, 1000))) as supply:
         for now in range(1, 4 * AHEAD):
             batch = supply.take()
             assert (batch.strategy, batch.first) == (CHOSEN[(now - 1) % 4], firsts[batch.strategy])
@@ -34,9 +35,10 @@ def test_batches_come_in_the_order_in_which_they_were_chosen() -> None:
 
 
 def test_there_are_as_many_cases_as_wanted() -> None:
-    names = cycle(("truncation", "room"))  # of which a socket has room for one at a time
-    count = 0
-    with closing(BatchQueue((3, (), False), lambda: (next(names), 30), lambda _: Context(), 100)) as supply:
-        while count < 100:
-            count += len(supply.take().cases)
-    assert count == 100
+    wanted = {"truncation": 90, "room": 4}  # of the second, a socket has room for one at a time
+    counts = Counter()
+    with closing(BatchQueue((3, (), False), lambda names: (names[-1], 30), lambda _: Context(), wanted)) as supply:
+        while counts.total() < 94:
+            batch = supply.take()
+            counts[batch.strategy] += len(batch.cases)
+    assert counts == wanted

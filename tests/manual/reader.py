@@ -3,8 +3,8 @@
 
     python -m tests.manual.reader PAGE [--quick] [--without-nodes]
 
-Run it in an empty folder and in a network namespace, because the examples send. A block is left out if its first line
-is a comment that says what the tests do instead. Numbers in printed lines may differ, as may the order of the lines,
+Run it in an empty folder and in a network namespace, because the examples send. A block is left out if the line before
+it is the comment ``<!-- not run: why -->``. Numbers in printed lines may differ, as may the order of the lines,
 and ``…`` stands for any text.
 """
 
@@ -24,7 +24,10 @@ from typing import Any, NamedTuple
 
 from tests.support import ROOT
 
-LEFT_OUT = re.compile(r"# (Not run by the tests|The tests run this)")
+BLOCK = (
+    r"(?ms)(?:[Ss]ave this (?:\w+ )?as\s`(?P<file>[\w.]+)`:\n\n)?(?P<left_out><!-- not run: [^\n]*-->\n)?"
+    r"^```(?P<language>\w*)\n(?P<text>.*?)^```$"
+)
 INSTALLATION = re.compile(r"python3 -m venv \.venv && \.venv/bin/pip install [^&]*&& ")
 """What .ci/run does with the README's commands. A test has no package index."""
 NEEDS_NODES = re.compile(r"cluster\.sh|\bsniff\b|\bprobe\b|\breplay\b|\bfuzz\b|findings/")
@@ -45,9 +48,9 @@ class Block(NamedTuple):
 
 def blocks(page: str) -> Iterator[Block]:
     """Yield the examples of a page that are run."""
-    for found in re.finditer(r"(?ms)(?:[Ss]ave this (?:\w+ )?as\s`([\w.]+)`:\n\n)?^```(\w*)\n(.*?)^```$", page):
-        if not LEFT_OUT.match(found[3]):
-            yield Block(found[2], found[3], found[1] or "")
+    for found in re.finditer(BLOCK, page):
+        if not found["left_out"]:
+            yield Block(found["language"], found["text"], found["file"] or "")
 
 
 def commands(text: str) -> Iterator[tuple[str, list[str]]]:

@@ -94,7 +94,7 @@ def test_a_finding_is_reproduced(tmp_path: Path) -> None:
     port = free_port()
     spawn = f"{sys.executable} {tmp_path / 'node.py'} {port} exit"
     done = fuzz("reproduce", RELEASED / "finding", "--to", f"127.0.0.1:{port}", "--spawn", spawn, "-n", "1")
-    assert (done.returncode, done.stdout) == (1, "1 of 1: ended with exit code 7\nfailed 1 of 1 time\n")
+    assert (done.returncode, done.stdout.splitlines()[1:]) == (1, ["  1 of 1: failed", "  failed 1 of 1 time"])
 
 
 def test_a_corpus(tmp_path: Path) -> None:

@@ -30,12 +30,17 @@ def add(released: Mapping[str, str], now: Mapping[str, str]) -> None:
     FILE.write_text(json.dumps(entries, indent=0, ensure_ascii=False) + "\n", "utf-8")
 
 
+def _as_one(value: str) -> str:
+    """An argument that takes several words also takes one."""
+    return value.replace("required, several", "required, one")
+
+
 def broken(released: Mapping[str, str], now: Mapping[str, str]) -> Iterator[str]:
     """One line for each released entry that is gone or that users can no longer use in the same way."""
     for entry, value in released.items():
         if entry not in now:
             yield f"{entry}: removed or renamed"
-        elif value and value not in (now[entry], _DEFAULT.sub("required", now[entry])):
+        elif value and value not in (now[entry], _DEFAULT.sub("required", now[entry]), _as_one(now[entry])):
             yield f"{entry}: was {value!r}, is {now[entry]!r}"
     tuples = {entry.rpartition(".")[0] for entry, value in released.items() if value.startswith("item ")}
     for entry in now.keys() - released.keys():

@@ -14,11 +14,11 @@ from tools.reference import (
     columns,
     exit_codes,
     findings,
+    fuzzing,
     json_keys,
     link_types,
     metrics,
     options,
-    state_checks,
     wireshark,
 )
 
@@ -32,7 +32,7 @@ PAGES = {
     "json.md": json_keys.page,
     "columns.md": columns.page,
     "findings.md": findings.page,
-    "state-checks.md": state_checks.page,
+    "fuzzing.md": fuzzing.page,
     "metrics.md": metrics.page,
     "alerts.md": alerts.page,
     "wireshark-fields.md": wireshark.page,

@@ -37,8 +37,8 @@ OWN: dict[tuple[str, ...], dict[int, str]] = {
             be too large for a datagram.""",
     },
     ("replay",): {
-        1: """A capture was not read to its end, messages of another cluster were skipped, the node stopped answering,
-            the kernel dropped datagrams, or `--verify` found that the node lacks something.""",
+        1: """A capture was not read to its end, messages of another cluster were skipped, the node stopped answering
+            or restarted, the kernel dropped datagrams, or `--verify` found that the node lacks something.""",
     },
     ("fuzz run",): {
         0: "The node did not fail, or only in ways that `--known` lists or that the protocol allows.",
@@ -49,7 +49,7 @@ OWN: dict[tuple[str, ...], dict[int, str]] = {
     ("fuzz reproduce", "fuzz minimize"): {
         0: "The case no longer makes the node fail.",
         1: "The case still makes the node fail.",
-        3: _NOT_STARTED,
+        3: f"{_NOT_STARTED} The code is also 3 if the failure could not have been seen, as a panic without `--spawn`.",
         **_FUZZ,
     },
     ("fuzz corpus",): {3: _NOT_STARTED, **_FUZZ},

@@ -9,13 +9,13 @@ from typing import Annotated
 
 from scapy_chitchat.cli.common import MOST, StatusLine, WrongUsage, counted
 from scapy_chitchat.cli.declaring import Argument, Command, Option
-from scapy_chitchat.cli.fuzz.options import Spawn, address_of, open_corpus, with_own_exit_code
+from scapy_chitchat.cli.fuzz.options import Spawn, StartTimeout, address_of, open_corpus, with_own_exit_code
 from scapy_chitchat.cli.options import To
 from scapy_chitchat.fuzz.coverage.corpus import case_runner, minimize_corpus
 from scapy_chitchat.fuzz.coverage.mapping import Place
 from scapy_chitchat.fuzz.coverage.reached import CodeCoverage
 from scapy_chitchat.fuzz.registry import CaseMessages
-from scapy_chitchat.fuzz.target import Target
+from scapy_chitchat.fuzz.target import START_SECONDS, Target
 
 
 @with_own_exit_code
@@ -26,6 +26,7 @@ def corpus(
     seconds: Annotated[
         float, Option("--seconds SECONDS", "Time to spend on shortening cases.", min=0.0, max=MOST, former="--time")
     ] = 60.0,
+    start_timeout: StartTimeout = START_SECONDS,
 ) -> int:
     """Remove the cases in ``folder`` that reach no new code of a node, and shorten the others. Return the exit code.
 
@@ -40,6 +41,7 @@ def corpus(
     tries = 0
     status = StatusLine(lambda: f"{counted(len(opened.cases), 'case')}, try {tries}")
     with closing(CodeCoverage()) as coverage, closing(Target(address_of(to, False), spawn)) as target:
+        target.start_timeout = start_timeout
         reaches = case_runner(target, coverage)
 
         def reaches_with_status(messages: CaseMessages) -> set[Place]:

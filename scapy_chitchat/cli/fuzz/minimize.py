@@ -10,7 +10,7 @@ from scapy_chitchat.cli.common import BAD_INPUT, INTERRUPTED, MOST, StatusLine, 
 from scapy_chitchat.cli.declaring import Command, Option
 from scapy_chitchat.cli.fuzz.options import EXIT_CODES, RETRY_HELP, FindingFolder, RetryOptions, with_own_exit_code
 from scapy_chitchat.fuzz.finding import CampaignFinding, write_finding
-from scapy_chitchat.fuzz.trial import narrow_finding
+from scapy_chitchat.fuzz.trial import Trial, narrow_finding
 from scapy_chitchat.net.text import printable
 
 
@@ -23,7 +23,8 @@ def minimize(
     ] = 120.0,
 ) -> int:
     """Make the case of the finding in ``folder`` smaller for at most ``seconds``, and save it. Return the exit code."""
-    finding, target = options.open(folder)
+    finding = options.read(folder)
+    target = options.target(finding)
     if not target.command:
         target.close()
         raise WrongUsage("each try needs a fresh node: give the command that starts it with --spawn")
@@ -38,7 +39,9 @@ def minimize(
 
     code, has_started = 0, False
     try:
-        target.start()
+        trial = Trial(target, finding)
+        trial.start()
+        trial.require_check()
         has_started = True
         narrow_finding(finding, target, (), seconds, show)
         finding.spawn, finding.to = target.command, target.address_text
@@ -49,7 +52,7 @@ def minimize(
         if has_started:
             write_finding(finding, Path(folder))
     status.clear()
-    print(f"{before} became {_size(finding)}")
+    print(printable(finding.title), *finding.details, f"{before} became {_size(finding)}", sep="\n")
     print(f"failed {finding.reproduced} of {counted(finding.tries, 'time')}" if finding.tries else finding.repetitions)
     if finding.unfinished:
         print("the time ran out before the case was fully reduced: run this again, or with a longer --seconds")
@@ -63,5 +66,5 @@ def _size(finding: CampaignFinding) -> str:
 COMMAND = Command(
     minimize,
     more=RETRY_HELP + EXIT_CODES,
-    examples=("scapy-chitchat fuzz minimize findings/20260101-120000/01-state.rs-237 --trust --seconds 300",),
+    examples=("scapy-chitchat fuzz minimize findings/20260101-120000/01-main.rs-27 --trust --seconds 300",),
 )

@@ -1,28 +1,34 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""``scapy-chitchat fuzz reproduce``: tries the case of a finding again."""
+"""``scapy-chitchat fuzz reproduce``: tries the cases of findings again."""
 
 from __future__ import annotations
 
+from contextlib import closing
+from pathlib import Path
 from typing import Annotated
 
-from scapy_chitchat.cli.common import BAD_INPUT, MOST, counted
-from scapy_chitchat.cli.declaring import Command, Option
+from scapy_chitchat.cli.common import BAD_INPUT, MOST, NO_TARGET, WrongUsage, complain, counted
+from scapy_chitchat.cli.declaring import Argument, Command, Option
 from scapy_chitchat.cli.fuzz.options import (
     EXIT_CODES,
     RETRY_HELP,
     TIMEOUT,
-    FindingFolder,
     RetryOptions,
     Timeout,
     with_own_exit_code,
 )
+from scapy_chitchat.fuzz.finding import CampaignFinding, finding_folders
+from scapy_chitchat.fuzz.process import TargetDownError
+from scapy_chitchat.fuzz.titles import title_of
 from scapy_chitchat.fuzz.trial import Trial
 from scapy_chitchat.net.text import printable
 
 
 @with_own_exit_code
 def reproduce(
-    folder: FindingFolder,
+    folders: Annotated[
+        list[str], Argument("FOLDER...", "The folder of a finding, of a run, or of all runs.", role="updated")
+    ],
     options: RetryOptions,
     tries: Annotated[
         int,
@@ -32,33 +38,59 @@ def reproduce(
     ] = 5,
     timeout: Timeout = TIMEOUT,
 ) -> int:
-    """Send the case of the finding in ``folder`` again, ``tries`` times, and print whether the node fails.
+    """Send the case of each finding in ``folders`` again, ``tries`` times, and print whether the node fails.
 
     ``timeout``: how many seconds without an answer count as a failure. Return the exit code: 1 if the node failed.
     """
-    finding, target = options.open(folder, timeout)
-    trial = Trial(target, finding)
-    failed = 0
-    tries = tries if target.command else 1
-    try:
-        for number in range(1, tries + 1):
-            failure = trial.failure(finding.messages)
-            same = failure is not None and failure.group == finding.group
-            failed += failure is not None
-            result = "lives" if failure is None else printable(failure.symptom[:120])
-            print(f"{number} of {tries}: {result}{'' if same or failure is None else ', which is another failure'}")
-    finally:
-        target.close()
-    print(f"failed {failed} of {counted(tries, 'time')}")
-    return BAD_INPUT if failed else 0
+    findings = [finding for folder in folders for finding in _findings_in(Path(folder), options)]
+    failing = unchecked = 0
+    for finding in findings:
+        print(f"{printable(finding.title)} ({printable(finding.folder)})", flush=True)
+        try:
+            with closing(options.target(finding, timeout)) as target:
+                failing += _fails(Trial(target, finding), tries if target.command else 1)
+        except TargetDownError as error:
+            complain(str(error))
+            unchecked += 1
+    if len(findings) > 1:
+        rest = f", {unchecked} could not be checked" * bool(unchecked)
+        print(
+            f"{counted(len(findings), 'finding')}: {failing} failed, {len(findings) - failing - unchecked} passed{rest}"
+        )
+    return BAD_INPUT if failing else NO_TARGET if unchecked else 0
+
+
+def _findings_in(folder: Path, options: RetryOptions) -> list[CampaignFinding]:
+    """Return the finding in a folder. For the folder of a run, return those that have failed the run."""
+    inside = [] if (folder / "finding.json").exists() else list(map(options.read, finding_folders(folder)))
+    failing = [finding for finding in inside if finding.fails]
+    if inside and not failing:
+        raise WrongUsage(f"{folder}: all its findings are known or allowed; to try one, name its own folder")
+    if left_out := len(inside) - len(failing):
+        complain(f"{folder}: skipped {counted(left_out, 'known or allowed finding')}")
+    return failing or [options.read(folder)]
+
+
+def _fails(trial: Trial, tries: int) -> bool:
+    """Try a finding's case, and print each result. Raises TargetDownError if the node cannot be checked."""
+    finding, failed = trial.finding, 0
+    for number in range(1, tries + 1):
+        if failure := trial.failure(finding.messages):
+            failed += 1
+            result = "failed" if finding.is_like(failure.group) else f"failed in another way: {title_of(failure.group)}"
+        else:
+            trial.require_check()
+            result = "passed"
+        print(f"  {number} of {tries}: {printable(result)}", flush=True)
+    print(f"  failed {failed} of {counted(tries, 'time')}", flush=True)
+    return bool(failed)
 
 
 COMMAND = Command(
     reproduce,
     more=RETRY_HELP + EXIT_CODES,
     examples=(
-        "scapy-chitchat fuzz reproduce findings/20260101-120000/01-state.rs-237 --trust",
-        "scapy-chitchat fuzz reproduce findings/20260101-120000/01-state.rs-237 \\\n"
-        '    --spawn "my-fixed-node --listen 127.0.0.1:7280"',
+        "scapy-chitchat fuzz reproduce --trust findings/20260101-120000/01-main.rs-27",
+        'scapy-chitchat fuzz reproduce findings/20260101-120000 \\\n    --spawn "my-fixed-node --listen {listen}"',
     ),
 )

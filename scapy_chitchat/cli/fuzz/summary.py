@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from scapy_chitchat.cli.common import counted
-from scapy_chitchat.fuzz.campaign import Campaign, CampaignProgress
+from scapy_chitchat.fuzz.campaign import Campaign
 from scapy_chitchat.fuzz.coverage.explorer import Explorer
 from scapy_chitchat.fuzz.finding import CampaignFinding
 from scapy_chitchat.fuzz.titles import title_of
@@ -16,9 +16,10 @@ from scapy_chitchat.net.text import printable
 def status_line(campaign: Campaign) -> str:
     """Return the progress of a campaign in one line."""
     progress = campaign.progress
+    new = sum(not finding.section for finding in progress.findings)
     return (
         f"{progress.seconds:6.0f} s  {counted(progress.cases, 'case')} ({progress.rate:,.0f}/s)  "
-        f"{_count_findings(progress)}  {printable(progress.doing)[:60]}"
+        f"{counted(new, 'finding')}  {printable(progress.doing)}"
     )
 
 
@@ -46,45 +47,47 @@ def _about_target(campaign: Campaign) -> Iterable[str]:
     if not target.is_node:
         yield "  the target answers, but not like a chitchat node, so only missing answers can be noticed"
     elif not target.knows_cluster:
-        yield "  the cluster_id is not known, so the node refused all Syns: give it with --cluster-id"
+        yield "  the cluster_id is not known, so Syns were refused and no state was checked: give it with --cluster-id"
+    elif campaign.keys and not campaign.keys.real.values:
+        yield "  the node has set no keys; if its application reads those of others, give --capture"
     if target.command:
         yield f"  the node was started {counted(target.starts, 'time')}, the last time in {target.start_seconds:.2f} s"
     yield f"  the slowest answer took {target.slowest:.2f} s"
 
 
 def _all_findings(campaign: Campaign) -> Iterable[str]:
-    """Yield several lines about each new finding, and one about each that is known or allowed by the protocol."""
+    """Yield several lines about each new finding, and one about each other. They have the numbers of their folders."""
     progress = campaign.progress
-    numbered = list(enumerate(progress.findings, 1))  # as their folders are
-    new = [(number, finding) for number, finding in numbered if finding.fails]
-    yield f"{_count_findings(progress)}:" if new else "no findings"
-    for number, finding in new:
+    new = [finding for finding in progress.findings if not finding.section]
+    of_crate = [finding for finding in progress.findings if finding.of_crate]
+    is_failing = any(finding.fails for finding in of_crate)
+    yield f"{counted(len(new), 'finding')}:" if new else f"no findings{' besides those of the crate' * is_failing}"
+    for number, finding in enumerate(new, 1):
         yield from _about_finding(number, finding)
-    known = [(number, finding) for number, finding in numbered if finding.known]
-    by_design = [(number, finding) for number, finding in numbered if finding.by_design and not finding.known]
-    for title, others in (("known", known), ("allowed by the protocol", by_design)):
-        if others:
-            yield f"{title}:"
-        for number, finding in others:
-            yield printable(f"  {number}. {finding.title}; seen {counted(finding.seen, 'time')}; {finding.folder}")
+    headings = {
+        "crate": f"known failures of the chitchat crate{'; they fail the run without --known crate' * is_failing}",
+        "known": "known",
+        "allowed": "allowed by the protocol",
+    }
+    for section, heading in headings.items():
+        others = [finding for finding in progress.findings if finding.section == section]
+        yield from [f"{heading}:"] * bool(others)
+        for number, finding in enumerate(others, 1):
+            yield printable(f"  {number}. {finding.title}; seen {counted(finding.seen, 'time')}")
     if progress.suspicions:
         yield "not reproduced on a fresh node:"
     for group, times in progress.suspicions.items():
         yield f"  {printable(title_of(group))}; {counted(times, 'time')}"
     if unmet := campaign.plan.known.unmet(finding.group for finding in progress.findings):
         yield f"known findings that did not occur: {', '.join(map(printable, unmet))}"
-
-
-def _count_findings(progress: CampaignProgress) -> str:
-    new = sum(finding.fails for finding in progress.findings)
-    return f"{counted(new, 'finding')}, {counted(progress.failures, 'failure')}"
+    if progress.findings:
+        yield f"each entry has a folder in {printable(campaign.folder)}"
 
 
 def _about_finding(number: int, finding: CampaignFinding) -> Iterable[str]:
     first = f"{finding.strategy}, after {finding.after_seconds:.0f} s"
     yield f"  {number}. {printable(finding.title)}"
-    if finding.group != finding.symptom:
-        yield f"     {printable(finding.symptom[:160])}"
+    yield from (f"     {line}" for line in finding.details)
     if finding.is_restart:
         yield "     the reason is in the node's own log; with --spawn it is printed here"
     size = f"{counted(len(finding.messages), 'message')}, {counted(finding.size, 'byte')}"

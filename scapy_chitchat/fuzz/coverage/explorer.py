@@ -73,22 +73,17 @@ class Explorer:
         start()
         sent: list[bytes] = []
         for case in cases:
-            before = self._processor_seconds()
+            before = self._target.cpu_seconds()
             self._target.send(case)
             sent += case
             if self._target.failure():
                 start()
                 return ()
             reached = wanted & self.coverage.reached_now()
-            if reached and self._processor_seconds() - before < MOST_SECONDS:
+            if reached and self._target.cpu_seconds() - before < MOST_SECONDS:
                 lines = sorted({f"{place.file}:{place.start[0]}" for place in reached})
                 self.corpus.add(case, self._target.context, f"reaches {', '.join(lines[:8])}")
                 wanted -= reached
             if not wanted:
                 break
         return tuple(sent)
-
-    def _processor_seconds(self) -> float:
-        """Return the processor time that the target has used, or 0 if the system does not report it."""
-        usage = self._target.process.usage() if self._target.process else None
-        return usage.seconds if usage else 0.0

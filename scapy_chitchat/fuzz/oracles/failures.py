@@ -36,6 +36,8 @@ IGNORED = Failure("a member's next versions are not taken any more", kind="stuck
 """They are above all versions that the node holds of the member."""
 DROPPED = Failure("keys are dropped that their owner still has", kind="amnesia")
 """They come back only when their owner writes them again."""
+OF_WITNESS = {each.group for each in (WRITTEN, KEPT_ALIVE, HEARTBEAT, VERSION, COLLECTED, IGNORED, DROPPED)}
+"""The groups that can be checked only if the target knows the witness."""
 
 # members that only a case has named
 MADE_UP = Failure("anybody brings in members that never were", kind="poisoned", by_design=True)
@@ -77,3 +79,5 @@ SPREADS_MADE_UP = Failure("members that never were spread to nodes that got no c
 """As MADE_UP."""
 SPREADS_PANIC = Failure("a message to one node makes another panic that never got it", kind="panic")
 """The second node fails when it reads what the first one holds."""
+OF_NEIGHBOURS = {each.group for each in (*SPREADS.values(), SPREADS_HEARTBEAT, SPREADS_MADE_UP, SPREADS_PANIC)}
+"""The groups that can be checked only with neighbours."""

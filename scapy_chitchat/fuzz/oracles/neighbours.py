@@ -9,10 +9,12 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
+from dataclasses import replace
 
 import scapy_chitchat.fuzz.oracles.failures as failures
 from scapy_chitchat.fuzz.oracles.generations import FAR, Planted, changed_from_outside, named_in
 from scapy_chitchat.fuzz.target import Failure, Target, Wanted
+from scapy_chitchat.fuzz.titles import with_reason
 from scapy_chitchat.fuzz.view import View
 
 CHECK_SECONDS = 0.25
@@ -59,8 +61,9 @@ def _check_neighbour(
     ``before``: what the neighbour held before. ``planted``: the key-values in the neighbours' own state that came from
     messages. New ones are added.
     """
-    if neighbour.process and neighbour.process.has_panicked():
-        yield failures.SPREADS_PANIC
+    if panic := neighbour.seen_panic():
+        group = with_reason(failures.SPREADS_PANIC.group, panic.place)
+        yield replace(failures.SPREADS_PANIC, symptom=group, stderr=panic.stderr, path=panic.path)
         return
     spreads = failures.SPREADS
     for failure in changed_from_outside(neighbour, before, messages, lambda own: wanted(spreads[own].group), planted):

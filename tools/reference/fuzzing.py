@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes state-checks.md: the findings that the fuzzer's state checks can report."""
+"""Writes fuzzing.md: what fails a run, what a seed fixes, and the findings of the state checks."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
+from scapy_chitchat.fuzz.crate import PANICS, is_of_crate
 from scapy_chitchat.fuzz.titles import TITLES
 from tools.reference.markdown import check_keys, code, paragraph, table
 
@@ -136,15 +137,73 @@ MEANINGS = {
 }
 """Kind and meaning, by group."""
 
-_NOT_OF_CHECKS = {"no longer answers a Syn", "panicked, and still answers"}
+_NOT_OF_CHECKS = {"no longer answers a Syn", "panicked, and still answers", "panicked"}
+
+
+OUTCOMES = (
+    ("A finding of your own", "yes", "`01-…`", "The node panicked, ended, or was silent for `--timeout`."),
+    (
+        "One that is *unconfirmed*",
+        "yes",
+        "`01-…`",
+        "It was not tried on a fresh node, for lack of time or of `--spawn`.",
+    ),
+    ("A known failure of the crate", "unless `--known crate`", "`crate-01-…`", "The tables below list them."),
+    ("A known finding", "no", "`known-01-…`", "`--known` lists it. It is counted, but not minimized."),
+    ("Allowed by the protocol", "no", "`allowed-01-…`", "The attack works because chitchat has no authentication."),
+    ("Not reproduced on a fresh node", "no", "none", "A state check failed, but not in every try on a fresh node."),
+)
+
+FIXED = (
+    ("`fuzz generate`", "Every byte, on every machine."),
+    (
+        "`fuzz run --count`",
+        """The number of cases of each strategy, and their contents apart from the node's own identity. Their order is
+        not fixed, nor are the cases of `liar` and `variation`, which build on what the node holds. The cases of `keys`
+        follow from the node's keys; if these differ, the other strategies may get more or fewer cases.""",
+    ),
+    ("`fuzz run --seconds`", "The sequence of each strategy's cases. How far each gets depends on the machine."),
+)
 
 
 def page() -> Iterator[str]:
-    check_keys("state_checks.py", MEANINGS, TITLES.keys() - _NOT_OF_CHECKS)
-    yield "# Findings of the fuzzer's state checks"
+    check_keys("fuzzing.py", MEANINGS, TITLES.keys() - _NOT_OF_CHECKS)
+    yield "# The fuzzer's rules"
+    yield "## What fails a run"
+    yield table(("Outcome", "Fails the run", "Folder", "Meaning"), OUTCOMES)
     yield paragraph(
-        """The title appears in the printed report, and the group identifies the finding in JSON, JUnit and SARIF.
-        "By design" marks what the protocol allows. The last seven findings can occur only with `--nodes`."""
+        """A panic counts even if it cannot be reproduced. Crashes with different reasons in the log, such as a stack
+        overflow and a failed allocation, are different findings; a line in `--known` without the reason accepts all."""
     )
-    rows = ((kind, TITLES[group], code(group), meaning) for group, (kind, meaning) in MEANINGS.items())
-    yield table(("Kind", "Title", "Group", "Meaning"), rows)
+    yield paragraph(
+        """The strategy `keys` comes first. It gets a seventh of `--seconds`, or four fifths while it finds something.
+        With `--count`, it does not wait for an application that polls its members on a timer. Minimizing other cases
+        may take a third of `--seconds`; after that, they are saved as they are."""
+    )
+    yield "## What a seed fixes"
+    yield table(("Command", "What the same `--seed` repeats"), FIXED)
+    yield "## Panics of the published crate"
+    yield paragraph("A panic is the crate's only at one of these lines. A patched copy of the crate counts as yours.")
+    places = sorted(place.removeprefix("chitchat-").split("/src/") for place in PANICS)
+    releases = sorted(
+        {release for release, _ in places}, key=lambda release: int(release.split(".")[1]) + int(release[-1]) / 10
+    )
+    rows = ((release, code(*(line for each, line in places if each == release))) for release in releases)
+    yield table(("Release", "Lines"), rows)
+    yield "## Findings of the state checks"
+    yield paragraph(
+        """People read the title, and the group identifies the finding in JSON and SARIF. "By design" marks what the
+        protocol allows, and "crate" what `--known crate` accepts. The last seven can occur only with `--nodes`."""
+    )
+    checks = (
+        (kind + ", crate" * is_of_crate(group), TITLES[group], code(group), meaning)
+        for group, (kind, meaning) in MEANINGS.items()
+    )
+    yield table(("Kind", "Title", "Group", "Meaning"), checks)
+    yield paragraph(
+        """The checks have blind spots. No message says whom a node considers live, so such findings rest on its stored
+        heartbeats. A tombstone that is dropped too early goes unnoticed if its grace period ends before the next check,
+        and so does a forged update if the node happens to write the same one at that moment. Memory and CPU time are
+        those of the whole process, so `--known crate` also accepts what your application spends. The strategy `keys`
+        runs without state checks."""
+    )

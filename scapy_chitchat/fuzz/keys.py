@@ -1,0 +1,230 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""A strategy against the application that reads a member's keys, rather than against chitchat.
+
+It plays members that have the keys of a real one, and differ from it in one thing each: a *deviation*. key_search.py
+decides which of them a campaign sends together.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import lru_cache
+from itertools import count
+from typing import NamedTuple
+
+from scapy_chitchat.fuzz.draw import Draw
+from scapy_chitchat.fuzz.messages import entry, section, syn_ack
+from scapy_chitchat.fuzz.pause import Pause
+from scapy_chitchat.fuzz.registry import CaseMessages, strategy
+from scapy_chitchat.fuzz.values import GARBAGE, Fault, Wrong, parts, wrong_values
+from scapy_chitchat.net.hosts import HOST_KEY, has_host, has_other_host, to_loopback
+from scapy_chitchat.net.text import without_middle
+from scapy_chitchat.records.classes import KeyValueOp
+from scapy_chitchat.records.codec import DecodeError, decode, encode
+from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.records.sections import delta_of
+from scapy_chitchat.wire.protocol import MAX_DATAGRAM
+
+MOST_KEYS, MOST_ALIKE, MOST_BYTES = 64, 16, 32 * 1024
+"""The most keys of a member, the most whose names differ only in their numbers, and the size of all of them."""
+
+ROUND = Pause(1100)
+"""The pause of a generated case in which a node with the usual gossip interval finds out who is live."""
+
+
+class Deviation(NamedTuple):
+    """The one thing in which a member differs from a real one. Without any values, it does not differ."""
+
+    key: str = ""
+    """The real key that it is about."""
+    value: str | None = None
+    """The member's value for the key; None if the key is missing or deleted."""
+    name: str = ""
+    """If not empty, the member keeps the real key, and has a further one of this name."""
+    is_later: bool = False
+    """True if the member joins with the real value, and changes it afterwards."""
+    fault: Fault = "absent"
+    part: str = ""
+    rank: int = 0
+    """How unlikely it is to meet a bug: 0 or 1 if it is the first with its fault in the whole or in a part, else 2."""
+
+    def __str__(self) -> str:
+        """Return what the member does, as a sentence without its full stop."""
+        key, value = _quoted(self.name or self.key), _quoted(self.value or "")
+        if not self.key:
+            return "a member joins with the same keys as a real one"
+        if self.value is None:
+            return f"a member deletes the key {key}" if self.is_later else f"a member joins without the key {key}"
+        if self.is_later:
+            return f"a member changes the key {key} to {value}"
+        return f"a member joins with the {'further ' * bool(self.name)}key {key} = {value}"
+
+
+def _quoted(text: str) -> str:
+    quote = "'" if '"' in text else '"'
+    return f"{quote}{without_middle(text, 60)}{quote}{f' ({len(text.encode()):,} bytes)' * (len(text) > 60)}"
+
+
+class RealKeys:
+    """The keys of a real member, and the deviations from them."""
+
+    def __init__(self) -> None:
+        self.values: dict[str, str] = {}
+        """The latest value of each key, with loopback hosts instead of all others."""
+        self._alike: dict[str, list[str]] = {}
+
+    def learn(self, ops: Iterable[KeyValueOp]) -> list[Deviation]:
+        """Take the keys and values of real members. Return the deviations from the keys of a new kind.
+
+        Of keys whose names differ only in their numbers, the first stands for all.
+        """
+        seen: dict[str, dict[str, None]] = {}
+        new = []
+        for op in ops:
+            key, value = to_loopback(op.key, op.value)
+            if re.search(f"{HOST_KEY}$", key) and re.fullmatch(r"[A-Za-z][\w.-]*", value):
+                value = "localhost"
+            alike = self._alike.setdefault(re.sub(r"[^\W_]*\d[^\W_]*", "0", key), [])
+            size = sum(map(len, self.values.values())) + len(value) - len(self.values.get(key, ""))
+            has_room = key in self.values or (len(self.values) < MOST_KEYS and len(alike) < MOST_ALIKE)
+            if op.status == "Delete" or not (key and has_room) or size > MOST_BYTES:
+                continue
+            if key not in self.values:
+                new += [key] * (not alike)
+                alike.append(key)
+            self.values[key] = value
+            seen.setdefault(key, {})[value] = None
+        deviations = (each for key in new for each in _deviations(key, self.values[key], list(seen[key])[-4:]))
+        return [each for each in deviations if not has_other_host(each.name or each.key, each.value or "")]
+
+    def drawn(self, draw: Draw) -> Deviation:
+        """Return a deviation with a random value."""
+        if not self.values:
+            return Deviation()
+        key = draw.pick(list(self.values))
+        value = self.values[key]
+        tokens = list(re.finditer(r"\w+", value)) if not has_host(value) else []
+        if tokens:
+            token = draw.pick(tokens)
+            text = str(draw.number()) if token[0].isdigit() else GARBAGE + draw.text()
+            value = value[: token.start()] + text + value[token.end() :]
+        value = GARBAGE if has_other_host(key, value) else value
+        return Deviation(key, value, is_later=draw.chance(30), fault="other", rank=2)
+
+
+def _deviations(key: str, value: str, real_values: Sequence[str]) -> Iterator[Deviation]:
+    """Yield the deviations from one key. ``real_values``: other values that real members have had."""
+    yield Deviation(key)
+    yield Deviation(key, is_later=True)
+    others = (Wrong(other, "other", "/real") for other in real_values)
+    for wrong, rank in _distinct(value, (*wrong_values(value), *others)):
+        deviation = Deviation(key, wrong.text, fault=wrong.fault, part=wrong.part, rank=rank)
+        yield deviation
+        if rank < 2 or wrong.fault == "other":
+            yield deviation._replace(is_later=True, rank=min(rank + 1, 2))
+    for wrong, rank in _distinct(key, _wrong_names(key)):
+        yield Deviation(key, value, wrong.text, False, wrong.fault, f"name{wrong.part}", max(rank, 1))
+
+
+def _wrong_names(key: str) -> Iterator[Wrong]:
+    """Yield wrong names for a key. They keep its first part, because applications subscribe to a prefix."""
+    if separator := next((each for each in ":/=@#." if each in key[1:]), ""):
+        yield from parts(key, separator, first=1)
+    elif numbered := re.fullmatch(r"(\D+)(\d.*)", key):
+        yield from (wrong._replace(text=numbered[1] + wrong.text) for wrong in wrong_values(numbered[2]))
+    yield Wrong(key + GARBAGE, "other", "/end")
+
+
+def _distinct(real: str, wrong_texts: Iterable[Wrong]) -> Iterator[tuple[Wrong, int]]:
+    """Yield each text once that differs from the real one, with its rank."""
+    texts, kinds = {real}, set()
+    for wrong in wrong_texts:
+        if len(wrong.text.encode()) <= MOST_BYTES and wrong.text not in texts:
+            is_first = (wrong.fault, wrong.part) not in kinds
+            yield wrong, 2 if not is_first else int(bool(wrong.part) or wrong.fault in ("large", "other"))
+            texts.add(wrong.text)
+            kinds.add((wrong.fault, wrong.part))
+
+
+def keys_in(messages: Iterable[bytes]) -> Iterator[KeyValueOp]:
+    """Yield the key-values of all messages that can be decoded."""
+    for data in messages:
+        with suppress(DecodeError):
+            yield from (op for op in delta_of(decode(data)) if type(op) is KeyValueOp)
+
+
+# --- members ---
+
+
+def member_ids(real: Sequence[ChitchatId]) -> Iterator[ChitchatId]:
+    """Yield ids for new members, named like the first of the ``real`` members: node-2, node-3 and so on for node-1."""
+    name, taken = real[0].node_id[:100], {member.node_id for member in real}
+    stem = name.rstrip("0123456789") if name[-1:].isdigit() else f"{name}-"
+    for number in count(2):
+        if f"{stem}{number}" not in taken:
+            yield ChitchatId(f"{stem}{number}", 1, f"127.67.{number // 250 % 250}.{number % 250 + 1}:9")
+
+
+class Script(NamedTuple):
+    """The messages of some members, in the three steps of their lives."""
+
+    joining: CaseMessages
+    heartbeats: CaseMessages
+    """The second and third heartbeat. After them, the members are live from the node's next round on."""
+    changes: CaseMessages
+
+
+def script(keys: Mapping[str, str], members: Mapping[ChitchatId, Deviation]) -> Script:
+    """Return the messages of members that have the real ``keys``, apart from one deviation each."""
+    joining, changes = [], []
+    for member, deviation in members.items():
+        values = dict(keys)
+        if deviation.is_later:
+            status = "Delete" if deviation.value is None else "Set"
+            change = KeyValueOp(deviation.key, deviation.value or "", len(keys) + 1, status)
+            changes.append(_Update(member, [change], len(keys)))
+        elif deviation.value is None:
+            values.pop(deviation.key, None)
+        else:
+            values[deviation.name or deviation.key] = deviation.value
+        ops = [KeyValueOp(key, value, version, "Set") for version, (key, value) in enumerate(values.items(), 1)]
+        joining.append(_Update(member, ops, 0))
+    digests = ([entry(each.member, heartbeat, 0, len(each.ops)) for each in joining] for heartbeat in (2, 3))
+    return Script(_messages(joining), tuple(encode(syn_ack(digest, ())) for digest in digests), _messages(changes))
+
+
+class _Update(NamedTuple):
+    member: ChitchatId
+    ops: list[KeyValueOp]
+    since: int
+
+
+def _messages(updates: Sequence[_Update]) -> CaseMessages:
+    """Return as few SynAcks as halving gives, which name the members and have their keys."""
+    if not updates:
+        return ()
+    digest = [entry(member, 1, 0, since + len(ops)) for member, ops, since in updates]
+    delta = [op for member, ops, since in updates if ops for op in section(member, ops, 0, since)]
+    data, half = encode(syn_ack(digest, delta)), len(updates) // 2
+    return (data,) if len(data) <= MAX_DATAGRAM or not half else _messages(updates[:half]) + _messages(updates[half:])
+
+
+# --- the strategy ---
+
+
+@lru_cache(maxsize=1)
+def _from_capture(captured: tuple[bytes, ...]) -> tuple[RealKeys, list[Deviation]]:
+    real = RealKeys()
+    return real, [Deviation(), *sorted(real.learn(keys_in(captured)), key=lambda each: each.rank)]
+
+
+@strategy(share=8, structured=True)
+def keys(draw: Draw, case_number: int) -> CaseMessages:
+    """Play a live member with the keys of a real one, of which one is missing, wrong or changed."""
+    real, deviations = _from_capture(draw.context.captured)
+    deviation = deviations[case_number] if case_number < len(deviations) else real.drawn(draw)
+    like = next(member_ids([draw.context.receiver]))
+    joining, heartbeats, changes = script(real.values, {like._replace(generation_id=case_number + 1): deviation})
+    return (*joining, *heartbeats, *((ROUND, *changes) if changes else ()))

@@ -1,0 +1,38 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Finds out whether a node was restarted during a replay, by comparing its first SynAck with its last."""
+
+from __future__ import annotations
+
+from scapy_chitchat.net.udp import Address
+from scapy_chitchat.node.asking import risen
+from scapy_chitchat.node.belonging import answer_to
+from scapy_chitchat.records.classes import NodeDigest
+from scapy_chitchat.records.codec import DecodeError, decode
+from scapy_chitchat.records.identity import ChitchatId, id_of
+from scapy_chitchat.records.sections import digest_of
+
+
+def digest_in(data: bytes | None) -> dict[ChitchatId, NodeDigest]:
+    """Return the digest entries of a node's answer by member; none if there is no answer that can be decoded."""
+    try:
+        return {id_of(entry): entry for entry in digest_of(decode(data or b""))}
+    except DecodeError:
+        return {}
+
+
+def has_restarted(address: Address, cluster_id: str, first_answer: bytes, answers: int) -> bool:
+    """Ask a node twice, and return True if its answers prove a restart since ``first_answer``.
+
+    A node always lists itself, and raises its heartbeat with each Syn. So it has restarted if the first answer lacks
+    it, or if its heartbeat has risen by less than ``answers``, the number of Syns that it has answered since.
+    """
+    first, before, now = map(digest_in, (first_answer, answer_to(address, cluster_id), answer_to(address, cluster_id)))
+
+    def is_new(member: ChitchatId) -> bool:
+        if member not in first:
+            return True
+        was_reset = now[member].last_gc_version > first[member].last_gc_version  # by a message about the node itself
+        return now[member].heartbeat < first[member].heartbeat + answers and not was_reset
+
+    candidates = risen(before.values(), now.values())  # another member's heartbeat may have arrived in between
+    return bool(first and candidates) and all(map(is_new, candidates))

@@ -1,0 +1,87 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Panics and crashes are read from a log, in the forms in which Rust programs write them."""
+
+import json
+from contextlib import closing
+
+import pytest
+
+from scapy_chitchat.fuzz import Known
+from scapy_chitchat.fuzz.crate import is_of_crate
+from scapy_chitchat.fuzz.log import CHUNK, NodeLog, crash_reason, find_panic, last_words
+
+TRACING = {"message": "A panic occurred", "panic.payload": 'bad "port"', "panic.location": "src/a.rs:27:9"}
+
+
+@pytest.mark.parametrize(
+    "log",
+    [
+        "thread 'x' (12) panicked at src/a.rs:27:9:\nbad \"port\"\nstack backtrace:",
+        "thread 'main' panicked at 'bad \"port\"', src/a.rs:27:9",
+        "ERROR panic: thread 'w' panicked at 'bad \"port\"\n left: 1': src/a.rs:27\n   0: frame",
+        'ERROR tracing_panic: A panic occurred panic.payload="bad \\"port\\"" panic.location="src/a.rs:27:9"',
+        json.dumps({"level": "ERROR", "fields": TRACING}, separators=(",", ":")),
+        json.dumps({"message": 'panicked at src/a.rs:27:9:\nbad "port"'}),
+        'The application panicked (crashed).\nMessage:  bad "port"\nLocation: src/a.rs:27\n',
+    ],
+)
+def test_a_panic_has_its_place_and_text(log):
+    later = "thread 'main' panicked at src/b.rs:1:1:\nthe task has ended"
+    assert find_panic(f"INFO started\n{log}\n{later}") == ("src/a.rs", 27, 'bad "port"')
+
+
+@pytest.mark.parametrize("log", ["all is well", "INFO src/main.rs:10: no panic so far", "location=src/a.rs:3"])
+def test_other_lines_are_no_panic(log):
+    assert find_panic(log) is None
+
+
+@pytest.mark.parametrize("before", [0, CHUNK - 20, 3 * CHUNK])
+def test_a_panic_is_found_in_a_large_coloured_log(before):
+    log = NodeLog()
+    with closing(log.file):
+        log.begin_test()
+        log.file.write(b"a line\n" * (before // 7))
+        log.file.write(b'A panic occurred \x1b[3mpanic.location\x1b[0m\x1b[2m=\x1b[0m"/x/app/src/a.rs:27:9"\n')
+        log.file.write(b"another line\n" * 200_000)
+        log.file.flush()
+        assert log.has_panic()
+        assert find_panic(log.text()).place == "app/src/a.rs:27"
+
+
+def test_the_reason_of_a_crash_has_nothing_of_the_case():
+    assert crash_reason("thread 'w' has overflowed its stack\nfatal runtime error: stack overflow") == "stack overflow"
+    assert crash_reason("memory allocation of 70368744177664 bytes failed") == "memory allocation failed"
+    assert crash_reason('Error: shard 17 is invalid: "x"') == crash_reason("Error: shard 4 is invalid: y") != ""
+    assert crash_reason("INFO all is well") == ""
+
+
+def test_a_line_without_a_reason_still_accepts_each_crash():
+    overflow, allocation = (
+        f"ended with signal SIGABRT: {why}" for why in ("stack overflow", "memory allocation failed")
+    )
+    assert all(map(Known(["ended with signal SIGABRT"]).has, (overflow, allocation)))
+    assert list(map(Known(["The node ends with signal SIGABRT: stack*"]).has, (overflow, allocation))) == [True, False]
+
+
+def test_a_failed_start_is_explained():
+    assert last_words("error: unexpected argument '--x'\n\nUsage: node\n").startswith("error: unexpected argument")
+    assert last_words("INFO go\nError: cannot bind\n\nCaused by:\n  in use") == "Error: cannot bind Caused by: in use"
+    assert "node.toml" in last_words("panicked at src/main.rs:1:1:\nno node.toml\nnote: run with `RUST_BACKTRACE=1`")
+
+
+@pytest.mark.parametrize(
+    "group",
+    [
+        "src/state.rs:237",
+        "chitchat/src/state.rs:237",
+        "chitchat-app-0.13.0/src/state.rs:237",
+        "chitchat-0.14.0/src/state.rs:237",
+        "chitchat-0.13.0/src/state.rs:238",
+        "no longer answers a Syn",
+        "a message to one node makes another panic that never got it: src/main.rs:3",
+    ],
+)
+def test_nothing_else_is_taken_for_a_failure_of_the_crate(group):
+    assert is_of_crate("chitchat-0.13.0/src/state.rs:237")
+    assert not is_of_crate(group)
+    assert not Known("crate").has(group)

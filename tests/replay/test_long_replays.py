@@ -1,0 +1,68 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Replays that last: a time limit, a node that restarts, and a live capture that has the replay's own messages."""
+
+import subprocess
+import time
+from contextlib import ExitStack
+
+import pytest
+
+from scapy_chitchat import encode
+from scapy_chitchat.capture.writing import CaptureWriter
+from scapy_chitchat.net.packets import Endpoints
+from scapy_chitchat.node.belonging import ClusterGuard
+from scapy_chitchat.records.classes import Ack, Syn
+from scapy_chitchat.replay import Messages, Pace, ToNode, play
+from scapy_chitchat.replay.outcome import failures
+from tests.replay.targets import HERE, REPLAY, Sink, mock_node, run
+from tests.support.peers import PATIENCE, free_port, running
+
+SYN = encode(Syn(cluster_id="test"))
+
+
+@pytest.fixture
+def syns(tmp_path):
+    with CaptureWriter(tmp_path / "syns.pcapng") as out:
+        for second in range(50):
+            out.datagram(HERE, SYN, second * 10**9)
+    return tmp_path / "syns.pcapng"
+
+
+def test_an_endless_loop_ends_after_its_seconds(syns):
+    with mock_node("test") as (address, taken):
+        done = run("--to", address, "--loop", 0, "--rate", 200, "--seconds", 0.5, syns)
+    assert done.returncode == 0, done.stderr
+    assert 0 < taken.count(SYN) <= 105
+
+
+@pytest.mark.parametrize("generation", [1, 2])
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_restart_is_noticed_also_with_the_same_generation(peer, syns, generation, restarts):
+    address = ("127.0.0.1", free_port())
+    node = {"version": "0.13", "node_id": "n", "listen": f"127.0.0.1:{address[1]}", "interval": 10**6}
+    messages = Messages([syns], pace=Pace(asap=True))
+    with ExitStack() as nodes:
+        nodes.enter_context(running({**node, "generation": 1}))
+        play(messages, ToNode(address, messages.tally), patience=PATIENCE)
+        if restarts:
+            nodes.close()
+            nodes.enter_context(running({**node, "generation": generation}))
+        said = list(failures(messages, ClusterGuard(address)))
+    assert ["restarted during the replay" in line for line in said] == [True] * restarts
+
+
+@pytest.mark.long
+def test_a_live_capture_of_the_replay_is_not_sent_again_and_a_silent_pipe_ends():
+    sink = Sink()
+    words = [*REPLAY, "--to", sink.text, "--seconds", "5", "--asap", "-"]
+    with sink.socket, subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as replay:
+        capture = CaptureWriter(replay.stdin)
+        capture.datagram(HERE, SYN, time.time_ns())
+        capture.flush()
+        sink.socket.settimeout(PATIENCE)
+        _, source = sink.socket.recvfrom(100)
+        capture.datagram(Endpoints(*source, *sink.address), SYN, time.time_ns())
+        capture.datagram(Endpoints(*sink.address, *source), encode(Ack()), time.time_ns())
+        capture.flush()
+        replay.wait(PATIENCE)
+        assert b"skipped     2: 2 captured from this replay" in replay.stdout.read()
