@@ -201,7 +201,7 @@ class Campaign:
             self._explorer.prepare(self._start_target)
         count = self.plan.cases
         if KEYS in self._names:
-            most = None if count is None else shares_of(count, self._names)[KEYS]
+            most = count if count is None or not self._weights else count // 2
             start = partial(self._start_target, checks_state=False)
             self.keys = KeySearch(self.target, start, self.plan.seed, most, is_alone=not self._weights)
             self._test_keys()
@@ -381,6 +381,8 @@ class Campaign:
             with self._reducing():
                 narrow_finding(finding, self.target, tell=self._show, limit=self._reducing_limit(finding))
             finding.unfinished = False
+            if not finding.tries:  # there was no time for another try
+                finding.tries = finding.reproduced = 1
             write_finding(finding, folder)
 
     # --- failures ---
@@ -483,7 +485,8 @@ class Campaign:
         if (self.target.command or finding.is_restart) and not finding.known:
             try:
                 limit = self._reducing_limit(finding)
-                seconds = min(self.plan.narrow_seconds, limit * 3 / 4, QUICK_SECONDS if finding.by_design else math.inf)
+                is_minor = finding.section and not (self.plan.stop_on_first and finding.fails)
+                seconds = min(self.plan.narrow_seconds, limit * 3 / 4, QUICK_SECONDS if is_minor else math.inf)
                 narrow_finding(finding, self.target, tuple(self._history), seconds, self._show, limit)
             finally:
                 finding.messages += failure.shown_by

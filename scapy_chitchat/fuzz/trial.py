@@ -25,7 +25,7 @@ CONFIRM_SECONDS = 3.0
 """Seconds for which the reduced case is tried again at least, even if the time is up."""
 
 QUICK_SECONDS = 3.0
-"""Seconds in which a campaign reduces a case that shows what the protocol allows to anybody."""
+"""Seconds in which a campaign reduces a case that shows a failure of the crate, or what the protocol allows."""
 
 AHEAD = 1000
 """How far to raise the versions of a case if the target may have written more since the case was made."""

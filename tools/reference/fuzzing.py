@@ -177,8 +177,8 @@ def page() -> Iterator[str]:
     )
     yield paragraph(
         """The strategy `keys` comes first. It gets a seventh of `--seconds`, or four fifths while it finds something.
-        With `--count`, it does not wait for an application that polls its members on a timer. Minimizing other cases
-        may take a third of `--seconds`; after that, they are saved as they are."""
+        Of `--count`, it gets up to half, and then does not wait for an application that polls its members on a
+        timer. Minimizing other cases may take a third of `--seconds`; after that, they are saved as they are."""
     )
     yield "## What a seed fixes"
     yield table(("Command", "What the same `--seed` repeats"), FIXED)
