@@ -22,6 +22,7 @@ from scapy_chitchat.fuzz import STRATEGIES, Case, trial
 from scapy_chitchat.fuzz.campaign import Campaign, Plan
 from scapy_chitchat.fuzz.draw import Context, Draw
 from scapy_chitchat.fuzz.finding import CampaignFinding
+from scapy_chitchat.fuzz.known import Known
 from scapy_chitchat.fuzz.messages import ack, entry, section, syn_ack
 from scapy_chitchat.fuzz.oracles import failures, watched_target
 from scapy_chitchat.fuzz.oracles.witness import KEYS, Witness
@@ -103,7 +104,8 @@ def test_each_failure_is_explained() -> None:
     known = [failure for failure in vars(failures).values() if isinstance(failure, Failure)]
     known += failures.SPREADS.values()
     assert len(known) > 20
-    rows = {f"| {one.kind}{', by design' * one.by_design} | {TITLES[one.group]} | `{one.group}` |" for one in known}
+    kinds = {one: one.kind + ", by design" * one.by_design + ", crate" * Known("crate").has(one.group) for one in known}
+    rows = {f"| {kinds[one]} | {TITLES[one.group]} | `{one.group}` |" for one in known}
     assert not {row for row in rows if row not in text}
 
 

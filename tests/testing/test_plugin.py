@@ -59,7 +59,7 @@ def test_what_makes_a_node_fail_is_named_with_its_smallest_case(peer: Path, tmp_
     assert "AssertionError: The node panics at " in output
     assert "at chitchat-0.13.0/src/" in output
     assert "reproduced 5 of 5, 1 message in here/" in output
-    assert "the target ended at once, with exit code 1" in output
+    assert "the node ended before it answered, with exit code 1" in output
     assert "'no placeholder' has no {listen}" in output
     assert len(list(tmp_path.glob("here/*/*/case.pcapng"))) == 1
 
