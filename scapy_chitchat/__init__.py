@@ -40,7 +40,7 @@ if TYPE_CHECKING:
         NodeOp,
         SetMaxVersionOp,
     )
-    from scapy_chitchat.wire.packet import Malformed
+    from scapy_chitchat.wire.packet import Malformed, NotDissected
 
 __version__ = "0.1.0"
 
@@ -49,7 +49,7 @@ _HOMES = {
     "cluster": ("Cluster",),
     "wire.conditions": ("ABSENT",),
     "wire.errors": ("UnbuildableError",),
-    "wire.packet": ("Malformed",),
+    "wire.packet": ("Malformed", "NotDissected"),
     "node.answering": ("ChitchatNode_am", "GossipSocket"),
     "integration.session": ("ChitchatSession",),
     "node.members": ("Member", "Membership"),
@@ -95,6 +95,7 @@ __all__ = [
     "Message",
     "NodeDigest",
     "NodeOp",
+    "NotDissected",
     "ProbeError",
     "SetMaxVersionOp",
     "UnbuildableError",

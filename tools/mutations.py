@@ -201,7 +201,8 @@ class Mutator:
             packed = self.choice.random() < 0.5
             blocks.append(Block(type=1, data=zstandard.compress(piece)) if packed else Block(type=2, data=piece))
         if self.choice.random() < 0.3:
-            wrong = Block(type=self.choice.choice((0, 1, 2, 3, 255)), data=self.choice.randbytes(5))
+            kind, junk = self.choice.choice((0, 1, 2, 3, 255)), self.choice.randbytes(5)
+            wrong = Block(type=kind, data=junk) if kind else Block(type=0)
             blocks.insert(self.choice.randrange(len(blocks) + 1), wrong)
         pkt.payload.setfieldval(field.name, [*blocks, Block(type=0)] if self.choice.random() < 0.95 else blocks)
         return self._built(pkt, data)
@@ -287,12 +288,7 @@ def compare_item(record: Any, packet: Packet) -> None:
     carried = {"node_id", "generation_id"} - set(packet.fieldtype)
     for name in set(record.__struct_fields__) - carried:
         value = getattr(record, name)
-        if name == "gossip_advertise_addr":
-            shown = f"[{packet.ip}]:{packet.port}" if ":" in packet.ip else f"{packet.ip}:{packet.port}"
-        elif name == "status":
-            shown = packet.get_field("status").i2repr(packet, packet.status)
-        else:
-            shown = packet.getfieldval(name)
+        shown = packet.get_field("status").i2repr(packet, packet.status) if name == "status" else getattr(packet, name)
         assert value == shown, name
 
 

@@ -18,6 +18,7 @@ from collections import OrderedDict
 from typing import NamedTuple
 from zlib import crc32
 
+from scapy_chitchat.wire.headers import HEADER_SIZE, TYPE_AT
 from scapy_chitchat.wire.protocol import MessageType
 
 DUPLICATE_WITHIN = 0.01
@@ -74,7 +75,7 @@ class Duplicates:
     def _same(self, first: Sight, second: Sight, data: bytes) -> bool:
         if second.ident or first.tunnel != second.tunnel:
             return True
-        if data[3:4] == _SYN_ACK:
+        if data[TYPE_AT:HEADER_SIZE] == _SYN_ACK:
             self._learn(first, second)
             return True
         if first.way != second.way:

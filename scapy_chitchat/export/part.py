@@ -153,8 +153,8 @@ class EntryRows(_ListRows):
             runs = self._layouts[layout] = array("i", map(self.rows.__getitem__, layout.heads))
             self.size.bytes += sum(len(head.node_id) for head in layout.heads)
         self.add_rows(message_index, runs)
-        for position, gathered in enumerate(self._numbers, 1):
-            gathered.extend(values[position :: 1 + len(NUMBERS)])
+        for places, gathered in zip(layout.slices, self._numbers, strict=True):
+            gathered.extend(values[places])
 
     def add_values(self, message_index: int, entries: Sequence[JsonObject]) -> None:
         """Add the digest of the message in row ``message_index`` of the messages table. ``entries``: JSON objects."""

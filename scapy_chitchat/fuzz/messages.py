@@ -22,10 +22,11 @@ from scapy_chitchat.records.classes import (
     SynAck,
 )
 from scapy_chitchat.records.codec import encode
+from scapy_chitchat.records.columns import DIGESTS
+from scapy_chitchat.records.generated import read_message
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.records.sections import Change
-from scapy_chitchat.wire.headers import HEADER_SIZE
-from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
+from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64, STREAM_LIMIT
 
 
 def entry(node: ChitchatId, heartbeat: int = 1, last_gc_version: int = 0, max_version: int = 0) -> NodeDigest:
@@ -60,9 +61,10 @@ def with_blocks(message: Message, field: str, blocks: bytes) -> bytes:
 
     ``field``: ``delta``, or ``digest``, which only has blocks in V1.
     """
-    # an empty stream is a single block: that of a digest comes first, that of a delta last
     rest = encode(structs.replace(message, **{field: ()}))
-    return rest[:HEADER_SIZE] + blocks + rest[HEADER_SIZE + 1 :] if field == "digest" else rest[:-1] + blocks
+    streams = read_message(rest, STREAM_LIMIT, DIGESTS, bytes).streams
+    start, end = next((start, end) for name, _, start, end in streams if name == field)
+    return rest[:start] + blocks + rest[end:]
 
 
 def key_values(draw: Draw, most: int, after: int = 0) -> list[Change]:

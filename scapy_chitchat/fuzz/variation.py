@@ -155,7 +155,7 @@ def _change_numbers(message: Message, new: Callable[[int], int]) -> Message:
     """Return the message with other versions and heartbeats. ``new``: returns the new number for an old number."""
 
     def changed(item: Item) -> Item:
-        return structs.replace(item, **{name: new(getattr(item, name)) for name in NUMBERED[type(item)]})
+        return structs.replace(item, **{name: new(getattr(item, name)) for name in NUMBERED.get(type(item), ())})
 
     parts = {"digest": digest_of(message), "delta": delta_of(message)}
     return structs.replace(message, **{name: tuple(map(changed, items)) for name, items in parts.items() if items})

@@ -173,7 +173,9 @@ def _new_packet(datagram: Datagram, data_layer: type[Packet]) -> Packet:
     """Return a new packet with a datagram's addresses and ports, and its data in a layer of class ``data_layer``."""
     header: type[Packet] = IPv6 if ":" in datagram.source else IP
     made: Packet = header(src=datagram.source, dst=datagram.destination)
-    made.add_payload(UDP(sport=datagram.source_port, dport=datagram.destination_port) / data_layer(datagram.data))
+    udp = UDP(sport=datagram.source_port, dport=datagram.destination_port)
+    udp.add_payload(data_layer(datagram.data))  # the copy that / makes would lack its original
+    made.add_payload(udp)
     made.comments = [text.encode() for text in datagram.tunnel] or None
     return made
 

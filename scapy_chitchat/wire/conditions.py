@@ -57,12 +57,17 @@ class OnlyIf:
         return bool((self.assumed if value is None or value is ABSENT else value) == self.equals)
 
     def __call__(self, pkt: Packet) -> bool:
-        # an item asks the message that it stands in: the version of a KeyValueOp is not that of the protocol
-        layer: Packet | None = pkt.parent if self.field == VERSION and pkt.parent is not None else pkt
-        while layer is not None and self.field not in layer.fieldtype:
-            below = layer.underlayer  # IP has a version, too
-            layer = below if getattr(type(below), "is_described", False) else None
-        return self.holds(None if layer is None else layer.getfieldval(self.field))
+        return self.holds(value_around(pkt, self.field))
+
+
+def value_around(pkt: Packet, name: str) -> Any:
+    """Return the value of the field ``name`` in a packet or in a chitchat layer below it; None if there is none."""
+    # an item asks the message that it stands in: the version of a KeyValueOp is not that of the protocol
+    layer: Packet | None = pkt.parent if name == VERSION and pkt.parent is not None else pkt
+    while layer is not None and name not in layer.fieldtype:
+        below = layer.underlayer  # IP has a version, too
+        layer = below if getattr(type(below), "is_described", False) else None
+    return None if layer is None else layer.getfieldval(name)
 
 
 @dataclass(frozen=True)

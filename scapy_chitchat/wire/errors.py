@@ -3,11 +3,19 @@
 
 from __future__ import annotations
 
+import struct
+
+UNFIT = (ValueError, TypeError, AttributeError, struct.error)
+"""The errors that fields raise for a value that they cannot write."""
+
 ERRORS_OF_MISSING_BYTES = frozenset({"too-short", "bad-type", "string-short", "field-short", "block-short"})
 """Codes of the errors that a message has if bytes are missing at its end."""
 
 INCOMPLETE = FIRST_FRAGMENT, CUT = "first-fragment", "cut"
 """Codes that replace those errors if the packet has only a part of the datagram. They are no faults of the message."""
+
+TOO_LARGE = "stream-limit"
+"""The code for a message that exceeds a limit of ours. Nodes have no such limits."""
 
 
 class BreakOff(ValueError):

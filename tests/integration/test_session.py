@@ -89,7 +89,7 @@ def test_fragments_come_out_as_one_packet(family: str, order: str) -> None:
     elif order == "every one twice":
         fragments = [each for each in fragments for _ in range(2)]
     (packet,) = through(fragments)
-    assert bytes(packet[Chitchat]) == LARGE
+    assert bytes(packet[Chitchat]) == packet[Chitchat].original == LARGE
     assert IPv6ExtHdrFragment not in packet
     again = Ether(bytes(packet))
     assert bytes(again[Chitchat]) == LARGE

@@ -11,12 +11,14 @@ import sys
 from pathlib import Path
 
 import pytest
+from scapy.fields import LELongField
 from scapy.layers.inet import IP, UDP, fragment
 from scapy.layers.inet6 import IPv6, IPv6ExtHdrFragment, fragment6
 from scapy.packet import Padding, Raw, fuzz
 
 import scapy_chitchat
 from scapy_chitchat import (
+    Block,
     Chitchat,
     ChitchatAck,
     ChitchatBadCluster,
@@ -27,6 +29,7 @@ from scapy_chitchat import (
     Malformed,
     NodeDigest,
     NodeOp,
+    NotDissected,
     decode,
     encode,
     findings,
@@ -34,6 +37,7 @@ from scapy_chitchat import (
 )
 from scapy_chitchat.net.targets import stays_here
 from scapy_chitchat.records.classes import SynAck
+from scapy_chitchat.wire.lists import ItemsField
 from tests.support import PCAPS, ROOT
 from tests.support.namespaces import namespace
 
@@ -122,7 +126,9 @@ def test_findings_takes_any_layer_of_a_packet():
 def test_too_many_items_are_no_refusal():
     keys = [KeyValueOp(key="k", version=version) for version in range(1, 6000)]
     packet = Chitchat(bytes(Chitchat() / ChitchatAck(delta=[NodeOp(), *keys])))
-    assert "max_items" in packet[Malformed].reason
+    assert "max_items" in packet[NotDissected].reason
+    assert Malformed not in packet
+    assert "not dissected further" in packet.summary()
     assert codes(packet) == []
 
 
@@ -152,9 +158,9 @@ def test_a_part_of_a_datagram_is_no_fault_of_the_message(version):
     over_ipv6 = IPv6(src="::1", dst="::1") / IPv6ExtHdrFragment() / UDP(sport=7280, dport=7280) / message
     for first in (IP(bytes(fragment(TO_NODE / message, 1480)[0])), IPv6(bytes(fragment6(over_ipv6, 1280)[0]))):
         assert "first IP fragment" in first.summary()
-        assert "session=ChitchatSession" in first[Malformed].reason
+        assert "session=ChitchatSession" in first[NotDissected].reason
         assert codes(first) == ["cut"]
-    assert IP(bytes(TO_NODE / message)[:500])[Malformed].code == "cut"
+    assert IP(bytes(TO_NODE / message)[:500])[NotDissected].code == "cut"
     assert IP(bytes(TO_NODE / Raw(bytes(message)[:500])))[Malformed].code.endswith("-short")
 
 
@@ -209,3 +215,55 @@ def test_the_example_of_the_manual_gives_a_real_node_a_key_and_then_a_panic(peer
     assert ack in done.stdout, done.stderr
     assert "made-up {'colour': 'blue'}\n" in done.stdout
     assert re.search("no answer to .*(non-ascii-key|lowered-max-version)", done.stdout)
+
+
+@pytest.mark.parametrize(
+    ("header", "layer", "values"),
+    [
+        ({"version": 1}, ChitchatSyn, {"digest_count": 9}),
+        ({"version": 0}, ChitchatSyn, {"digest_blocks": [Block(type=0)]}),
+        (None, Block, {"type": 0, "data": b"not there"}),
+    ],
+)
+def test_a_value_that_would_not_be_sent_raises_whether_given_or_assigned(header, layer, values):
+    given, assigned = layer(**values), layer()
+    for name, value in values.items():
+        setattr(assigned, name, value)
+    for packet in (given, assigned):
+        with pytest.raises(ValueError, match=[*values][-1]):
+            bytes(packet if header is None else Chitchat(**header) / packet)
+
+
+def test_a_large_delta_that_a_node_can_send_is_not_called_malformed():
+    keys = [KeyValueOp(key=f"k{version}", value="x" * 60_000, version=version) for version in range(1, 40)]
+    data = bytes(Chitchat() / ChitchatAck(delta=[NodeOp(), *keys]))
+    packet = Chitchat(data)
+    assert len(decode(data).delta) == 40
+    assert (NotDissected in packet, Malformed in packet, bytes(packet)) == (True, False, data)
+
+
+@pytest.mark.parametrize("address", ["10.0.0.1:7281", "[fe80::1]:9"])
+def test_packets_and_records_have_an_address_under_the_same_names(address):
+    digest, delta = [NodeDigest(gossip_advertise_addr=address)], [NodeOp(gossip_advertise_addr=address)]
+    data = bytes(Chitchat() / ChitchatSynAck(digest=digest, delta=delta))
+    items = [item for message in (Chitchat(data), decode(data)) for item in (*message.digest, *message.delta)]
+    ip, _, port = address.rpartition(":")
+    assert [(item.gossip_advertise_addr, item.ip, item.port) for item in items] == [
+        (address, ip.strip("[]"), int(port))
+    ] * 4
+
+
+def test_a_subclass_with_a_further_field_is_read_field_by_field():
+    class Entry(NodeDigest):
+        fields_desc = [*NodeDigest.fields_desc, LELongField("term", 0)]
+
+    class Syn(ChitchatSyn):
+        fields_desc = [
+            ItemsField("digest", [Entry], count_from="digest_count") if field.name == "digest" else field
+            for field in ChitchatSyn.fields_desc
+        ]
+
+    data = bytes(Syn(cluster_id="prod", digest=[Entry(node_id="a", term=7), Entry(node_id="b", term=8)]))
+    read = Syn(data)
+    assert ([(entry.node_id, entry.term) for entry in read.digest], read.cluster_id) == ([("a", 7), ("b", 8)], "prod")
+    assert bytes(read) == data

@@ -26,12 +26,12 @@ pytestmark = pytest.mark.parametrize(
 )
 
 
-def filled(layer: Any, ip: str = "10.0.0.1") -> Any:
+def filled(layer: Any, version: int, ip: str = "10.0.0.1") -> Any:
     """Return a packet with a value in each string and number, and each kind of item with both IP versions."""
     values: dict[str, object] = {}
-    for field in map(inner, layer.fields_desc):
+    for field in (inner(each) for each in layer.fields_desc if each is inner(each) or each.cond.holds(version)):
         if isinstance(field, ItemsField):
-            values[field.name] = [filled(item, each) for each in ("10.0.0.1", "::1") for item in field.layers]
+            values[field.name] = [filled(item, version, each) for each in ("10.0.0.1", "::1") for item in field.layers]
         elif isinstance(field, StringField):
             values[field.name] = "text"
         elif isinstance(field, LELongField):
@@ -42,7 +42,7 @@ def filled(layer: Any, ip: str = "10.0.0.1") -> Any:
 
 
 def whole(version: ProtocolVersion, kind: MessageType) -> bytes:
-    return bytes(Chitchat(version=version) / filled(MESSAGES[kind]))
+    return bytes(Chitchat(version=version) / filled(MESSAGES[kind], version))
 
 
 def with_cut_items(data: bytes) -> Iterator[bytes]:

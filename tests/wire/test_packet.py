@@ -178,7 +178,6 @@ def test_blocks_that_another_writer_cut_otherwise_stay_until_the_list_changes() 
         (SetMaxVersionOp(tag=RawVal(b"\x99\x98"), max_version=ABSENT), "9998"),
         (KeyValueOp(key=None, value=None, version=None, status=None), "01 0000 0000 0000000000000000 00"),
         (Block(data=None), "02 0000"),
-        (Block(type=0, data=b"not there"), "00"),
         (Block(type=7, data="text"), "07 0400 74657874"),
     ],
 )

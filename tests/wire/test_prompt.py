@@ -24,6 +24,7 @@ from scapy_chitchat import (
     Malformed,
     NodeDigest,
     NodeOp,
+    NotDissected,
     read_messages,
 )
 from tests.support import ROOT
@@ -132,4 +133,4 @@ def test_the_limit_of_items_holds_for_a_digest_in_the_open(monkeypatch: pytest.M
     assert bytes(message) == data
     full = ChitchatAck(delta=[NodeOp()] * 2)  # with two blocks
     assert again(Chitchat() / full)[ChitchatAck] == full
-    assert Malformed in again(Chitchat() / ChitchatAck(delta=[NodeOp()] * 3))
+    assert NotDissected in again(Chitchat() / ChitchatAck(delta=[NodeOp()] * 3))

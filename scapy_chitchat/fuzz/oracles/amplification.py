@@ -11,11 +11,13 @@ from scapy_chitchat.fuzz.oracles.failures import ANSWERS_SYN, ANSWERS_SYN_ACK
 from scapy_chitchat.fuzz.target import Failure, Target, Wanted
 from scapy_chitchat.net.udp import Line
 from scapy_chitchat.node import asking
+from scapy_chitchat.records.classes import KeyValueOp
+from scapy_chitchat.records.codec import least_size
 
 LARGEST_FACTOR = 500
 """How many times as large as its question an answer may be."""
 
-OPERATION_SIZE = 14
+OPERATION_SIZE = least_size(KeyValueOp)
 """Bytes of an operation beside its key and value."""
 
 PATIENCE, TRIES = 0.3, 3

@@ -1,0 +1,62 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The types that generated.py returns, and its helper for lists."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from enum import IntEnum
+from typing import Any, Generic, Literal, NamedTuple, TypeAlias, TypeVar
+
+import msgspec
+
+from scapy_chitchat.records.classes import Message
+
+Stream: TypeAlias = tuple[str, bytes, int, int]
+"""A compressed stream: the name of the list in it, the bytes of that list, and where its blocks begin and end."""
+
+AnyDigest = TypeVar("AnyDigest")
+AnyDelta = TypeVar("AnyDelta")
+
+
+class Decoded(NamedTuple):
+    """A message, the offset after its last byte, and its compressed streams."""
+
+    message: Message
+    end: int
+    streams: tuple[Stream, ...]
+
+
+class MessageParts(msgspec.Struct, Generic[AnyDigest, AnyDelta], frozen=True, gc=False):
+    """The result of ``read_message``. Digest and delta have the form that the caller's functions gave them."""
+
+    version: int
+    type: str
+    cluster_id: str | None
+    digest: AnyDigest | None
+    delta: AnyDelta | tuple[()]
+    end: int
+    """The offset after the last byte of the message."""
+    streams: tuple[Stream, ...]
+
+
+class WireValue(NamedTuple):
+    """A value of a record as it is on the wire."""
+
+    name: str
+    kind: Literal["tag", "choice", "number", "text", "address", "counted", "stream"]
+    """The last two are lists: after their count, or in a compressed stream."""
+    size: int
+    """The bytes of a number, or of the length, IP version or count with which the value begins."""
+    choices: type[IntEnum] | None = None
+    refused_as: str = ""
+    """The finding code for a number that is none of the ``choices``."""
+
+
+def list_bytes(items: Sequence[Any], writers: Mapping[type, Callable[[Any, int], bytes]], protocol: int) -> bytes:
+    """Return the bytes of the records in a digest or a delta. Some may be Scapy packets instead."""
+    try:
+        return b"".join([writers[type(item)](item, protocol) for item in items])
+    except KeyError:
+        return b"".join(
+            item.item_bytes() if hasattr(item, "item_bytes") else writers[type(item)](item, protocol) for item in items
+        )

@@ -1,0 +1,38 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Connects the layers with generated.py, but only if that was generated from the layers as they are now."""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Iterable
+from typing import Any
+
+from scapy_chitchat.wire import generated
+from scapy_chitchat.wire.conditions import inner
+from scapy_chitchat.wire.fields import TagField
+from scapy_chitchat.wire.lists import READERS, ItemsField
+from scapy_chitchat.wire.packet import WirePacket
+
+
+def checksum(layers: Iterable[type[WirePacket]]) -> int:
+    """Return a checksum of the layers' fields: their names, classes, sizes, conditions and known values."""
+    described = [(layer.__name__, *map(_described, layer.fields_desc)) for layer in layers]
+    return zlib.crc32(repr(described).encode())
+
+
+def _described(field: Any) -> tuple[object, ...]:
+    bare, condition = inner(field), getattr(field, "cond", None)
+    when = condition and (type(condition).__name__, int(getattr(condition, "equals", 0)))
+    tag = int(bare.default) if isinstance(bare, TagField) else None
+    return bare.name, type(bare).__name__, bare.fmt, when, tag, getattr(bare, "i2s", None)
+
+
+def use_generated(of_layers: int, lists: Iterable[ItemsField]) -> None:
+    """Let these lists use the generated code. If its checksum is not ``of_layers``, let the first packet raise."""
+    if of_layers != generated.CHECKSUM:
+        WirePacket.unusable = "wire/layers.py has changed, but not the generated code: run python -m tools.regenerate"
+        return
+    for items in lists:
+        READERS[items.layers] = generated.READERS[items.name]
+        for layer in items.layers:
+            layer.pack = generated.WRITERS[layer.__name__]

@@ -1,0 +1,56 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The fast readers and writers follow from the layers, and a forgotten step is noticed. See tests/recipe for more."""
+
+from __future__ import annotations
+
+import ast
+from pathlib import Path
+
+import pytest
+from scapy.fields import ConditionalField, IEEEDoubleField, LELongField
+
+from scapy_chitchat.wire import layers
+from scapy_chitchat.wire.conditions import OnlyIf
+from tests.recipe.test_recipe import package_with, run
+from tools import codec
+from tools.codec.values import UnsupportedError
+
+
+def test_the_generated_modules_are_current() -> None:
+    for path, source in codec.sources().items():
+        is_same = ast.dump(ast.parse(source)) == ast.dump(ast.parse(path.read_text("utf-8")))
+        assert is_same, f"{path} is outdated: run python -m tools.regenerate"
+
+
+USE = """
+import scapy_chitchat as c
+for use in (c.NodeDigest, lambda: c.Chitchat(bytes.fromhex("53b00003"))):
+    try:
+        use()
+    except RuntimeError as error:
+        print(error)
+"""
+
+
+@pytest.mark.parametrize("recipe", ["field", "version", "operation", "message-type", "status"])
+def test_layers_that_were_changed_name_the_command_to_run(recipe: str, tmp_path: Path) -> None:
+    assert run(package_with(f"{recipe}.diff", tmp_path), "-c", USE).count("python -m tools.regenerate") == 2
+
+
+@pytest.mark.parametrize(
+    ("layer", "field", "advice"),
+    [
+        (layers.NodeDigest, LELongField("term", 0), "records/classes.py: NodeDigest and its layer must both have term"),
+        (layers.NodeDigest, IEEEDoubleField("phi", 0), "NodeDigest.phi: use the fields that other layers use"),
+        (
+            layers.NodeDigest,
+            ConditionalField(LELongField("x", 0), OnlyIf("port", 1)),
+            "OnlyIf or Unless on the version",
+        ),
+        (layers.KeyValueOp, ConditionalField(LELongField("x", 0), layers.V1), "an operation with its own tag"),
+    ],
+)
+def test_what_cannot_be_generated_is_refused_with_advice(layer, field, advice, monkeypatch):
+    monkeypatch.setattr(layer, "fields_desc", [*layer.fields_desc, field])
+    with pytest.raises(UnsupportedError, match=advice):
+        codec.sources()

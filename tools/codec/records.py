@@ -1,0 +1,282 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Writes records/generated.py, which reads and writes whole messages as records, without Scapy."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from textwrap import indent
+from types import SimpleNamespace
+from typing import Any, get_args
+
+from scapy_chitchat.records import classes
+from scapy_chitchat.wire import layers
+from scapy_chitchat.wire.protocol import ProtocolVersion
+from scapy_chitchat.wireshark.names import snake_case
+from tools.codec.statements import (
+    HEAD,
+    Lines,
+    block,
+    by_protocol,
+    by_tag,
+    constants,
+    list_reader,
+    reading,
+    skipping,
+    variable,
+    writing,
+)
+from tools.codec.values import DELTA, DIGEST, UnsupportedError, Value, values_of, variants
+
+MODULE = '''\
+{head}
+"""Reads and writes records quickly. Bytes that no node would send raise one of ODD, and errors.py then says why."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from itertools import repeat
+from struct import Struct
+from typing import Any
+
+from scapy_chitchat.records import classes
+from scapy_chitchat.records.addresses import SOCKET_ADDRESSES, address_on_wire
+from scapy_chitchat.records.parts import AnyDelta, AnyDigest, Decoded, MessageParts, Stream, WireValue, list_bytes
+from scapy_chitchat.wire import protocol as enums
+from scapy_chitchat.wire.headers import HEADER_SIZE, HEADERS, VERSION_AT
+from scapy_chitchat.wire.items import ODD, SOCKET_SIZES, StuckError, read_blocks, unpackers
+from scapy_chitchat.wire.stream import stream_bytes
+
+_TYPES = {{header: kind.name for header, kind in HEADERS.items()}}
+_HEADERS = {{(kind.name, header[VERSION_AT]): header for header, kind in HEADERS.items()}}
+{constants}
+
+
+{functions}
+
+
+DIGEST_WRITERS: dict[type, Callable[[Any, int], bytes]] = {{{digest_writers}}}
+"""The writer of each record that a digest may have."""
+
+DELTA_WRITERS: dict[type, Callable[[Any, int], bytes]] = {{{delta_writers}}}
+"""The writer of each record that a delta may have."""
+
+VALUES: dict[tuple[str, int], tuple[WireValue, ...]] = {{{values}}}
+"""The values on the wire, by the name of a record and the protocol version."""
+'''
+
+MESSAGE_READER = '''\
+def {name}(
+    data: bytes,
+    limit: int,
+    read_digest: Callable[[bytes, int, int | None, int], tuple[{digest}, int]],
+    read_delta: Callable[[bytes], {delta}],
+) -> {result}:
+    """{docstring}
+
+    ``limit``: the most decompressed bytes of a stream.
+    """
+    kind, protocol, pos = _TYPES[data[:HEADER_SIZE]], data[VERSION_AT], HEADER_SIZE
+    streams: tuple[Stream, ...] = ()
+{body}
+    raise ValueError(kind)'''
+
+CUT_DELTA = '''\
+def cut_delta(data: bytes) -> list[bytes]:
+    """Return the bytes of each section of a delta, without a check of the values in them."""
+    pieces: list[bytes] = []
+    pos, start, end = 0, 0, len(data)
+    if data and data[0] != enums.DeltaOpTag.Node:
+        raise ValueError
+    for _ in repeat(None, enums.MOST_ITEMS):
+        if pos >= end:
+            break
+{body}
+    if pos != end:
+        raise ValueError
+    return [*pieces, data[start:]] if data else pieces'''
+
+
+def name_of(layer: Any) -> str:
+    """Return the name of a layer's record."""
+    return layers.TYPE_NAMES.get(layer, layer.__name__)
+
+
+# --- reading ---
+
+
+def read_value(value: Value) -> str:
+    """Return the expression for a value in a record, after ``reading`` has put its bytes or number into a variable."""
+    name = variable(value.name)
+    if value.kind == "choice":
+        return f"_{value.fields[0].enum.__name__}_names[{name}]"
+    return {"text": f"{name}.decode()", "address": f"SOCKET_ADDRESSES[{name}]"}.get(value.kind, name)
+
+
+def record(layer: Any, values: list[Value], given: dict[str, str]) -> str:
+    """Return the call that makes a record, such as ``classes.Ack(protocol, "Ack", delta)``.
+
+    ``given``: the expressions for the record's fields that are not in this layer. The record classes are written by
+    hand, because the order of their arguments is a promise to users. So this checks that they fit the layers.
+    """
+    name = name_of(layer)
+    records = {each.__name__: each for each in get_args(classes.Item | classes.Message)}
+    if name not in records:
+        raise UnsupportedError(f"records/classes.py: add the record {name}, also to DeltaItem or Message")
+    fields = records[name].__struct_fields__
+    in_layer = {value.name for _, each in variants(layer) for value in each if value.kind != "tag"}
+    if odd := set(fields) ^ {*given, *in_layer}:
+        raise UnsupportedError(
+            f"records/classes.py: {name} and its layer must both have {', '.join(sorted(odd))}. "
+            "Add a new field at the end of the record, with a default"
+        )
+    known = given | {value.name: read_value(value) for value in values}
+    in_order = next((place for place, field in enumerate(fields) if field not in known), len(fields))
+    by_name = [f"{field}={known[field]}" for field in fields[in_order:] if field in known]
+    return f"classes.{name}({', '.join([*map(known.__getitem__, fields[:in_order]), *by_name])})"
+
+
+def reading_item(items: Any, layer: Any, values: list[Value]) -> Lines:
+    """Return the lines that read an item. The first item of a section remembers what the others get of it.
+
+    ...
+    items.append(classes.SetMaxVersionOp(max_version, section_node_id, section_generation_id))
+    """
+    carried = {name: f"section_{name}" for name in items.carried}
+    remembering = [f"{kept} = items[-1].{name}" for name, kept in carried.items() if layer is items.section]
+    return [*reading(values), f"items.append({record(layer, values, carried)})", *remembering]
+
+
+def item_reader(items: Any) -> str:
+    """Return ``read_digest`` or ``read_delta``."""
+    most, setup = "most: int = enums.MOST_ITEMS", [f"section_{name} = None" for name in items.carried]
+    return list_reader(items, most, setup, lambda layer: by_protocol(layer, partial(reading_item, items, layer)))
+
+
+def by_type(lines_for: Callable[[Any, list[Value]], Lines]) -> Lines:
+    """Return a branch for each type of message, and within it for each protocol version that differs."""
+    return [
+        block(f'if kind == "{kind.name}":', by_protocol(layer, partial(lines_for, layer)))
+        for kind, layer in layers.MESSAGES.items()
+    ]
+
+
+def decoding(layer: Any, values: list[Value]) -> Lines:
+    """Return the lines that read the body of a message, and return its record."""
+    made = record(layer, values, {"version": "protocol", "type": f'"{name_of(layer)}"'})
+    return [*reading(values), f"return Decoded({made}, pos, streams)"]
+
+
+def outlining(layer: Any, values: list[Value]) -> Lines:
+    """Return the lines that read the body of a message, and return the values that all types share.
+
+    Other values are decoded only to check them.
+    """
+    shared = {"cluster_id": "None", "digest": "None", "delta": "()"}
+    checks = [f"_ = {read_value(each)}" for each in values if each.name not in shared and each.kind != "number"]
+    shared |= {value.name: read_value(value) for value in values if value.name in shared}
+    return [
+        *reading(values),
+        *checks,
+        f"return MessageParts(protocol, kind, {', '.join(shared.values())}, pos, streams)",
+    ]
+
+
+def message_readers() -> list[str]:
+    """Return ``read_record`` and ``read_message``."""
+    return [
+        MESSAGE_READER.format(
+            name="read_record",
+            digest="tuple[classes.NodeDigest, ...]",
+            delta="tuple[classes.DeltaItem, ...]",
+            result="Decoded",
+            docstring="Return the record of a message.",
+            body=indent("\n".join(by_type(decoding)), "    "),
+        ),
+        MESSAGE_READER.format(
+            name="read_message",
+            digest="AnyDigest",
+            delta="AnyDelta",
+            result="MessageParts[AnyDigest, AnyDelta]",
+            docstring="Return the parts of a message, with digest and delta as the two readers return them.",
+            body=indent("\n".join(by_type(outlining)), "    "),
+        ),
+    ]
+
+
+def skippers() -> list[str]:
+    """Return the functions that find the ends of things without reading them."""
+    new_section = block("if pos:", ["pieces.append(data[start:pos])", "start = pos"])
+    body = by_tag(DELTA, lambda layer: [new_section] * (layer is DELTA.section) + skipping(values_of(layer)))
+    functions = [CUT_DELTA.format(body=indent("\n".join(body), " " * 8))]
+    identity = SimpleNamespace(fields_desc=layers.CHITCHAT_ID, __name__="ChitchatId")
+    for layer in (identity, layers.NodeDigest, DELTA.section):
+        opening = f"def {snake_case(layer.__name__)}_end(data: bytes, pos: int, protocol: int = 0) -> int:"
+        docstring = f'"""Return the offset after the {layer.__name__} at ``pos``. Only its lengths are read."""'
+        functions.append(block(opening, [docstring, *by_protocol(layer, skipping), "return pos"]))
+    return functions
+
+
+# --- writing ---
+
+
+def source(value: Value) -> str:
+    """Return the expression that ``writing`` needs for a value of the record ``item``."""
+    expression = f"item.{value.name}"
+    if value.is_conditional:  # a record of another version lacks it
+        empty = {"text": '""', "number": "0"}.get(value.kind) or repr(value.fields[0].i2s[value.fields[0].default])
+        expression = f"({expression} or {empty})"
+    if value.kind == "choice":
+        return f"_{value.fields[0].enum.__name__}_numbers[{expression}]"
+    if value.kind in ("counted", "stream"):
+        return f"list_bytes({expression}, {value.name.upper()}_WRITERS, protocol)"
+    return {"text": f"{expression}.encode()", "address": f"address_on_wire({expression})"}.get(value.kind, expression)
+
+
+def writers() -> list[str]:
+    """Return a function that writes each item, and ``write_message``."""
+    functions = []
+    for layer in layers.ITEMS:
+        opening = f"def write_{snake_case(layer.__name__)}(item: classes.{layer.__name__}, protocol: int) -> bytes:"
+        docstring = f'"""Return the bytes of a {layer.__name__}."""'
+        functions.append(block(opening, [docstring, *by_protocol(layer, lambda values: writing(values, source))]))
+    lines = [
+        '"""Return the bytes of a message."""',
+        "kind, protocol = type(item).__name__, item.version",
+        "header = _HEADERS[item.type, protocol]",
+        *by_type(lambda _, values: writing(values, source, "header")),
+        "raise TypeError(kind)",
+    ]
+    return [*functions, block("def write_message(item: Any) -> bytes:", lines)]
+
+
+# --- the module ---
+
+
+def described(value: Value) -> str:
+    """Return a value as a row of the table VALUES, such as ``WireValue("heartbeat", "number", 8)``."""
+    field = value.fields[0]
+    choices = f', enums.{field.enum.__name__}, "{field.refused_as}"' if value.kind in ("tag", "choice") else ""
+    return f'WireValue("{value.name}", "{value.kind}", {value.size}{choices}),'
+
+
+def module() -> str:
+    """Return the text of records/generated.py."""
+    functions = "\n\n\n".join([item_reader(DIGEST), item_reader(DELTA), *message_readers(), *skippers(), *writers()])
+    table = "".join(
+        f'("{name_of(layer)}", {protocol:d}): ({"".join(map(described, values_of(layer, protocol)))}),'
+        for layer in (*layers.MESSAGES.values(), *layers.ITEMS)
+        for protocol in ProtocolVersion
+    )
+    digest_writers, delta_writers = (
+        ", ".join(f"classes.{layer.__name__}: write_{snake_case(layer.__name__)}" for layer in items.layers)
+        for items in (DIGEST, DELTA)
+    )
+    return MODULE.format(
+        head=HEAD,
+        constants=constants(functions),
+        functions=functions,
+        digest_writers=digest_writers,
+        delta_writers=delta_writers,
+        values=table,
+    )

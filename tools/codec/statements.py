@@ -1,0 +1,228 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Turns values into the Python statements that read, skip or write them. Each function returns lines.
+
+The statements use the bytes ``data``, the offset ``pos``, and the protocol version ``protocol``. A constant such as
+``_read_sQB`` has its ``struct`` format in its name, and ``constants`` defines those that a module uses.
+"""
+
+from __future__ import annotations
+
+import keyword
+import re
+from collections.abc import Callable, Iterable
+from textwrap import indent
+from typing import Any
+
+from tools.codec.values import Value, variants
+
+Lines = list[str]
+
+TAKEN = {"data", "pos", "end", "at", "item", "items", "count", "most", "limit", "protocol", "text", "size", "streams"}
+"""The names of variables in the generated functions."""
+
+
+def variable(name: str) -> str:
+    """Return the variable for the field or value of this name."""
+    return f"{name}_" if name in TAKEN or keyword.iskeyword(name) else name
+
+
+def block(opening: str, lines: Iterable[str]) -> str:
+    """Return a line such as ``if x:`` with the indented lines below it."""
+    return opening + "\n" + indent("\n".join(lines), "    ")
+
+
+def by_protocol(layer: Any, lines_for: Callable[[list[Value]], Lines]) -> Lines:
+    """Return the lines for a layer's values. If those depend on the version, this is an ``if`` with a branch for each.
+
+    if protocol == 0:
+        ...
+    else:
+        ...
+    """
+    *special, (_, usual) = variants(layer)
+    branches = [
+        block(f"{'el' * bool(number)}if {' or '.join(f'protocol == {each}' for each in protocols)}:", lines_for(values))
+        for number, (protocols, values) in enumerate(special)
+    ]
+    return [*branches, block("else:", lines_for(usual))] if special else lines_for(usual)
+
+
+def by_tag(items: Any, lines_for: Callable[[Any], Lines]) -> Lines:
+    """Return the lines for the next item of a list. If it may be of several layers, its first byte selects the branch.
+
+    tag = data[pos]
+    if tag == 1:  # KeyValueOp
+        ...
+    """
+    if not items.by_tag:
+        return lines_for(items.layers[0])
+    tags = sorted(items.by_tag.items(), key=lambda pair: pair[1] is items.section)  # the frequent ones first
+    branches = [
+        block(f"{'el' * bool(number)}if tag == {tag}:  # {layer.__name__}", lines_for(layer))
+        for number, (tag, layer) in enumerate(tags)
+    ]
+    return ["tag = data[pos]", *branches, block("else:", ["raise ValueError"])]
+
+
+def reading(values: list[Value]) -> Lines:
+    """Return the lines that read values into variables. One call reads a text or an address, and the numbers after it.
+
+    (key_len,) = _read_xH(data, pos)
+    pos += 3
+    key, value_len = _read_sH[key_len](data, pos)
+    pos += key_len + 2
+    """
+    lines: Lines = []
+    call = _Call()
+    for value in values:
+        name, first = variable(value.name), variable(value.fields[0].name)
+        if value.kind == "tag":
+            call.add("", "x", 1)
+        elif value.kind != "stream":
+            call.add(first, value.form, value.size)
+        if value.kind == "text":
+            lines += call.lines()
+            call = _Call(name, first)
+        elif value.kind == "address":
+            lines += [*call.lines(), f"size = SOCKET_SIZES[{first}]"]
+            call = _Call(name, "size")
+        elif value.kind in ("counted", "stream"):
+            lines += call.lines() + _reading_list(value)
+            call = _Call()
+    return lines + call.lines()
+
+
+class _Call:
+    """One call of ``struct``. It may begin with the bytes ``name``, whose number is in the variable ``length``."""
+
+    def __init__(self, name: str = "", length: str = "") -> None:
+        self.names, self.form, self.size, self.length = [name], "s" * bool(name), 0, length
+
+    def add(self, name: str, form: str, size: int) -> None:
+        self.names.append(name)
+        self.form += form
+        self.size += size
+
+    def lines(self) -> Lines:
+        names = [name for name in self.names if name]
+        targets = f"({names[0]},)" if len(names) == 1 else ", ".join(names)
+        function = f"_read_{self.form}[{self.length}]" if self.length else f"_read_{self.form}"
+        step = " + ".join(str(part) for part in (self.length, self.size) if part)
+        return [f"{targets} = {function}(data, pos)"] * bool(names) + [f"pos += {step}"] * bool(step)
+
+
+def _reading_list(value: Value) -> Lines:
+    name = value.name
+    if value.kind == "counted":
+        return [f"{name}, pos = read_{name}(data, pos, {value.fields[0].name}, protocol)"]
+    read = f"{name} = read_delta(held)" if name == "delta" else f"{name}, _ = read_{name}(held, 0, None, protocol)"
+    return ["held, end = read_blocks(data, pos, limit)", read, f'streams += (("{name}", held, pos, end),)', "pos = end"]
+
+
+def skipping(values: list[Value]) -> Lines:
+    """Return the lines that move ``pos`` past an item. They read only its lengths, and add up all fixed sizes.
+
+    pos += 3 + (data[pos + 1] | data[pos + 2] << 8)
+    pos += 11 + (data[pos] | data[pos + 1] << 8)
+    """
+    steps: list[tuple[int, str]] = []  # fixed bytes, and the term for a text or an address among them
+    offset = 0
+    for value in values:
+        low, high = (f"data[pos + {at}]".replace(" + 0", "") for at in (offset, offset + 1))
+        term = {"text": f" + ({low} | {high} << 8)", "address": f" + SOCKET_SIZES[{low}]"}.get(value.kind)
+        offset += value.size
+        if term:
+            steps.append((offset, term))
+            offset = 0
+    fixed, term = steps.pop() if steps else (0, "")
+    return [f"pos += {size}{term}" for size, term in (*steps, (fixed + offset, term))]
+
+
+def writing(values: list[Value], source: Callable[[Value], str], start: str = "") -> Lines:
+    """Return the lines that return the bytes of values.
+
+    key = item.key.encode()
+    return b"".join((_write_BH(1, len(key)), key, ...))
+
+    ``source``: returns the expression for a value, which is a number or bytes. ``start``: that for bytes before all.
+    """
+    lines, parts = [], [start] * bool(start)
+    numbers: list[tuple[str, str]] = []  # format and expression of those for the next call of struct
+
+    def pack() -> Lines:
+        forms, expressions = [form for form, _ in numbers], [expression for _, expression in numbers]
+        numbers.clear()
+        return [f"_write_{''.join(forms)}({', '.join(expressions)})"] if forms else []
+
+    for value in values:
+        if value.kind == "tag":
+            numbers.append((value.form, str(int(value.fields[0].default))))
+        elif value.kind in ("number", "choice"):
+            numbers.append((value.form, source(value)))
+        elif value.kind == "text":
+            lines.append(f"raw_{value.name} = {source(value)}")
+            numbers.append((value.form, f"len(raw_{value.name})"))
+            parts += [*pack(), f"raw_{value.name}"]
+        elif value.kind == "counted":
+            numbers.append((value.form, f"len(item.{value.name})"))
+            parts += [*pack(), source(value)]
+        else:
+            parts += [*pack(), f"stream_bytes({source(value)})" if value.kind == "stream" else source(value)]
+    parts += pack()
+    return [*lines, f"return {parts[0]}" if len(parts) == 1 else f'return b"".join(({", ".join(parts)}))']
+
+
+CONSTANTS = {
+    r"_read_([xBHIQ]+)": 'Struct("<{}").unpack_from',
+    r"_read_s([BHIQ]*)": 'unpackers("{}")',
+    r"_write_([BHIQ]+)": 'Struct("<{}").pack',
+    r"_(\w+)_names": "{{each.value: each.name for each in enums.{}}}",
+    r"_(\w+)_numbers": "{{each.name: each.value for each in enums.{}}}",
+    r"_(\w+)_known": "{{each.value: each.value for each in enums.{}}}",
+}
+"""The definition of a constant, by the pattern of its name."""
+
+
+def constants(code: str) -> str:
+    """Return the definitions of the constants that ``code`` uses, such as ``_read_H = Struct("<H").unpack_from``."""
+    return "\n".join(
+        f"{name} = {definition.format(part)}"
+        for pattern, definition in CONSTANTS.items()
+        for name, part in sorted(set(re.findall(rf"\b({pattern})\b", code)))
+    )
+
+
+HEAD = """\
+# SPDX-License-Identifier: GPL-2.0-or-later
+# Generated from wire/layers.py by `python -m tools.regenerate`. Do not edit: change the layers, or tools/codec."""
+
+LIST_READER = '''\
+def read_{name}({parameters}) -> tuple[list[Any], int]:
+    """Return ``count`` items of a {name} (None: all in ``data``), and the offset after them.
+
+    Raises StuckError at an item that no node writes, or if there are more than ``most``.
+    """
+    items: list[Any] = []
+    at, end = pos, len(data){setup}
+    try:
+        for _ in repeat(None, most if count is None else min(count, most)):
+            at = pos
+            if pos >= end:
+                break
+{body}
+        at = pos
+        if len(items) != count if count is not None else pos < end:
+            raise ValueError
+    except ODD:
+        raise StuckError(items, at) from None
+    return items, pos'''
+
+
+def list_reader(items: Any, more_parameters: str, setup: Lines, lines_for: Callable[[Any], Lines]) -> str:
+    """Return the function that reads a list. ``lines_for``: returns the lines that read an item of a layer."""
+    return LIST_READER.format(
+        name=items.name,
+        parameters=f"data: bytes, pos: int, count: int | None, protocol: int, {more_parameters}",
+        setup="".join(f"\n    {line}" for line in setup),
+        body=indent("\n".join(by_tag(items, lines_for)), " " * 12),
+    )
