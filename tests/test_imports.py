@@ -205,8 +205,8 @@ def test_the_wireshark_commands_import_nothing_that_windows_lacks() -> None:
     assert not reached & {"fcntl", "grp", "pty", "pwd", "resource", "termios", "tty"}
 
 
-def test_benchmarks_and_examples_import_modules_that_exist() -> None:
-    scripts = [path for folder in ("benchmarks", "examples") for path in (ROOT / folder).rglob("*.py")]
+def test_programs_outside_the_package_import_modules_that_exist() -> None:
+    scripts = [path for folder in ("benchmarks", "examples", "tools") for path in (ROOT / folder).rglob("*.py")]
     named = {node.module for path in scripts for node in ast.walk(ast.parse(path.read_text())) if _is_ours(node)}
     known = {name_of(path) for path in modules()}
     assert "scapy_chitchat.records" in known

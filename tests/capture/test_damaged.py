@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks.capture_mutations import run
 from scapy_chitchat.capture import CaptureError, CaptureFile
 from tests.support.wiretap import LIBRARIES
+from tools.capture_mutations import run
 
 
 def has_judges() -> bool:

@@ -10,13 +10,13 @@ from typing import Any
 
 import pytest
 
-from benchmarks.cluster_mutations import runs
 from scapy_chitchat import read_messages
 from tests.judging.ours import Judged, captures_with_truth
 from tests.judging.score import Judge, Score
 from tests.judging.traffic import VARIANTS, Messages
 from tests.support import PCAPS
 from tests.support.truth import Run, Truth, read_truth, truth_of
+from tools.cluster_mutations import runs
 
 pytestmark = pytest.mark.long  # the engine before the judge, on whole captures
 

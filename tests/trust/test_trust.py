@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """No healthy node is accused, however a cluster was captured; and what is wrong is named.
 
-A small part of ``python -m benchmarks.trust``, with captures that are kept beside this file.
+A small part of ``python -m tools.trust``, with captures that are kept beside this file.
 """
 
 from __future__ import annotations

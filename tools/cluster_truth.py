@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """What the cluster engine shows of captures of real nodes, judged by what the nodes said of themselves.
 
-    python -m benchmarks.cluster_truth [FOLDER…] [--capture NAME] [--variant NAME] [--examples]
+    python -m tools.cluster_truth [FOLDER…] [--capture NAME] [--variant NAME] [--examples]
 
 Takes every capture with a truth beside it: those in pcaps/, those of the folder ``shared`` beside the repository where
 there is one, and those of the folders given, which ``sudo python -m tools.record judged FOLDER`` fills. Each is read

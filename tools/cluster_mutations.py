@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Streams of messages that no cluster would say, fed to the cluster engine: it must bear them, and quickly.
 
-    python -m benchmarks.cluster_mutations [FOLDER…] [--runs 10000] [--seed 1]
+    python -m tools.cluster_mutations [FOLDER…] [--runs 10000] [--seed 1]
 
 Each run takes a piece of a capture (tests/judging/mutate.py says what becomes of it), feeds it, and asks for the
 state. One run in twenty takes a whole capture with a truth beside it, of which messages were lost and nothing else:

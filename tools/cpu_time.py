@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """CPU time and peak memory of commands, compared with another checkout in the same run.
 
-python -m benchmarks.cpu_time OTHER_CHECKOUT [--times 10] [COMMAND ...]
+python -m tools.cpu_time OTHER_CHECKOUT [--times 10] [COMMAND ...]
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Hostile messages through tshark: no Lua error, no crash, nothing slow, memory bounded.
 
-    python -m benchmarks.wireshark_mutations [--count 1000000] [--seed 1] [--batch 5000]
+    python -m tools.wireshark_mutations [--count 1000000] [--seed 1] [--batch 5000]
         [--tshark FOLDER ...] [--compiled]
 
 The messages are those of tools/mutations.py, and once in each batch one that is made to be as expensive as a datagram

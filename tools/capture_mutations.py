@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Captures damaged at random: the reader gives the same frames as Wireshark up to the damage, or says why not.
 
-    python -m benchmarks.capture_mutations [--count 100000] [--seed 1] [--tshark 100]
+    python -m tools.capture_mutations [--count 100000] [--seed 1] [--tshark 100]
 
 Small pcap and pcapng files of every kind (both byte orders, micro- and nanoseconds, several sections and interfaces)
 are flipped, cut, doubled and lied to about lengths. Each is read by Wireshark's own library and by the reader of this

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Whether a diagnosis can be trusted: clusters with known faults and healthy ones, in all ways of capturing.
 
-    python -m benchmarks.trust [FOLDER] [--cluster NAME] [--way NAME] [--json] [--examples N]
-    sudo python -m benchmarks.trust [FOLDER] --record [--cluster NAME]
+    python -m tools.trust [FOLDER] [--cluster NAME] [--way NAME] [--json] [--examples N]
+    sudo python -m tools.trust [FOLDER] --record [--cluster NAME]
 
 A row for each cluster and way: the false claims by kind, the faults that are named, with how long after their beginning
 an event names them, and the faults missed. The table below has the false claims alone; -1 behind them: a fault was

@@ -1,0 +1,84 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""CPU time and peak memory of tshark with each dissector, beside tshark alone and ``read --key``.
+
+    python -m benchmarks.wireshark [OTHER.lua ...] [--tshark FOLDER] [--capture FILE]
+
+There are two captures: those of Quickwit in pcaps/ twenty times over, and 20,000 synthetic messages of 30 nodes in
+which every digest and delta is compressed. OTHER.lua: other versions of the Lua dissector, for comparison.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import subprocess
+import sys
+import tempfile
+from dataclasses import replace
+from itertools import islice
+from pathlib import Path
+
+from benchmarks.gossip import Gossip, write_capture
+from scapy_chitchat.wireshark.c.compiled import CannotBuildError, built_for
+from tests.support import PCAPS
+from tests.support.tsharks import DISSECTOR, Tshark
+
+USES = ("list", "filter", "filter -2", "-V")
+
+
+def cost(command: list[str]) -> tuple[float, float]:
+    """Return the CPU seconds and the peak megabytes of a command."""
+    process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    _, status, usage = os.wait4(process.pid, 0)
+    process.returncode = os.waitstatus_to_exitcode(status)
+    if process.returncode:
+        sys.exit(f"{' '.join(command)}: exit code {process.returncode}")
+    return usage.ru_utime + usage.ru_stime, usage.ru_maxrss / 1024
+
+
+def commands(tshark: Tshark, scripts: list[Path], capture: Path, key: str, use: str) -> dict[str, list[str]]:
+    """Return the command of each reader for one of the USES, that of tshark alone first."""
+
+    def command(of: Tshark, dissector: list[str], wanted: str = f'chitchat.key_value_op.key == "{key}"') -> list[str]:
+        options = use.replace("list", "").replace("filter", "").split() + ["-Y", wanted] * ("filter" in use)
+        return [*of.command(), *dissector, "-n", "-r", of.path_of(capture), *options]
+
+    found = {"tshark alone": command(tshark, [], "udp.port == 1")}
+    found |= {script.name: command(tshark, tshark.dissector(script)) for script in scripts}
+    try:
+        built_for(tshark.within())
+        found["C"] = command(replace(tshark, in_c=True), [])
+    except CannotBuildError:
+        pass
+    if use == "filter":
+        found["read --key"] = [sys.executable, "-m", "scapy_chitchat", "read", "--key", key, str(capture)]
+    return found
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("others", type=Path, nargs="*")
+    parser.add_argument("--tshark", type=Path, help="a folder with a tshark of its own (get_tshark.sh)")
+    parser.add_argument("--capture", type=Path)
+    parser.add_argument("--runs", type=int, default=3)
+    given = parser.parse_args()
+    tshark = Tshark(given.tshark)
+    with tempfile.TemporaryDirectory() as folder:
+        quickwit, synthetic = Path(folder, "quickwit.pcap"), Path(folder, "synthetic.pcap")
+        subprocess.run(["mergecap", "-aFpcap", "-w", quickwit, *sorted(PCAPS.glob("quickwit*")) * 20], check=True)
+        write_capture(synthetic, islice(Gossip(30).rounds(20_000), 20_000))
+        both = [(quickwit, "readiness", USES), (synthetic, f"indexer.task:{3:026}", USES[1:2])]
+        for capture, key, uses in [(given.capture, "readiness", USES)] if given.capture else both:
+            for use in uses:
+                print(f"{tshark}, {capture.name}, {use}")
+                readers = commands(tshark, [DISSECTOR, *given.others], capture, key, use)
+                runs = [list(map(cost, readers.values())) for _ in range(given.runs)]
+                best = list(map(min, zip(*runs, strict=True)))
+                for name, (seconds, megabytes) in zip(readers, best, strict=True):
+                    print(
+                        f"  {name:<16}{seconds:7.2f} s{seconds / best[0][0]:7.1f} times{megabytes:7.0f} MB", flush=True
+                    )
+
+
+if __name__ == "__main__":
+    main()
