@@ -79,15 +79,36 @@ EXPERTS = {code: finding_expert(code, *known) for code, known in FINDINGS.items(
     "no-response": Expert(
         "SEQUENCE", "Warning", "Response missing", "The capture has no response to this message.", "[No response] "
     ),
+    "late-response": Expert(
+        "SEQUENCE", "Warning", "Response late", "The node took more than a second to respond.", "[Late response] "
+    ),
     "destination-silent": Expert(
         "SEQUENCE",
         "Warning",
         "Destination silent",
-        "The destination has answered none of the requests sent to it for more than a second.",
+        "When this was sent, the destination had not answered the sender, or anybody, for more than a second.",
         "[Destination silent] ",
     ),
+    "not-yet-seen": Expert(
+        "SEQUENCE",
+        "Note",
+        "Destination not yet seen",
+        "The capture has no response to this message, and shows a node at its destination only later.",
+        "[Not yet seen] ",
+    ),
     "bad-cluster": Expert(
-        "RESPONSE_CODE", "Warning", "Cluster ID rejected", "The sender is in another cluster than the Syn named.", ""
+        "RESPONSE_CODE",
+        "Warning",
+        "Cluster ID rejected",
+        "The node has sent a Syn to a node of another cluster.",
+        "[Refused] ",
+    ),
+    "tree-limit": Expert(
+        "UNDECODED",
+        "Warning",
+        "Message not shown in full",
+        "The details lack some items of this message. Raise the preference chitchat.tree_items.",
+        "[Not all shown] ",
     ),
     "restart": Expert(
         "SEQUENCE",

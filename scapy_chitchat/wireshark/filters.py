@@ -27,13 +27,15 @@ class DisplayFilter(NamedTuple):
         return f"({self.like_selected}) || frame.number == ${{frame.number}}" if self.like_selected else self.condition
 
 
-_UNANSWERED = "chitchat.no_response || chitchat.destination_silent"
+_UNANSWERED = "chitchat.no_response || chitchat.late_response || (chitchat.destination_silent && !chitchat.response_in)"
+_CHANGES = "chitchat.key_value_op"
 _PANIC = "chitchat.non_ascii_key || chitchat.lowered_max_version"
 
 FILTERS = (
     DisplayFilter("Gossip", "chitchat", "all chitchat messages"),
     DisplayFilter("Findings", "chitchat.finding", "messages with at least one item in Expert Information"),
-    DisplayFilter("Unanswered", _UNANSWERED, "Syns and SynAcks that got no answer"),
+    DisplayFilter("Unanswered", _UNANSWERED, "Syns and SynAcks that got no answer within a second, and late answers"),
+    DisplayFilter("Changes", _CHANGES, "messages that set or delete keys"),
     DisplayFilter("Restarts", "chitchat.restart", "the first message that names a new generation of a known node"),
     DisplayFilter("Resets", "chitchat.reset", "messages that make the receiver discard its copy of one node's keys"),
     DisplayFilter(
@@ -84,10 +86,11 @@ FILTERS = (
     ),
     DisplayFilter(
         "Selected//Findings on its sender",
-        'chitchat.finding.detail contains "indexer-0"',
-        "messages with a finding that mentions the node `indexer-0`",
-        "(chitchat.finding && chitchat.dst == ${chitchat.src}) || chitchat.finding.detail contains ${chitchat.src}",
-        "messages with a finding that go to the sender of the selected message, or whose finding mentions it",
+        'chitchat.finding.node == "indexer-0"',
+        "messages with a finding about the node `indexer-0`",
+        "chitchat.finding.node == ${chitchat.src} || (chitchat.finding && !chitchat.finding.node"
+        " && (chitchat.src == ${chitchat.src} || chitchat.dst == ${chitchat.src}))",
+        "findings about the sender of the selected message, or about messages from or to it",
     ),
     DisplayFilter(
         "Selected//Its keys, if it has any",
@@ -123,6 +126,7 @@ COLOURS = (
     ("refused", f"chitchat.type == {MessageType.BadCluster:d}", (56000, 48000, 65535)),
     ("deletion", "chitchat.deletion", (53000, 53000, 53000)),
     ("other findings", "chitchat.finding", (65535, 65535, 45000)),
+    ("changes", _CHANGES, (40000, 60000, 40000)),
     ("SynAck", f"chitchat.type == {MessageType.SynAck:d}", (52000, 62000, 65535)),
     ("chitchat", "chitchat", (60000, 65000, 60000)),
 )

@@ -20,20 +20,20 @@ NAME = "chitchat"
 """The name of the profile in Wireshark."""
 
 COLUMNS = (
-    ("No.", "%m", 80),
-    ("Time", "%t", 115),
+    ("No.", "%m", 65),
+    ("Time", "%t", 100),
+    ("Source node", "%Cus:chitchat.src:0:R", 250),
+    ("Destination node", "%Cus:chitchat.dst:0:R", 250),
+    ("Response time", "%Cus:chitchat.response_time:0:R", 105),
+    ("Info", "%i", 900),
     ("Source", "%s", 105),
-    ("Source node", "%Cus:chitchat.src:0:R", 165),
     ("Destination", "%d", 105),
-    ("Destination node", "%Cus:chitchat.dst:0:R", 165),
-    ("Info", "%i", 760),
-    ("Response time", "%Cus:chitchat.response_time:0:R", 115),
     ("Protocol", "%p", 85),
     ("Length", "%L", 60),
     ("Nodes", "%Cus:chitchat.node_op.node_id:0:R", 150),
     ("Keys", "%Cus:chitchat.key_value_op.key:0:R", 200),
 )
-"""Title, format and width (in pixels) of each column. The addresses name the ends of fragments and ICMP errors too."""
+"""Title, format and width (in pixels) of each column. A screen of 1,400 pixels ends within Info."""
 
 VXLAN_PORTS = {8472: "(none)", 6784: "BFD"}
 """UDP ports of VXLAN besides its own (Linux and Flannel; Weave), and what Wireshark takes their packets for."""

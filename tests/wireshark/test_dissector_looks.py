@@ -41,7 +41,7 @@ STORY = PCAPS / "story.pcap.gz"
 def test_the_tree_and_the_info_column_summarise(tshark: Tshark, tmp_path: Path) -> None:
     capture = write_capture(tmp_path / "a.pcap", [bytes(SYN_ACK)])
     shown = tshark.run(capture, "-P", "-O", "chitchat")
-    assert " [Reset] [Deleted] SynAck V1, 6 nodes, leader=n1, old [deleted], lease=x of n0, n0 → ?\n" in shown
+    assert " [Reset: n0] [Deleted: n0, old] SynAck V1, 6 nodes, leader=n1, lease=x of n0, 1 more key, n0 → ?\n" in shown
     lines = [line.strip() for line in shown.splitlines()]
     assert lines[lines.index("Type: SynAck (1)") + 1] == "[Exchange: n0 → 10.0.0.2:7280]"
     assert {
@@ -119,7 +119,9 @@ def test_computed_fields_are_there_when_lists_would_be_skipped(tshark: Tshark, p
 def test_a_snap_length_loses_neither_names_nor_responses(tshark: Tshark, tmp_path: Path) -> None:
     subprocess.run(["editcap", "-s", "200", STORY, cut := tmp_path / "cut.pcapng"], check=True)
     unanswered = [
-        tshark.run(capture, "-2", "-Y", 'chitchat.no_response && chitchat.type == "Syn"').count("\n")
+        tshark.run(
+            capture, "-2", "-Y", 'chitchat.finding in {"no-response", "not-yet-seen"} && chitchat.type == 0'
+        ).count("\n")
         for capture in (STORY, cut)
     ]
     assert unanswered[0] == 73

@@ -24,6 +24,7 @@ from scapy_chitchat import (
     findings,
 )
 from scapy_chitchat.records.checks import CODES
+from scapy_chitchat.wireshark.dissector import LIMITS
 from scapy_chitchat.wireshark.experts import EXPERTS, UNSEEN
 from tests.support.legacy import legacy_frame
 from tests.support.tsharks import EVERY_DATAGRAM, Tshark, both_dissectors, every_dissector, write_capture
@@ -31,7 +32,7 @@ from tools.mutations import Mutator
 
 pytestmark = pytest.mark.long
 
-LIMIT = 1024 * 1024
+LIMIT = LIMITS["STREAM_LIMIT"] * 1024
 """The dissector's default bound on a stream."""
 SEEN = [code for code in CODES if code not in UNSEEN]
 SEVERITIES = {"error": str(0x800000), "warning": str(0x600000), "note": str(0x400000)}

@@ -24,6 +24,7 @@ def test_info_says_what_is_in_a_message(tshark: Tshark, tmp_path: Path) -> None:
     delta = [NodeOp(node_id="a"), *(KeyValueOp(key=f"k{each}", version=each) for each in (1, 2)), NodeOp(node_id="b")]
     more = [NodeOp(node_id="d"), KeyValueOp(key="x"), NodeOp(node_id="e"), NodeOp(node_id="f")]
     long = KeyValueOp(key="y", value="v" * 41, version=2)
+    gone = KeyValueOp(key="role", status="Delete")
     own = NodeDigest(node_id="a", ip="10.0.0.1")
     messages = {
         bytes(Chitchat() / ChitchatSyn(cluster_id="日本")): "Syn V0, cluster 日本, 0 nodes",
@@ -38,7 +39,13 @@ def test_info_says_what_is_in_a_message(tshark: Tshark, tmp_path: Path) -> None:
             "[Malformed: bad-status] Ack V0, y=... of d, a → ?",
         bytes(Chitchat() / ChitchatAck()) + b"?": "[trailing-bytes] Ack V0, no changes, a → ?",
         bytes(Chitchat(version=1) / ChitchatAck()): "Ack V1, no changes, a → ?",
-        bytes(Chitchat() / ChitchatBadCluster()): "BadCluster V0, a → ?",
+        bytes(Chitchat() / ChitchatBadCluster()): "[Refused: 10.0.0.2:7280] BadCluster V0, a → ?",
+        bytes(Chitchat() / ChitchatAck(delta=[*delta, *more, KeyValueOp(key="readiness", value="NOT_READY")])):
+            "Ack V0, readiness=NOT_READY of f, 3 more keys, a → ?",
+        bytes(Chitchat() / ChitchatAck(delta=[more[0], gone, more[2], gone])):
+            "[Deleted: d, role] [Deleted: e, role] Ack V0, 2 keys of 2 nodes, a → ?",
+        bytes(Chitchat() / ChitchatSyn(digest=[own, *(NodeDigest(node_id="b", generation_id=n) for n in (1, 2))])):
+            "Syn V0, cluster , 2 nodes + 1 old, a → ?",
         SYN[:-1]: "[Malformed: string-short] Syn V0, 1 node, a → ?",
         b"nonsense": "[Malformed: bad-magic]",
         b"\x53": "[Malformed: too-short]",

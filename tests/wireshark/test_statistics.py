@@ -14,7 +14,7 @@ import pytest
 from scapy_chitchat import Chitchat, ChitchatSynAck, Cluster, layers, read_messages
 from scapy_chitchat.formatting.moments import generation_text
 from scapy_chitchat.records.classes import KeyValueOp, NodeOp
-from scapy_chitchat.wireshark.experts import EXPERTS, FINDINGS
+from scapy_chitchat.wireshark.experts import EXPERTS
 from tests.support import PCAPS
 from tests.support.tsharks import DISSECTOR, Tshark, every_tshark
 from tests.wireshark.test_dissector_names import capture_of, syn
@@ -211,18 +211,15 @@ def test_bytes_by_prefix(tshark: Tshark) -> None:
 @every_tshark
 def test_resets_and_findings(tshark: Tshark) -> None:
     capture = PCAPS / "v1-emptied-nodes.pcap.gz"
-    by_receiver, resets = Counter[tuple[str, str]](), Counter[tuple[str, str]]()
+    by_node, resets = Counter[str](), Counter[tuple[str, str]]()
     node_at = names(capture)
     for each in read_messages(capture):
-        by_receiver.update({(found.code, node_at[each.destination]) for found in each.findings})
-        resets.update(
-            (part.node_id, node_at[each.destination])
-            for part in getattr(each.message, "delta", ())
-            if isinstance(part, NodeOp) and part.last_gc_version and not part.from_version_excluded
-        )
+        sections = (part for part in getattr(each.message, "delta", ()) if isinstance(part, NodeOp))
+        reset = [part.node_id for part in sections if part.last_gc_version and not part.from_version_excluded]
+        by_node.update(set(reset))
+        resets.update((node, node_at[each.destination]) for node in reset)
     rows = statistic(tshark, capture, "findings")
-    shown = {(re.split("[()]", row["Finding"])[1], row["Destination"]): int(row["Count"]) for row in rows}
-    assert {key: count for key, count in shown.items() if key[0] in FINDINGS} == by_receiver
+    assert {row["Node"]: int(row["Count"]) for row in rows if "(reset)" in row["Finding"]} == by_node
     counted = Counter[tuple[str, str]]()
     for row in statistic(tshark, capture, "resets"):
         counted[row["Node"], row["Destination"].removeprefix("to ")] += int(row["Count"])
@@ -240,7 +237,7 @@ def test_findings_and_unanswered_requests_agree_with_expert_information(tshark: 
         counted[re.split("[()]", row["Finding"])[1]] += int(row["Count"])
     assert counted == expected != {}
     requests, _ = tables(tshark.run(PCAPS / name, "-q", "-z", "chitchat,answers"))
-    assert sum(int(row["Unanswered"]) for row in requests) == expected["no-response"] + expected["destination-silent"]
+    assert sum(int(row["Unanswered"]) for row in requests) == expected["no-response"] + expected["not-yet-seen"]
 
 
 @every_tshark

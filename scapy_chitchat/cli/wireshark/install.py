@@ -85,7 +85,8 @@ def install(
     elif sys.platform == "linux":
         print(
             "For captures of 100,000 messages and more, `scapy-chitchat wireshark install --compiled` adds a much "
-            "faster dissector. It needs gcc, pkg-config and the headers of Wireshark, GLib and zstd."
+            "faster dissector, but takes the statistics away. It needs gcc, pkg-config and the headers of Wireshark, "
+            "GLib and zstd."
         )
 
 

@@ -5,23 +5,30 @@
  */
 
 #define MOST_CHANGES @MOST_CHANGES@ /* that Info shows */
+#define TELLING_KEY "@TELLING_KEY@" /* Info shows this one even among many */
 
 /* A key-value, and the name of its node. */
 typedef struct {
     text_t section, key, value;
-    bool is_deleted;
 } change_t;
+
+typedef struct {
+    unsigned count;
+    change_t each[MOST_CHANGES];
+} changes_t;
 
 struct checks {
     identity_t last; /* of the entries of the digest */
+    proto_item *last_item; /* and its branch */
+    unsigned old; /* entries that are followed by a later generation of their node */
     wmem_array_t *entries;
     wmem_array_t *identities;
     wmem_map_t *seen; /* from the first entry on that is out of order: the identities of all */
     wmem_array_t *sections; /* of the delta: the names of their nodes */
     wmem_map_t *nodes; /* the identities that these are of */
     unsigned keys; /* in all sections */
-    change_t changes[MOST_CHANGES];
-    bool has_deletion;
+    changes_t changes, telling; /* the first that are no deletions; and the first of TELLING_KEY */
+    bool has_deletion; /* in the present section */
     uint64_t version; /* the highest of the present section */
     code_t trouble; /* the first thing that a node refuses of the delta as a whole */
     proto_item *item;
@@ -89,6 +96,14 @@ static digest_t digest_of(const message_t *message)
                    : (digest_t){ 0, NULL };
 }
 
+/* "5 nodes + 2 old": the old ones are earlier generations of these nodes. */
+static const char *digest_words(const message_t *message)
+{
+    const unsigned old = message->checks ? message->checks->old : 0;
+    const char *nodes = plural(message, counted(message, LIST_DIGEST) - old, "node");
+    return old ? wmem_strdup_printf(message->pinfo->pool, "%s + %u old", nodes, old) : nodes;
+}
+
 /* An entry of a digest: a node sorts them and has each once. */
 static void check_node_digest(reader_t *reader, unsigned start, const node_digest_t *entry)
 {
@@ -100,6 +115,12 @@ static void check_node_digest(reader_t *reader, unsigned start, const node_diges
         checks->identities = wmem_array_new(message->pinfo->pool, sizeof identity);
     const unsigned before = wmem_array_get_count(checks->identities);
     const bool is_in_order = before == 0 || compare_identities(&checks->last, &identity) < 0;
+    if (before > 0 && is_same_text(checks->last.node_id, identity.node_id)
+        && identity.generation_id > checks->last.generation_id) {
+        checks->old++;
+        if (message->is_visible)
+            proto_item_append_text(checks->last_item, " [old generation]");
+    }
     if (!is_in_order && !checks->seen) {
         for (unsigned index = 0; index < before; index++)
             add_identity(message, &checks->seen, (identity_t *)wmem_array_index(checks->identities, index));
@@ -116,6 +137,7 @@ static void check_node_digest(reader_t *reader, unsigned start, const node_diges
     }
     wmem_array_append_one(checks->identities, identity);
     checks->last = identity;
+    checks->last_item = reader->tree;
 }
 
 /* The operations of a delta as a sequence. A node looks at it when it has read all of them, so the first thing that it
@@ -140,13 +162,16 @@ static void check_node_op(reader_t *reader, unsigned start, const node_op_t *op)
                         wmem_strdup_printf(message->pinfo->pool, "a second section of node '%s'%s",
                                            printable(message, op->node_id), where(reader, start)));
     checks->version = 0;
+    checks->has_deletion = false;
     if (!checks->sections)
         checks->sections = wmem_array_new(message->pinfo->pool, sizeof(text_t));
     wmem_array_append_one(checks->sections, op->node_id);
     if (op->from_version_excluded == 0 && op->last_gc_version > 0) {
         message->section.flag = " [Reset]";
-        remark(message, CODE_RESET, reader->tree, "node '%s', collected up to version %" PRIu64 "%s",
-               printable(message, op->node_id), op->last_gc_version, where(reader, start));
+        const char *node = printable(message, op->node_id);
+        about(remark(message, CODE_RESET, reader->tree, "node '%s', collected up to version %" PRIu64 "%s", node,
+                     op->last_gc_version, where(reader, start)),
+              node, NULL);
     }
 }
 
@@ -162,19 +187,35 @@ static const text_t *section_around(reader_t *reader, struct checks *checks, uns
     return NULL;
 }
 
+static void add_change(changes_t *changes, change_t change)
+{
+    if (changes->count < MOST_CHANGES)
+        changes->each[changes->count++] = change;
+}
+
+/* Notes what Info says of a key-value of the node `section`. */
+static void note_change(reader_t *reader, struct checks *checks, text_t section, const key_value_op_t *op)
+{
+    checks->keys++;
+    if (op->status != STATUS_DELETE) {
+        add_change(&checks->changes, (change_t){ section, op->key, op->value });
+        if (is_same_text(op->key, (text_t){ (const uint8_t *)TELLING_KEY, sizeof TELLING_KEY - 1 }))
+            add_change(&checks->telling, (change_t){ section, op->key, op->value });
+    } else if (!checks->has_deletion) {
+        const char *node = printable(reader->message, section), *key = printable(reader->message, op->key);
+        checks->has_deletion = true;
+        about(remark(reader->message, CODE_DELETION, reader->tree, "key '%s' of node '%s'", key, node), node, key);
+    }
+}
+
 /* The versions of a section's key-values rise, from above 0 or above the SetMaxVersion before them. */
 static void check_key_value_op(reader_t *reader, unsigned start, const key_value_op_t *op)
 {
     message_t *message = reader->message;
     struct checks *checks = checks_of(message);
     const text_t *section = section_around(reader, checks, start);
-    if (section && checks->keys++ < MOST_CHANGES)
-        checks->changes[checks->keys - 1] = (change_t){ *section, op->key, op->value, op->status == STATUS_DELETE };
-    if (section && op->status == STATUS_DELETE && !checks->has_deletion) {
-        checks->has_deletion = true;
-        remark(message, CODE_DELETION, reader->tree, "key '%s' of node '%s'", printable(message, op->key),
-               printable(message, *section));
-    }
+    if (section)
+        note_change(reader, checks, *section, op);
     if (section && op->version <= checks->version && checks->trouble == NO_TROUBLE)
         out_of_sequence(checks, CODE_VERSION_ORDER, reader->tree,
                         wmem_strdup_printf(message->pinfo->pool, "version %" PRIu64 " of key '%s' does not rise%s",

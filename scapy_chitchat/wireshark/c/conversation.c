@@ -34,7 +34,8 @@ static void track(const message_t *message, exchange_t *exchange)
     const text_t *cluster = message->trouble == NO_TROUBLE ? cluster_of(exchange, type) : NULL;
     if (cluster)
         exchange->restarts = restarts_in(&digest, cluster, exchange->frame, exchange->from->generation);
-    note_exchange(exchange, type, own, repeated);
+    const unsigned size = tvb_captured_length(message->tvb);
+    note_exchange(exchange, type, own, repeated, (text_t){ tvb_get_ptr(message->tvb, 0, (int)size), size });
 }
 
 static speaker_t *speaker_of(const address *address, uint32_t port)
@@ -95,6 +96,7 @@ static void show_exchange(const message_t *message, const exchange_t *exchange, 
     show_text(message, field_cluster, cluster_of(exchange, message->values.type));
     show_text(message, field_src_node, from);
     show_text(message, field_dst_node, to);
+    show_frame(message, field_copy_of, exchange->original);
     show_frame(message, field_response_in, response);
     show_frame(message, field_response_to, request);
     if (request) {
@@ -111,20 +113,37 @@ static void show_exchange(const message_t *message, const exchange_t *exchange, 
         proto_item_append_text(tree, ", response in %u", response->frame);
 }
 
-static void report_events(message_t *message, const exchange_t *exchange)
+/* Reports that a node has not answered as it should. `seconds`: those of a late answer, or 0. */
+static void report_answer(message_t *message, const exchange_t *exchange, code_t code, text_t node, double seconds)
 {
     wmem_allocator_t *pool = message->pinfo->pool;
+    const char *late = seconds > 0 ? wmem_strdup_printf(pool, "%.1f s", seconds) : NULL;
+    const char *since = exchange->silent_since ? wmem_strdup_printf(pool, "since frame %u", exchange->silent_since) : NULL;
+    const char *detail = late ? wmem_strdup_printf(pool, "after %s", late) : since;
+    report_about(message, code, message->exchange, detail, printable(message, node), late);
+}
+
+/* `from` and `to`: the names of the two ends, or NULL. */
+static void report_events(message_t *message, const exchange_t *exchange, const text_t *from, const text_t *to)
+{
+    packet_info *pinfo = message->pinfo;
     for (unsigned index = 0; exchange->restarts && index < wmem_array_get_count(exchange->restarts); index++) {
         const identity_t *node = (identity_t *)wmem_array_index(exchange->restarts, index);
         const char *name = printable(message, node->node_id);
-        report_as(message, CODE_RESTART, message->exchange,
-                  wmem_strdup_printf(pool, "node '%s', generation %" PRIu64, name, node->generation_id),
-                  wmem_strdup_printf(pool, "[Restart: %s] ", name));
+        const char *detail = wmem_strdup_printf(pinfo->pool, "node '%s', generation %" PRIu64, name, node->generation_id);
+        report_about(message, CODE_RESTART, message->exchange, detail, name, NULL);
     }
-    const code_t code = message->values.type == BAD_CLUSTER ? CODE_BAD_CLUSTER : verdict(exchange);
+    const double late = lateness(exchange->request, exchange);
+    if (late > 0)
+        report_answer(message, exchange, CODE_LATE_RESPONSE, end_text(message, from, &pinfo->src, pinfo->srcport), late);
+    code_t code = exchange->is_request ? verdict(exchange, PINFO_FD_VISITED(pinfo)) : NO_TROUBLE;
+    if (message->values.type == BAD_CLUSTER)
+        code = CODE_BAD_CLUSTER;
     if (code != NO_TROUBLE)
-        report(message, code, message->exchange,
-               code == CODE_DESTINATION_SILENT ? wmem_strdup_printf(pool, "since frame %u", exchange->silent_since) : NULL);
+        report_answer(message, exchange, code, end_text(message, to, &pinfo->dst, pinfo->destport),
+                      lateness(exchange, exchange->response));
+    if (exchange->original)
+        message->flags = wmem_strdup_printf(pinfo->pool, "%s[Copy of %u] ", message->flags, exchange->original->frame);
 }
 
 static void describe(message_t *message)
@@ -136,7 +155,7 @@ static void describe(message_t *message)
     if (exchange && message->exchange)
         show_exchange(message, exchange, from, to);
     if (exchange)
-        report_events(message, exchange);
+        report_events(message, exchange, from, to);
     char *text = wmem_strdup_printf(pinfo->pool, "%s%s", message->flags, has_header(message) ? summary(message) : "");
     proto_item_append_text(message->root, ", %s", has_header(message) ? text : g_strchomp(text));
     col_add_str(pinfo->cinfo, COL_INFO, text);

@@ -59,7 +59,7 @@ static int dissect(tvbuff_t *tvb, packet_info *pinfo, proto_tree *tree, void *da
         return 0;
     col_set_str(pinfo->cinfo, COL_PROTOCOL, PROTOCOL_NAME);
     message_t message = {
-        .pinfo = pinfo, .tvb = inside, .parent = tree, .trouble = NO_TROUBLE, .budget = MOST_TREE_ITEMS, .flags = "",
+        .pinfo = pinfo, .tvb = inside, .parent = tree, .trouble = NO_TROUBLE, .budget = tree_items, .flags = "",
         .values = { .version = UINT64_MAX, .type = UINT64_MAX }, /* not read yet */
     };
     message.last_remark = &message.remarks;
@@ -105,6 +105,7 @@ static void register_preferences(void)
     prefs_register_uint_preference(preferences, "skip_bytes", "Bytes before a message",
                                    "How many bytes to skip at the start of each datagram, such as a signature", 10,
                                    &skip_bytes);
+    prefs_register_uint_preference(preferences, "tree_items", "Items of one message", "@TREE_ITEMS_MEANING@", 10, &tree_items);
     prefs_register_bool_preference(preferences, "decompress", "Decompress streams",
                                    "Show the content of compressed blocks", &decompress_streams);
     prefs_register_uint_preference(preferences, "stream_limit", "Decompressed size limit (KiB)",

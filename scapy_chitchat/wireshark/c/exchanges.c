@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * Which message answers which, and which requests have no response. The top of lua/exchanges.lua explains the rules.
+ * Which message answers which, and what has become of each request. The top of lua/exchanges.lua explains the rules.
  */
 
 #define TOGETHER @TOGETHER@ /* seconds within which a near node answers */
-#define PATIENCE @PATIENCE@ /* seconds after which a request has no response */
+#define PATIENCE @PATIENCE@ /* seconds after which an answer is late */
+#define COPIED_WITHIN @COPIED_WITHIN@ /* seconds from a request to its copy */
+#define MOST_BETWEEN @MOST_BETWEEN@ /* and requests */
 #define MOST_WAITING 64 /* for one type of answer, between two addresses */
 #define NO_TYPE UINT64_MAX
 
@@ -15,10 +17,12 @@ typedef struct exchange {
     uint32_t frame;
     nstime_t time;
     struct exchange *request, *response; /* those that it is linked with, or NULL */
+    struct exchange *original; /* the request that it is a copy of, or NULL */
+    const generation_t *generation; /* of its destination, when it was sent */
     struct exchange *next; /* in its queue of requests */
     struct exchange *next_answer; /* among the answers of a queue */
     bool is_request;
-    bool may_be_answered; /* also without a link */
+    bool may_be_answered; /* also without a link, or through a copy */
     bool states_heartbeat; /* its sender's own */
     uint64_t heartbeat;
     uint32_t silent_since; /* the first frame to which its destination has not answered, or 0 */
@@ -37,10 +41,18 @@ typedef struct {
     exchange_t *first, *first_answer, *last_answer;
     unsigned count, answers, candidates;
     bool is_answered;
+    silence_t silence; /* of the whole direction: only the queue for NO_TYPE has it */
 } queue_t;
 
 static wmem_map_t *queues;
 static nstime_t last_time;
+
+/* The last requests, as a ring. */
+static struct {
+    exchange_t *request;
+    text_t bytes;
+} recent[MOST_BETWEEN];
+static unsigned recent_count;
 
 static unsigned hash_direction(const void *direction)
 {
@@ -55,6 +67,8 @@ static gboolean is_same_direction(const void *left, const void *right)
 static void forget_exchanges(void)
 {
     queues = wmem_map_new(wmem_file_scope(), hash_direction, is_same_direction);
+    memset(recent, 0, sizeof recent);
+    recent_count = 0;
 }
 
 static queue_t *queue_of(const speaker_t *from, const speaker_t *to, uint64_t type)
@@ -138,6 +152,21 @@ static unsigned open_syns(const exchange_t *answer, uint64_t syn, bool is_prompt
     return count > queue->answers ? count - queue->answers : 0;
 }
 
+static silence_t *silence_between(const speaker_t *from, const speaker_t *to)
+{
+    return &queue_of(from, to, NO_TYPE)->silence;
+}
+
+static void note_answered(exchange_t *request)
+{
+    exchange_t *original = request->original;
+    request->may_be_answered = true;
+    if (original) {
+        original->may_be_answered = true;
+        original->to->silence.count = silence_between(original->from, original->to)->count = 0;
+    }
+}
+
 /* Links the first `count` requests of a queue with its answers, in their order; or else leaves them in doubt. */
 static void settle(const queue_t *queue, unsigned count, bool is_certain)
 {
@@ -146,7 +175,7 @@ static void settle(const queue_t *queue, unsigned count, bool is_certain)
         if (answer)
             answer->request = is_certain ? request : NULL;
         if (index < count) {
-            request->may_be_answered = true;
+            note_answered(request);
             request->response = is_certain ? answer : NULL;
             request = request->next;
         }
@@ -157,7 +186,7 @@ static void settle(const queue_t *queue, unsigned count, bool is_certain)
 static void note_answer(exchange_t *answer, uint64_t asked, const entry_t *repeated)
 {
     queue_t *queue = queue_of(answer->to, answer->from, asked);
-    answer->from->unanswered = 0;
+    answer->from->silence.count = silence_between(answer->to, answer->from)->count = 0;
     drop_answered(queue, &answer->time);
     exchange_t *requests[MOST_WAITING];
     unsigned end = 0;
@@ -166,7 +195,7 @@ static void note_answer(exchange_t *answer, uint64_t asked, const entry_t *repea
     const unsigned first = candidates(requests, &end, answer, answered_type(asked) == NO_TYPE, repeated);
     if (first == end) {
         if (end > 0)
-            requests[end - 1]->may_be_answered = true;
+            note_answered(requests[end - 1]);
         return;
     }
     if (first > 0 && queue->answers == first && queue->candidates > first) /* a paused node catches up */
@@ -186,7 +215,43 @@ static void note_answer(exchange_t *answer, uint64_t asked, const entry_t *repea
         drop(queue, count);
 }
 
-static void note_request(exchange_t *request, uint64_t type)
+/* The request that this one is a copy of, or NULL. A node sends one Syn to several others: of these, it is the one with the
+ * same destination, or else the last. */
+static exchange_t *original_of(exchange_t *request, text_t bytes)
+{
+    exchange_t *found = NULL;
+    for (unsigned back = 0; back < MIN(recent_count, MOST_BETWEEN); back++) {
+        const unsigned place = (recent_count - back) % MOST_BETWEEN;
+        exchange_t *other = recent[place].request;
+        if (seconds_between(&other->time, &request->time) > COPIED_WITHIN)
+            break;
+        if (!is_same_text(recent[place].bytes, bytes))
+            continue;
+        if (other->from == request->from)
+            break;
+        if (other->to == request->to)
+            return other;
+        found = found ? found : other;
+    }
+    if (!found && request->states_heartbeat) {
+        const unsigned place = ++recent_count % MOST_BETWEEN;
+        wmem_free(wmem_file_scope(), (void *)recent[place].bytes.bytes);
+        recent[place].request = request;
+        recent[place].bytes = kept(bytes);
+    }
+    return found;
+}
+
+/* Counts a request. Gives the frame since which its destination is silent, or 0. One request may have been lost, and a new
+ * generation is not to blame for the requests to an old one. */
+static uint32_t count_unanswered(silence_t *silence, const exchange_t *request)
+{
+    if (silence->count == 0 || silence->first->generation != request->generation)
+        *silence = (silence_t){ 0, request };
+    return ++silence->count > 2 && seconds_between(&silence->first->time, &request->time) > PATIENCE ? silence->first->frame : 0;
+}
+
+static void note_request(exchange_t *request, uint64_t type, text_t bytes)
 {
     queue_t *queue = queue_of(request->from, request->to, type);
     if (queue->is_answered)
@@ -199,18 +264,17 @@ static void note_request(exchange_t *request, uint64_t type)
         end = &(*end)->next;
     *end = request;
     queue->count++;
-    speaker_t *to = request->to;
-    if (to->unanswered == 0) {
-        to->asked_in = request->frame;
-        to->asked_at = request->time;
-    } else if (to->unanswered > 1 && seconds_between(&to->asked_at, &request->time) > PATIENCE) {
-        request->silent_since = to->asked_in; /* one request may have been lost */
-    }
-    to->unanswered++;
+    request->generation = request->to->generation;
+    request->original = original_of(request, bytes);
+    if (request->original)
+        return;
+    const uint32_t to_anybody = count_unanswered(&request->to->silence, request);
+    const uint32_t to_sender = count_unanswered(silence_between(request->from, request->to), request);
+    request->silent_since = to_anybody ? to_anybody : to_sender;
 }
 
 /* Notes a message in the first pass. `own` and `repeated`: its entries of its sender and its receiver, or NULL. */
-static void note_exchange(exchange_t *exchange, uint64_t type, const entry_t *own, const entry_t *repeated)
+static void note_exchange(exchange_t *exchange, uint64_t type, const entry_t *own, const entry_t *repeated, text_t bytes)
 {
     last_time = exchange->time;
     exchange->states_heartbeat = own != NULL;
@@ -220,16 +284,24 @@ static void note_exchange(exchange_t *exchange, uint64_t type, const entry_t *ow
     for (size_t index = 0; index < array_length(ANSWERS); index++)
         exchange->is_request |= ANSWERS[index][0] == type;
     if (exchange->is_request)
-        note_request(exchange, type);
+        note_request(exchange, type, bytes);
 }
 
-/* The finding about a request, or NO_TROUBLE. "No response" waits until the capture has moved on. */
-static code_t verdict(const exchange_t *exchange)
+/* The seconds between a request and its response if that is late; otherwise, or if one of them is NULL, 0. */
+static double lateness(const exchange_t *request, const exchange_t *response)
 {
-    if (!exchange->is_request || exchange->may_be_answered)
-        return NO_TROUBLE;
-    const double waited = seconds_between(&exchange->time, &last_time);
-    if (waited > PATIENCE || waited < -PATIENCE)
-        return CODE_NO_RESPONSE;
-    return exchange->silent_since ? CODE_DESTINATION_SILENT : NO_TROUBLE;
+    const double seconds = request && response ? seconds_between(&request->time, &response->time) : 0;
+    return seconds > PATIENCE ? seconds : 0;
+}
+
+/* The finding about a request, or NO_TROUBLE: outcome() and verdict() of the Lua dissector in one. */
+static code_t verdict(const exchange_t *request, bool is_visited)
+{
+    if (lateness(request, request->response) > 0)
+        return CODE_LATE_RESPONSE;
+    const double waited = seconds_between(&request->time, &last_time);
+    const bool is_over = waited > PATIENCE || waited < -PATIENCE || (is_visited && request->silent_since);
+    if (is_over && !request->may_be_answered && !request->original)
+        return !request->silent_since && begins_after(request->to->names, request->frame) ? CODE_NOT_YET_SEEN : CODE_NO_RESPONSE;
+    return request->silent_since ? CODE_DESTINATION_SILENT : NO_TROUBLE;
 }

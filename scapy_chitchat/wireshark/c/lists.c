@@ -3,6 +3,10 @@
  * Lists of items, each in a branch of its own, and items that belong together.
  */
 
+static unsigned tree_items = @TREE_ITEMS@; /* a preference */
+
+static const char *digest_words(const message_t *message); /* checks.c */
+
 /* Whether any of these fields is going to be looked at: then the tree must have them. */
 static bool is_wanted(const message_t *message, int *const *fields)
 {
@@ -115,6 +119,19 @@ static kind_id_t kind_at(reader_t *reader, const list_t *list)
     return KIND_COUNT;
 }
 
+/* Whether nothing more is to be shown of a message that has used up its budget. All items count, shown or not, so that each
+ * pass has the same finding. A filter asks for few of them, and so may go further. */
+static bool is_full(message_t *message, proto_tree *branch)
+{
+    if (message->is_crowded)
+        return true;
+    message->is_crowded = true;
+    report(message, CODE_TREE_LIMIT, branch, wmem_strdup_printf(message->pinfo->pool, "more than %u items", tree_items));
+    if (!message->is_visible)
+        message->budget = (int64_t)tree_items * (@FILTERS_SEE@ - 1);
+    return message->is_visible;
+}
+
 /* Reads `count` items, or items to the end where it is ALL_ITEMS. */
 static bool read_items_within(reader_t *reader, list_id_t list, uint64_t count)
 {
@@ -135,9 +152,9 @@ static bool read_items_within(reader_t *reader, list_id_t list, uint64_t count)
             memcpy(message->section.before, message->counts[list], sizeof message->section.before);
         }
         message->counts[list][kind]++;
-        if (reader->tree && (message->budget -= KINDS[kind].leaves) < 0) {
+        message->budget -= KINDS[kind].leaves;
+        if (message->budget < 0 && is_full(message, branch) && reader->tree) {
             close_section(reader, branch, list);
-            proto_item_append_text(branch, " [too many items for a tree, the rest is only checked]");
             reader->tree = NULL;
         }
     }
@@ -164,7 +181,7 @@ static bool read_items(reader_t *reader, list_id_t list, uint64_t count)
     close_branch(reader, branch, start);
     const char *words = branch && message->is_visible ? count_words(message, list, NULL) : "";
     if (*words)
-        proto_item_append_text(branch, " (%s)", words);
+        proto_item_append_text(branch, " (%s)", list == LIST_DIGEST ? digest_words(message) : words);
     message->was_read_whole[list] = is_whole;
     if (!reader->stream)
         message->ends[list] = reader->at;

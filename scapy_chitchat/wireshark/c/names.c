@@ -51,14 +51,18 @@ typedef struct {
     uint32_t port;
 } place_t;
 
+/* The requests since the last answer. */
+typedef struct {
+    unsigned count;
+    const struct exchange *first;
+} silence_t;
+
 struct speaker {
     place_t place;
     generation_t *generation;
     told_t *names, *clusters;
     uint32_t has_read; /* the latest request that it has answered */
-    unsigned unanswered; /* requests to it since its last answer; the first of them: */
-    uint32_t asked_in;
-    nstime_t asked_at;
+    silence_t silence;
     bool has_spoken;
     digest_t candidates; /* those entries that have risen with each statement */
     text_t heard; /* its last message with a digest */
@@ -142,6 +146,14 @@ static const text_t *told_at(const told_t *told, uint32_t frame)
     while (told && told->before && told->frame > frame)
         told = told->before;
     return told ? &told->text : NULL;
+}
+
+/* Whether a history begins only after a frame. */
+static bool begins_after(const told_t *told, uint32_t frame)
+{
+    while (told && told->before)
+        told = told->before;
+    return told && told->frame > frame;
 }
 
 static void name_speaker(speaker_t *speaker, generation_t *generation, uint32_t frame)
@@ -243,7 +255,7 @@ static const entry_t *hear_digest(const message_t *message, speaker_t *speaker, 
     return speaker->own >= 0 && (unsigned)speaker->own < digest->count ? &digest->entries[speaker->own] : NULL;
 }
 
-#define MOST_RESTARTS @MOST_RESTARTS@ /* of one message */
+#define MOST_RESTARTS @MOST_NAMED@ /* of one message */
 
 /* The youngest generation of a node in a cluster, and the frame that had it first. */
 typedef struct {

@@ -30,11 +30,27 @@ static const char *plural(const message_t *message, unsigned count, const char *
     return wmem_strdup_printf(message->pinfo->pool, "%u %s%s", count, noun, count == 1 ? "" : "s");
 }
 
-/* Puts a finding on an item of the tree, and its flag into Info. The detail stands below: Wireshark groups by text. */
-static void report_as(message_t *message, code_t code, proto_item *item, const char *detail, const char *flag)
+/* Adds the flag of a finding to Info, once. With a `node`, it reads "[Late response: node-0, 2.5 s]". */
+static void add_flag(message_t *message, code_t code, const char *node, const char *more)
 {
+    const char *flag = FINDINGS[code].flag;
+    if (node && ++message->named[code] > @MOST_NAMED@)
+        return;
+    if (node)
+        flag = wmem_strdup_printf(
+            message->pinfo->pool, "%.*s: %s%s%s] ", (int)strlen(flag) - 2, flag, node, more ? ", " : "", more ? more : "");
     if (!strstr(message->flags, flag))
         message->flags = wmem_strdup_printf(message->pinfo->pool, "%s%s", message->flags, flag);
+}
+
+/* Puts a finding on an item of the tree, and its flag into Info. `node`: the node that it is about, or NULL if it is about
+ * the message itself. `more`: the last part of the flag, or NULL. The detail stands below: Wireshark groups by text. */
+static void report_about(
+    message_t *message, code_t code, proto_item *item, const char *detail, const char *node, const char *more)
+{
+    if (message->pinfo->flags.in_error_pkt)
+        return; /* an ICMP error only quotes the start of a message */
+    add_flag(message, code, node, more);
     proto_item *on = item ? item : message->root;
     finding_t *known = &FINDINGS[code];
     expert_add_info(message->pinfo, on, &known->expert);
@@ -48,13 +64,15 @@ static void report_as(message_t *message, code_t code, proto_item *item, const c
     if (known->is_error)
         show_hidden(message, below, field_malformed, known->code);
     show_generated(below, proto_tree_add_string(below, field_finding_meaning, message->tvb, 0, 0, known->meaning));
+    if (node)
+        show_generated(below, proto_tree_add_string(below, field_finding_node, message->tvb, 0, 0, node));
     if (detail)
         show_generated(below, proto_tree_add_string(below, field_finding_detail, message->tvb, 0, 0, detail));
 }
 
 static void report(message_t *message, code_t code, proto_item *item, const char *detail)
 {
-    report_as(message, code, item, detail, FINDINGS[code].flag);
+    report_about(message, code, item, detail, NULL, NULL);
 }
 
 /* What makes a node refuse the message. Only the first thing counts: a node stops there. */
@@ -71,26 +89,37 @@ static void refuse(message_t *message, code_t code, proto_item *item, const char
     va_end(values);
 }
 
-/* Something to know of a message that a node takes. It is held back until the message has been read to its end. */
-static void remark(message_t *message, code_t code, proto_item *item, const char *detail, ...) G_GNUC_PRINTF(4, 5);
-static void remark(message_t *message, code_t code, proto_item *item, const char *detail, ...)
+/* Something to know of a message that a node takes. It is held back until the message has been read to its end. Gives
+ * NULL if there are too many. */
+static remark_t *remark(message_t *message, code_t code, proto_item *item, const char *detail, ...) G_GNUC_PRINTF(4, 5);
+static remark_t *remark(message_t *message, code_t code, proto_item *item, const char *detail, ...)
 {
     if (message->remark_count == MOST_REMARKS)
-        return;
+        return NULL;
     va_list values;
     va_start(values, detail);
     remark_t *held = wmem_new(message->pinfo->pool, remark_t);
-    *held = (remark_t){ NULL, code, item, wmem_strdup_vprintf(message->pinfo->pool, detail, values) };
+    *held = (remark_t){ NULL, code, item, wmem_strdup_vprintf(message->pinfo->pool, detail, values), NULL, NULL };
     va_end(values);
     *message->last_remark = held;
     message->last_remark = &held->next;
     message->remark_count++;
+    return held;
+}
+
+/* Says which node a remark is about. */
+static void about(remark_t *held, const char *node, const char *more)
+{
+    if (held) {
+        held->node = node;
+        held->more = more;
+    }
 }
 
 static void report_remarks(message_t *message)
 {
     for (const remark_t *held = message->remarks; held; held = held->next)
-        report(message, held->code, held->item, held->detail);
+        report_about(message, held->code, held->item, held->detail, held->node, held->more);
 }
 
 /* " (at byte 12 of the decompressed delta)", for what stands in a stream. */

@@ -9,7 +9,7 @@
 #define MOST_OF_A_BLOCK 65535 /* the most bytes that a reader lets one packed block grow to */
 
 static truth_t decompress_streams = true; /* preferences */
-static unsigned stream_limit = 1024;
+static unsigned stream_limit = @STREAM_LIMIT@;
 
 static int decompress(text_t packed, uint8_t *into, unsigned room, refusal_t *refusal);
 

@@ -11,19 +11,20 @@ static bool has_header(const message_t *message)
 
 #define LONGEST_VALUE @LONGEST_VALUE@
 
-/* ", leader=node-1, lease [deleted] of node-0, readiness=READY of node-2" */
-static void add_changes_words(const message_t *message, wmem_strbuf_t *line, const change_t *changes, unsigned count)
+/* ", leader=node-1, lease=9 of node-0, readiness=READY of node-2" */
+static void add_changes_words(const message_t *message, wmem_strbuf_t *line, const changes_t *changes)
 {
-    for (const change_t *change = changes; change < changes + count; change++) {
+    const change_t *end = changes->each + changes->count;
+    for (const change_t *change = changes->each; change < end; change++) {
         const char *value = change->value.size > LONGEST_VALUE ? "..." : printable(message, change->value);
-        wmem_strbuf_append_printf(line, ", %s%s%s", printable(message, change->key),
-                                  change->is_deleted ? " [deleted]" : "=", change->is_deleted ? "" : value);
-        if (change + 1 == changes + count || !is_same_text(change[1].section, change->section))
+        wmem_strbuf_append_printf(line, ", %s=%s", printable(message, change->key), value);
+        if (change + 1 == end || !is_same_text(change[1].section, change->section))
             wmem_strbuf_append_printf(line, " of %s", printable(message, change->section));
     }
 }
 
-/* The changes if they are few, else ", 5 keys of node-0 (readiness, ...)" or ", 57 keys of 10 nodes (readiness, ...)" */
+/* The changes if they are few, else ", readiness=READY of node-0, 4 more keys" or ", 57 keys of 10 nodes (leader, ...)".
+ * Deleted keys are only counted: the flag of Info names them. */
 static void add_delta_words(const message_t *message, wmem_strbuf_t *line, const char *at_least)
 {
     const struct checks *checks = message->checks;
@@ -31,17 +32,20 @@ static void add_delta_words(const message_t *message, wmem_strbuf_t *line, const
         wmem_strbuf_append(line, *at_least ? "" : ", no changes");
         return;
     }
-    if (!*at_least && checks->keys > 0 && checks->keys <= MOST_CHANGES) {
-        add_changes_words(message, line, checks->changes, checks->keys);
+    const changes_t *shown = checks->keys <= MOST_CHANGES ? &checks->changes : &checks->telling;
+    if (!*at_least && shown->count) {
+        add_changes_words(message, line, shown);
+        if (checks->keys > shown->count)
+            wmem_strbuf_append_printf(line, ", %s", plural(message, checks->keys - shown->count, "more key"));
         return;
     }
     const unsigned count = wmem_array_get_count(checks->sections);
     const text_t *first = (text_t *)wmem_array_index(checks->sections, 0);
     const char *whose = count == 1 ? printable(message, *first) : plural(message, count, "node");
     wmem_strbuf_append_printf(line, ", %s%s of %s", at_least, plural(message, checks->keys, "key"), whose);
-    if (checks->keys)
+    if (checks->changes.count)
         wmem_strbuf_append_printf(
-            line, " (%s%s)", printable(message, checks->changes[0].key), checks->keys > 1 ? ", ..." : "");
+            line, " (%s%s)", printable(message, checks->changes.each[0].key), checks->keys > 1 ? ", ..." : "");
 }
 
 /* The words before the count of a list: none if it is complete; NULL if nothing is known of it. */
@@ -60,7 +64,7 @@ static const char *summary(const message_t *message)
         wmem_strbuf_append_printf(line, ", cluster %s", printable(message, message->values.cluster_id));
     const char *digest = qualifier(message, LIST_DIGEST), *delta = qualifier(message, LIST_DELTA);
     if (digest)
-        wmem_strbuf_append_printf(line, ", %s%s", digest, plural(message, counted(message, LIST_DIGEST), "node"));
+        wmem_strbuf_append_printf(line, ", %s%s", digest, digest_words(message));
     if (delta)
         add_delta_words(message, line, delta);
     return wmem_strbuf_get_str(line);

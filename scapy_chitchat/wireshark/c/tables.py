@@ -13,6 +13,7 @@ FORMS = {
     "none": "FT_NONE, BASE_NONE, NULL", "string": "FT_STRING, BASE_NONE, NULL", "bytes": "FT_BYTES, BASE_NONE, NULL",
     "ipv4": "FT_IPv4, BASE_NONE, NULL", "ipv6": "FT_IPv6, BASE_NONE, NULL",
     "response": "FT_FRAMENUM, BASE_NONE, FRAMENUM_TYPE(FT_FRAMENUM_RESPONSE)",
+    "framenum": "FT_FRAMENUM, BASE_NONE, NULL",
     "request": "FT_FRAMENUM, BASE_NONE, FRAMENUM_TYPE(FT_FRAMENUM_REQUEST)",
     "relative_time": "FT_RELATIVE_TIME, BASE_NONE, NULL", "absolute_time": "FT_ABSOLUTE_TIME, ABSOLUTE_TIME_UTC, NULL",
 }  # fmt: skip

@@ -3,9 +3,6 @@
  * What readers hand about: a message, a place in its bytes, kinds of items and lists of them.
  */
 
-/* Wireshark gives up on a frame with more than 1,000,000 items (its preference gui.max_tree_items); a hundred thousand
- * take a tenth of a second. A message of real nodes has fewer. */
-#define MOST_TREE_ITEMS 100000
 #define MOST_REMARKS 1000 /* of one message: each takes several items of the tree */
 #define LONGEST_LABEL 80 /* bytes of a text in a label */
 #define MOST_REPEATED 4 /* values of an item that those of its section repeat */
@@ -22,6 +19,7 @@ typedef struct remark {
     code_t code;
     proto_item *item;
     const char *detail;
+    const char *node, *more; /* see report_about() */
 } remark_t;
 
 /* A field of a layer: what it is, and what its kind needs. Other fields are named by their places in the structure that has
@@ -106,7 +104,9 @@ typedef struct {
     remark_t *remarks;
     remark_t **last_remark;
     unsigned remark_count;
-    int budget; /* so many more items may be shown */
+    unsigned named[NO_TROUBLE]; /* so many nodes have had the flag of each finding */
+    int64_t budget; /* so many more items may be shown */
+    bool is_crowded; /* it has more items than the preference allows */
     section_t section;
     values_t values;
     held_t held[LIST_COUNT];

@@ -1,6 +1,6 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
--- Which message answers which, and which requests have no response.
+-- Which message answers which, and what has become of each request: see outcome().
 --
 -- Gossip has no transaction number. A SynAck repeats the heartbeat that the Syn's sender stated of itself, which proves the
 -- round, however late it comes. An Ack or a BadCluster proves nothing: it may answer any request that is recent, or that its
@@ -9,10 +9,10 @@
 -- An answer may so have several candidates, such as two Syns of one round. They are linked in their order as soon as they
 -- have equally many answers. With fewer or more answers, the capture lacks a message, and all stay in doubt: without a
 -- link, and without a verdict.
+--
+-- A host that translates addresses shows a request twice. No two nodes state the same heartbeats, so the same bytes from
+-- another address are a copy. It is linked like any request, because the answer may be seen with either address.
 
-local TOGETHER = @TOGETHER@ -- seconds within which a near node answers
-local PATIENCE = @PATIENCE@ -- seconds after which a request has no response
-local MOST_WAITING = 64 -- for one type of answer, between two addresses
 local IN_DOUBT = 0 -- in place of a frame
 
 local ANSWERS = @ANSWERS@ -- a type of message, and one that answers it
@@ -21,20 +21,33 @@ for _, pair in ipairs(ANSWERS) do
   ANSWERED_TYPE[pair[2]], IS_REQUEST[pair[1]] = pair[1], true
 end
 
+-- `originals`: the frame that a frame is a copy of. `answered`: whether a copy of a frame may have been answered.
+-- `silent_since`: the first unanswered request before a frame. `recent` and `bytes`: the last requests, as a ring.
+local noted
+local forget_exchanges, link_of, note_exchange, outcome, verdict, lateness
+
+do -- Lua allows only 200 local names in a file
+local TOGETHER = @TOGETHER@ -- seconds within which a near node answers
+local PATIENCE = @PATIENCE@ -- seconds after which an answer is late
+local MOST_WAITING = 64 -- for one type of answer, between two addresses
+local COPIED_WITHIN, MOST_BETWEEN = @COPIED_WITHIN@, @MOST_BETWEEN@ -- seconds, and requests, from a request to its copy
+
 -- A link is one direction between two speakers (names.lua), `from` and `to`; `back` is the other. `queues` has the waiting
 -- requests by type. The other tables are by frame, and hold only numbers: tables would keep Lua's collector busy.
-local links, last_time = {}, 0
+local links, last_time
 
-local function forget_exchanges()
+function forget_exchanges()
   links, last_time = {}, 0
+  noted = { originals = {}, answered = {}, silent_since = {}, recent = {}, bytes = {}, count = 0 }
 end
+forget_exchanges()
 
 local function link_between(source, source_port, destination, destination_port)
   local from_there = links[source] or {}
   local by_ports, ports = from_there[destination] or {}, source_port * 65536 + destination_port
   local link = by_ports[ports]
   if not link then
-    link = { queues = {}, times = {}, responses = {}, requests = {}, silent_since = {} }
+    link = { queues = {}, times = {}, responses = {}, requests = {}, unanswered = 0 }
     link.from, link.to = speaker_at(source, source_port), speaker_at(destination, destination_port)
     links[source], from_there[destination], by_ports[ports] = from_there, by_ports, link
     link.back = link_between(destination, destination_port, source, source_port)
@@ -42,7 +55,7 @@ local function link_between(source, source_port, destination, destination_port)
   return link
 end
 
-local function link_of(pinfo)
+function link_of(pinfo)
   return link_between(tostring(pinfo.src), pinfo.src_port, tostring(pinfo.dst), pinfo.dst_port)
 end
 
@@ -98,12 +111,20 @@ local function open_syns(link, kind, is_prompt)
   return queue and math.max((is_prompt and queue.answers[1] and queue.candidates or #queue) - #queue.answers, 0) or 0
 end
 
+local function set_response(request, response)
+  request.link.responses[request.frame] = response
+  local original = request.original
+  if original then
+    noted.answered[original.frame], original.link.unanswered, original.link.to.unanswered = true, 0, 0
+  end
+end
+
 -- Links the first `count` requests of a queue with its answers, in their order; or else leaves them in doubt.
 local function settle(link, queue, count, is_certain)
   local answers = queue.answers
   for index = 1, math.max(count, #answers) do
     if index <= count then
-      link.back.responses[queue[index].frame] = is_certain and answers[index] or IN_DOUBT
+      set_response(queue[index], is_certain and answers[index] or IN_DOUBT)
     end
     if answers[index] then
       link.requests[answers[index]] = is_certain and queue[index].frame or nil
@@ -113,7 +134,7 @@ end
 
 local function note_answer(link, kind, frame, time, heartbeat)
   local queue, responses = link.back.queues[ANSWERED_TYPE[kind]], link.back.responses
-  link.from.unanswered = 0
+  link.from.unanswered, link.back.unanswered = 0, 0
   if not queue then
     return
   end
@@ -121,7 +142,7 @@ local function note_answer(link, kind, frame, time, heartbeat)
   local first, last = candidates(queue, link, kind, time, heartbeat)
   if first > last then
     if last > 0 then
-      responses[queue[last].frame] = responses[queue[last].frame] or IN_DOUBT
+      set_response(queue[last], responses[queue[last].frame] or IN_DOUBT)
     end
     return
   elseif first > 1 then
@@ -141,8 +162,45 @@ local function note_answer(link, kind, frame, time, heartbeat)
   end
 end
 
-local function note_request(link, kind, frame, time, heartbeat)
-  local queue, to = link.queues[kind] or { answers = {} }, link.to
+-- The request that this one is a copy of, or nil. A node sends one Syn to several others: of these, it is the one with the
+-- same destination, or else the last.
+local function original_of(request, bytes)
+  local recent, count, found = noted.recent, noted.count, nil
+  for back = 0, min(count, MOST_BETWEEN) - 1 do
+    local place = (count - back) % MOST_BETWEEN
+    local other = recent[place]
+    if request.time - other.time > COPIED_WITHIN then
+      break
+    elseif noted.bytes[place] == bytes then
+      if other.link.from == request.link.from then
+        break
+      elseif other.link.to == request.link.to then
+        return other
+      end
+      found = found or other
+    end
+  end
+  if not found and request.heartbeat then
+    count = count + 1
+    noted.count, recent[count % MOST_BETWEEN], noted.bytes[count % MOST_BETWEEN] = count, request, bytes
+  end
+  return found
+end
+
+-- Counts a request to `asked`, which is a speaker or a link. Gives the frame since which it is silent, or nil. One request
+-- may have been lost, and a new generation is not to blame for the requests to an old one.
+local function count_unanswered(asked, request)
+  local count, first = asked.unanswered, asked.first_unanswered
+  if count == 0 or first.generation ~= request.generation then
+    asked.unanswered, asked.first_unanswered = 1, request
+    return nil
+  end
+  asked.unanswered = count + 1
+  return count > 1 and request.time - first.time > PATIENCE and first.frame or nil
+end
+
+local function note_request(link, kind, frame, time, heartbeat, bytes)
+  local queue = link.queues[kind] or { answers = {} }
   link.queues[kind] = queue
   if queue.is_answered then
     drop(queue, #queue.answers)
@@ -150,31 +208,63 @@ local function note_request(link, kind, frame, time, heartbeat)
     drop(queue, 1)
   end
   drop_answered(queue, time)
-  queue[#queue + 1] = { frame = frame, time = time, heartbeat = heartbeat }
-  if to.unanswered == 0 then
-    to.asked_in, to.asked_at = frame, time
-  elseif to.unanswered > 1 and time - to.asked_at > PATIENCE then -- one request may have been lost
-    link.silent_since[frame] = to.asked_in
+  local request = { frame = frame, time = time, heartbeat = heartbeat, link = link, generation = link.to.generation }
+  queue[#queue + 1] = request
+  local original = original_of(request, bytes)
+  if original then
+    request.original, noted.originals[frame] = original, original.frame
+    return
   end
-  to.unanswered = to.unanswered + 1
+  local to_anybody, to_sender = count_unanswered(link.to, request), count_unanswered(link, request)
+  if to_anybody or to_sender then
+    noted.silent_since[frame] = to_anybody or to_sender
+  end
 end
 
 -- Notes a message in the first pass. `own` and `repeated`: the heartbeats that it states of its sender and its receiver.
-local function note_exchange(link, kind, frame, time, own, repeated)
+function note_exchange(link, kind, frame, time, own, repeated, bytes)
   link.times[frame], last_time = time, time
   if ANSWERED_TYPE[kind] then
     note_answer(link, kind, frame, time, repeated)
   end
   if IS_REQUEST[kind] then
-    note_request(link, kind, frame, time, own)
+    note_request(link, kind, frame, time, own, bytes)
   end
 end
 
--- The code of the finding about a request, if any. A live capture draws a request before its answer has come, and does not
--- draw it again. So "no response" waits until the capture has moved on, and until then only earlier requests can tell.
-local function verdict(link, frame)
-  if link.responses[frame] or not link.times[frame] then
-    return nil
+-- What has become of a request: "in time" or "late", with the seconds; "copy"; "unanswered"; or "unknown". An answer may
+-- still come, unless the capture has moved on, or its destination is silent and the first pass is over (`is_visited`).
+function outcome(link, frame, is_visited)
+  local response, time = link.responses[frame], link.times[frame]
+  if response and response ~= IN_DOUBT then
+    local seconds = link.back.times[response] - time
+    return seconds > PATIENCE and "late" or "in time", seconds
+  elseif noted.originals[frame] then
+    return "copy"
+  elseif response or not time or noted.answered[frame] then
+    return "unknown"
   end
-  return math.abs(last_time - link.times[frame]) > PATIENCE and "no-response" or link.silent_since[frame] and "destination-silent"
+  return (math.abs(last_time - time) > PATIENCE or is_visited and noted.silent_since[frame]) and "unanswered" or "unknown"
+end
+
+-- The code of the finding about a request, if any, and the seconds of a late answer. The first pass knows only whether the
+-- destination was silent. That stays true, so later passes replace it only with more.
+function verdict(link, frame, is_visited)
+  local result, seconds = outcome(link, frame, is_visited)
+  local is_silent = noted.silent_since[frame]
+  if result == "late" then
+    return "late-response", seconds
+  elseif result == "unanswered" then
+    local first_name = link.to.names[1]
+    return not is_silent and first_name and first_name.frame > frame and "not-yet-seen" or "no-response"
+  end
+  return is_silent and "destination-silent"
+end
+
+-- The seconds after which an answer came, if that is late.
+function lateness(link, frame)
+  local request = link.requests[frame]
+  local seconds = request and link.times[frame] - link.back.times[request]
+  return seconds and seconds > PATIENCE and seconds
+end
 end

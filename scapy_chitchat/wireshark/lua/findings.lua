@@ -7,8 +7,24 @@
 
 local MOST_REMARKS = 1000 -- of one message: each takes several items of the tree
 
--- Puts a finding on an item of the tree, and its flag into Info. The detail stands below: Wireshark groups by text.
-local function report(message, code, item, detail, flag)
+-- Adds the flag of a finding to Info, once. With a `node`, it reads "[Late response: node-0, 2.5 s]"; `more` is its last part.
+local function add_flag(message, flag, node, more)
+  if node then
+    local named = (message[flag] or 0) + 1 -- so many nodes have had this flag
+    message[flag] = named
+    flag = named <= @MOST_NAMED@ and format("%s: %s%s] ", sub(flag, 1, -3), printable(node), more and ", " .. more or "") or ""
+  end
+  if not find(message.flags, flag, 1, true) then
+    message.flags = message.flags .. flag
+  end
+end
+
+-- Puts a finding on an item of the tree, and its flag into Info. `node`: the node that it is about, if it is not about the
+-- message itself. The detail stands below: Wireshark groups by text.
+local function report(message, code, item, detail, node, more)
+  if message.pinfo.in_error_pkt then
+    return -- an ICMP error only quotes the start of a message
+  end
   local on, known = item or message.root, EXPERTS[code]
   on:add_proto_expert_info(known.expert)
   set_hidden(add(on, F.finding, code), true)
@@ -17,13 +33,13 @@ local function report(message, code, item, detail, flag)
     set_hidden(add(on, F.malformed, code), true)
   end
   set_generated(add(on, F.finding_meaning, known.meaning), true)
+  if node then
+    set_generated(add(on, F.finding_node, printable(node)), true)
+  end
   if detail then
     set_generated(add(on, F.finding_detail, detail), true)
   end
-  flag = flag or known.flag
-  if not find(message.flags, flag, 1, true) then
-    message.flags = message.flags .. flag
-  end
+  add_flag(message, known.flag, node, more)
 end
 
 -- What makes a node refuse the message. Only the first thing is reported: a node stops there.
@@ -36,18 +52,19 @@ local function refuse(message, code, item, detail)
 end
 
 -- Something to know of a message that a node takes. It is held back until the message has been read to its end. The detail
--- is a format and what goes into it.
+-- is a format and what goes into it. The caller may set `node` and `more` (see report) in the table that this gives.
 local function remark(message, code, item, detail, ...)
-  local remarks = message.remarks or {}
+  local remarks, held = message.remarks or {}, { code = code, item = item }
   message.remarks = remarks
   if #remarks < MOST_REMARKS then
-    remarks[#remarks + 1] = { code = code, item = item, detail = format(detail, ...) }
+    remarks[#remarks + 1], held.detail = held, format(detail, ...)
   end
+  return held
 end
 
 local function report_remarks(message)
   for _, held in ipairs(message.remarks) do
-    report(message, held.code, held.item, held.detail)
+    report(message, held.code, held.item, held.detail, held.node, held.more)
   end
 end
 

@@ -7,7 +7,8 @@
 -- (in items of the tree), a noun for counting, and `opens` if the items behind it belong to its section.
 --
 -- What was read of a list is in message.lists under its name, and in reader.list: `total`, the count of each kind, `stop`
--- (its end in the message), `is_complete`, and what the checks of its items note.
+-- (its end in the message), `is_complete`, and what the checks of its items note. A check may leave a function `words` for
+-- the list's line.
 
 -- By the name of a list of one kind: a function that may know the items without reading them. It gives the offset behind them.
 local SHORTCUTS = {}
@@ -72,9 +73,23 @@ local function close_section(reader, at, list, section)
   reader.flag, reader.section = nil, nil
 end
 
+-- A message may take PREFS.tree_items items of the tree. All count, shown or not, so that each pass has the same finding.
+-- A filter asks for few of them, and so may go further. Gives the new room, and whether nothing more is to be shown.
+local function run_out_of_room(message, branch)
+  local is_first = not message.is_crowded
+  if is_first then
+    message.is_crowded, message.remarks = true, message.remarks or {} -- a message with remarks is never skipped
+    report(message, "tree-limit", branch, format("more than %d items", PREFS.tree_items))
+  end
+  if is_first and not message.visible then
+    return PREFS.tree_items * (@FILTERS_SEE@ - 1), false
+  end
+  return -1, true
+end
+
 local function read_each_item(reader, at, branch, list, count, show)
   local message, bytes, stop, read = reader.message, reader.bytes, reader.stop, reader.list
-  local tree, section = branch, nil
+  local tree, section, is_full = branch, nil, false
   while at and (count and read.total < count or not count and at < stop) do
     local start, kind, item = at, list.only or list.by_tag[byte(bytes, at + 1)], nil
     if section and kind and kind.opens then
@@ -86,18 +101,17 @@ local function read_each_item(reader, at, branch, list, count, show)
       at = refuse_tag(reader, at, tree, list)
     end
     if at then
-      read.total, read[kind] = read.total + 1, (read[kind] or 0) + 1
-    end
-    if at and tree then
-      if kind.opens then
+      read.total, read[kind], message.room = read.total + 1, (read[kind] or 0) + 1, message.room - kind.size
+      if tree and kind.opens then
         tree, section = item or tree, { branch = item, start = start }
       elseif section then
         section[kind] = (section[kind] or 0) + 1
       end
-      message.room = message.room - kind.size
-      if message.room < 0 then
-        tree, show, section = nil, NOTHING, section and close_section(reader, at, list, section)
-        branch:append_text(" [too many items for a tree, the rest is only checked]")
+      if message.room < 0 and not is_full then
+        message.room, is_full = run_out_of_room(message, branch)
+        if is_full then
+          tree, show, section = nil, NOTHING, section and close_section(reader, at, list, section)
+        end
       end
     end
   end
@@ -114,7 +128,7 @@ local function read_list(reader, start, tree, list, count, show, read)
   local branch = show and open_branch(reader, start, tree, list.key, show)
   local at = not show and SHORTCUTS[list.name] and SHORTCUTS[list.name](reader, start, count)
   if at then
-    read[list.only] = read.total
+    read[list.only], reader.message.room = read.total, reader.message.room - read.total * list.only.size
   else
     at = read_each_item(reader, start, show and (branch or tree), list, count, show or NOTHING)
   end
@@ -122,7 +136,7 @@ local function read_list(reader, start, tree, list, count, show, read)
   if branch then
     set_len(branch, (at or reader.stop) - start)
     if reader.message.visible and #list.counted > 0 then
-      branch:append_text(" (" .. count_words(list, read) .. ")")
+      branch:append_text(" (" .. (read.words and read:words() or count_words(list, read)) .. ")")
     end
   end
   return at

@@ -2,10 +2,6 @@
 --
 -- A whole message: its header, its body, and what follows them.
 
--- Wireshark gives up on a frame with more than 1,000,000 items (its preference gui.max_tree_items), and a hundred thousand can
--- take half a second (tools/wireshark_mutations.py). A message of real nodes has fewer.
-local MOST_TREE_ITEMS = 100000
-
 local NEED_LISTS = {} -- the fields that are computed from lists: see computed.lua
 local MESSAGE_FIELDS = @MESSAGE_FIELDS@
 local reported_len = Tvb.reported_len
@@ -48,7 +44,7 @@ local function read_message(bytes, tvb, pinfo, tree)
   message.bytes, message.pinfo, message.frame, message.visited = bytes, pinfo, pinfo.number, pinfo.visited
   message.parent, message.root = tree, is_asked and add(tree, PROTOCOL, range(tvb, 0, size)) or tree
   message.visible, message.is_asked, message.is_captured_short = visible, is_asked, reported_len(tvb) > size
-  message.room, message.refusals, message.flags = MOST_TREE_ITEMS, 0, ""
+  message.room, message.refusals, message.flags = PREFS.tree_items, 0, ""
   if message.is_asked and wanted(message, NEED_LISTS) then
     message.needs_lists = true
   else

@@ -28,7 +28,7 @@ end
 -- Keeps a digest that was read entry by entry and has no findings.
 local function keep_digest(message, digest)
   local entries = digest.entries
-  if entries and not entries.version and not entries.has_more and not digest.seen then
+  if entries and not entries.version and not entries.has_more and not digest.seen and not message.is_crowded then
     entries.version = message.values.version
     RECENT_DIGESTS[(digest.bytes == message.bytes and #entries or #digest.bytes) % MOST_DIGESTS] = entries
   end

@@ -196,17 +196,17 @@ local function add_times(row)
   end
 end
 
+local COLUMN_OF = { ["in time"] = "Answered", late = "Late", unanswered = "Unanswered", unknown = "Unknown" }
+
 -- Counts what has become of a row's requests by now.
 local function count_outcomes(row, refusals)
   local link = row.link
-  row.times, row.Sent, row.Answered, row.Refused, row.Unanswered, row.Unknown = {}, #row.frames, 0, 0, 0, 0
+  row.times, row.Sent, row.Answered, row.Late, row.Refused, row.Unanswered, row.Unknown = {}, #row.frames, 0, 0, 0, 0, 0
   for _, frame in ipairs(row.frames) do
-    local response, outcome = link.responses[frame], verdict(link, frame) and "Unanswered" or "Unknown"
-    if response and response ~= IN_DOUBT then
-      outcome = refusals[response] and "Refused" or "Answered"
-      row.times[#row.times + 1] = math.floor((link.back.times[response] - link.times[frame]) * 1e9 + 0.5) / 1e6
-    end
-    row[outcome] = row[outcome] + 1
+    local result, seconds = outcome(link, frame, true)
+    local column = seconds and refusals[link.responses[frame]] and "Refused" or COLUMN_OF[result]
+    row[column] = row[column] + 1
+    row.times[#row.times + 1] = seconds and math.floor(seconds * 1e9 + 0.5) / 1e6
   end
 end
 
@@ -215,17 +215,17 @@ function answers.start(node)
   return {
     finish = function(message)
       local kind = value(message, "type")
-      refusals[message.frame] = kind == @BAD_CLUSTER@ or nil
-      if IS_REQUEST[kind] and message.link.times[message.frame] then
+      refusals[message.frame] = kind == BAD_CLUSTER or nil
+      if IS_REQUEST[kind] and message.link.times[message.frame] and not noted.originals[message.frame] then
         local new = { type = NAMES.type[kind], speakers = message.speakers, link = message.link, frames = {} }
         table.insert(row_of(rows, kind .. message.pair, new).frames, message.frame)
       end
     end,
     text = function()
-      local chosen, timed, missed = with_names(rows, node), {}, {} -- missed: unanswered requests by destination
+      local chosen, timed, missed = with_names(rows, node), {}, {} -- missed: late and unanswered requests by destination
       for _, row in pairs(chosen) do
         count_outcomes(row, refusals)
-        missed[row.to] = (missed[row.to] or 0) + row.Unanswered
+        missed[row.to] = (missed[row.to] or 0) + row.Unanswered + row.Late
       end
       for key, row in pairs(chosen) do
         add_times(row)
@@ -237,8 +237,8 @@ function answers.start(node)
         end)
       end
       return text(
-        "Requests (Refused: answered with BadCluster; Unknown: in doubt, or too recent)",
-        { "Sent", "Answered", "Refused", "Unanswered", "Unknown" },
+        "Requests (Late: over 1 s; Refused: BadCluster; Unknown: in doubt or too recent)",
+        { "Sent", "Answered", "Late", "Refused", "Unanswered", "Unknown" },
         tables.sorted(chosen, "-missed", "to", "type", "-Unanswered", "from")
       ) .. text("Response times (ms)", { "Median", "90%", "99%", "Max" }, tables.sorted(timed, "to", "type", "from"))
     end,
@@ -420,49 +420,67 @@ end
 
 ---------------------------------------------------------------------------------------------------------------------------
 
-local findings = statistic("findings", "Findings by receiver", { "type", "finding" })
+local findings = statistic("findings", "Findings by node", { "type", "finding", "finding.node" })
 findings.show = "Findings"
 
 local RANKS = { Error = 1, Warning = 2, Note = 3 }
-local VERDICTS = { ["no-response"] = true, ["destination-silent"] = true } -- later frames change them
+local VERDICTS = { -- later frames change them, and the names of their nodes
+  ["no-response"] = true, ["destination-silent"] = true, ["late-response"] = true, ["not-yet-seen"] = true, ["bad-cluster"] = true,
+}
 
 function findings.start()
-  local found, requests = {}, {} -- the frames with a finding, by code and receiver; those of requests, by link
-  local function note(rows, code, speaker, frame)
-    local new = { code = code, rank = RANKS[EXPERTS[code].severity], speakers = { to = speaker }, Count = 0 }
-    local row = row_of(rows, key_of(code, speaker.address), new)
+  local found, exchanged = {}, {} -- the frames with a finding, by code and node; the type of each frame, by link
+  -- `about`: the name of a node, or else speakers: `to` for a finding about that end, and `from` too for one about a message.
+  local function note(rows, code, about, frame)
+    local node = type(about) == "string" and about or nil
+    local new = { code = code, rank = RANKS[EXPERTS[code].severity], to = node, speakers = node and {} or about, Count = 0 }
+    local row = row_of(rows, key_of(code, node or about.to.address, not node and about.from and about.from.address or ""), new)
     row.Count, row.last = row.Count + (row.last == frame and 0 or 1), frame
+  end
+  local function note_verdicts(rows, link, frame, kind)
+    local code = kind == BAD_CLUSTER and "bad-cluster" or IS_REQUEST[kind] and verdict(link, frame, true)
+    if code then
+      note(rows, code, { to = link.to }, frame)
+    end
+    if lateness(link, frame) then
+      note(rows, "late-response", { to = link.from }, frame)
+    end
   end
   return {
     on = {
       finding = function(message)
-        if not VERDICTS[value(message, "finding")] then
-          note(found, value(message, "finding"), message.link.to, message.frame)
-        end
+        message[#message + 1] = { code = value(message, "finding") }
+      end,
+      ["finding.node"] = function(message)
+        message[#message].node = value(message, "finding.node")
       end,
     },
     finish = function(message)
-      if IS_REQUEST[value(message, "type")] then
-        table.insert(row_of(requests, message.link, {}), message.frame)
+      for _, each in ipairs(message) do
+        if not VERDICTS[each.code] then
+          note(found, each.code, each.node or message.speakers, message.frame)
+        end
       end
+      row_of(exchanged, message.link, {})[message.frame] = message.link.times[message.frame] and value(message, "type")
     end,
     text = function()
       local rows = {}
       for key, row in pairs(found) do
         rows[key] = row
       end
-      for link, frames in pairs(requests) do
-        for _, frame in ipairs(frames) do
-          local code = verdict(link, frame)
-          if code then
-            note(rows, code, link.to, frame)
-          end
+      for link, kinds in pairs(exchanged) do
+        for frame, kind in pairs(kinds) do
+          note_verdicts(rows, link, frame, kind)
         end
       end
-      local sorted = tables.sorted(with_names(rows), "rank", "code", "-Count", "to")
-      return tree_text("Messages with findings", "Finding / Destination", { "Count" }, sorted, function(row)
-        local known = EXPERTS[row.code]
-        return format("%s (%s): %s", known.severity, row.code, known.meaning), row.to
+      with_names(rows)
+      for _, row in pairs(rows) do
+        row.node = row.from and format("from %s to %s", row.from, row.to) or row.to
+      end
+      local sorted = tables.sorted(rows, "rank", "code", "-Count", "node")
+      return tree_text("Messages with findings", "Finding / Node", { "Count" }, sorted, function(row)
+        local expert = EXPERTS[row.code]
+        return format("%s (%s): %s", expert.severity, row.code, expert.meaning), row.node
       end)
     end,
   }

@@ -7,25 +7,27 @@ local summary
 do
   local LONGEST_VALUE = @LONGEST_VALUE@
 
-  -- "leader=node-1, lease [deleted] of node-0, readiness=READY of node-2"
+  -- "leader=node-1, lease=9 of node-0, readiness=READY of node-2"
   local function changes_words(changes)
     local words = {}
     for index, change in ipairs(changes) do
       local value = #change.value > LONGEST_VALUE and "..." or printable(change.value)
       local is_last = not changes[index + 1] or changes[index + 1].section ~= change.section
-      words[index] = printable(change.key) .. (change.is_deleted and " [deleted]" or "=" .. value)
-        .. (is_last and " of " .. printable(change.section) or "")
+      words[index] = printable(change.key) .. "=" .. value .. (is_last and " of " .. printable(change.section) or "")
     end
     return concat(words, ", ")
   end
 
-  -- The changes if they are few, else "5 keys of node-0 (readiness, ...)" or "57 keys of 10 nodes (readiness, ...)".
+  -- The changes if they are few, else "readiness=READY of node-0, 4 more keys" or "57 keys of 10 nodes (leader, ...)".
+  -- Deleted keys are only counted: the flag of Info names them.
   local function delta_words(delta)
     local sections, changes = delta.sections, delta.changes
     if not sections or #sections == 0 then
       return delta.is_complete and ", no changes" or ""
-    elseif delta.is_complete and delta.keys > 0 and delta.keys == #changes then
-      return ", " .. changes_words(changes)
+    end
+    local shown = delta.keys <= MOST_CHANGES and changes or delta.telling
+    if delta.is_complete and shown[1] then
+      return ", " .. changes_words(shown) .. (delta.keys > #shown and ", " .. plural(delta.keys - #shown, "more key") or "")
     end
     local whose = #sections == 1 and printable(sections[1]) or plural(#sections, "node")
     local keys = changes[1] and " (" .. printable(changes[1].key) .. (delta.keys > 1 and ", ...)" or ")") or ""
@@ -40,7 +42,7 @@ do
       line = line .. ", cluster " .. printable(values.cluster_id)
     end
     if digest and (digest.is_complete or (digest.total or 0) > 0) then
-      line = line .. (digest.is_complete and ", " or ", at least ") .. plural(digest.total, "node")
+      line = line .. (digest.is_complete and ", " or ", at least ") .. digest_words(digest)
     end
     return delta and line .. delta_words(delta) or line
   end

@@ -10,7 +10,7 @@ from scapy_chitchat.wireshark.tables import Layer, ShownField, Tables
 FORMS = {
     "string": "base.NONE", "bytes": "base.NONE", "absolute_time": "base.UTC", "none": "", "ipv4": "", "ipv6": "",
     "relative_time": "", "response": "base.NONE, frametype.RESPONSE, nil",
-    "request": "base.NONE, frametype.REQUEST, nil",
+    "request": "base.NONE, frametype.REQUEST, nil", "framenum": "base.NONE, frametype.NONE, nil",
 }  # fmt: skip
 """By the type of a field that is no number: the arguments of its function between label and meaning."""
 _BYTES = 'base.DEC + base.UNIT_STRING, { " byte", " bytes" }, nil'
@@ -55,7 +55,7 @@ def _header_is_known(tables: Tables) -> str:
     at, conditions = 0, []
     for row in tables.rows(tables.root):
         if "expected" in row:
-            conditions.append(f"little_endian(bytes, {at}, {row['size']}) == {row['expected']}")
+            conditions.append(f"little_endian(bytes, {at}, {row['size']}) == 0x{row['expected']:X}")
         elif "names" in row:
             conditions.append(f"NAMES.{row['names']}[byte(bytes, {at + 1})]")
         at += row.get("size", 0)

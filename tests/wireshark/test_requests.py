@@ -1,0 +1,193 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""What becomes of requests when a node freezes or dies, a link breaks, or a host translates addresses."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+from scapy.layers.inet import ICMP, IP, UDP
+from scapy.packet import Raw
+from scapy.utils import wrpcap
+
+from scapy_chitchat import encode
+from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
+from tests.support.tsharks import both_dissectors, every_tshark, write_capture
+from tests.wireshark.test_dissector_behaviour import column, info_of
+from tests.wireshark.test_statistics import statistic, tables
+
+IPS = {"alice": "10.0.0.1", "bob": "10.0.0.2", "carol": "10.0.0.3"}
+PASSES = ((), ("-2",))
+
+
+class Story:
+    """The frames of three nodes."""
+
+    def __init__(self, known=IPS):
+        self.heartbeats, self.generations, self.frames = dict.fromkeys(known, 10), dict.fromkeys(IPS, 1), []
+
+    def digest(self, **heartbeats):
+        beats = sorted((self.heartbeats | heartbeats).items())
+        return [NodeDigest(name, self.generations[name], f"{IPS[name]}:7280", beat, 0, 0) for name, beat in beats]
+
+    def send(self, time, source, target, message, source_port=7280, port=7280):
+        ip = IP(src=IPS.get(source, source), dst=IPS.get(target, target))
+        self.frames.append(ip / UDP(sport=source_port, dport=port) / Raw(encode(message)))
+        self.frames[-1].time = 1_700_000_000 + time
+
+    def syn(self, time, source, *targets):
+        self.heartbeats[source] = self.heartbeats.get(source, 0) + 1
+        syn = Syn(cluster_id="c", digest=self.digest())
+        for target in targets:
+            self.send(time, source, target, syn)
+        return syn
+
+    def answer(self, time, source, target, port=7280, **heartbeats):
+        self.heartbeats[source] = self.heartbeats.get(source, 0) + 1
+        self.send(time, source, target, SynAck(digest=self.digest(**heartbeats)), port=port)
+        self.send(time + 0.001, target, source, Ack(), source_port=port)
+
+    def exchange(self, time, source, target):
+        self.syn(time, source, target)
+        self.answer(time + 0.001, target, source)
+
+    def written(self, folder: Path) -> Path:
+        wrpcap(str(path := folder / "story.pcap"), sorted(self.frames, key=lambda frame: frame.time))
+        return path
+
+
+def flags(tshark, capture, *options):
+    """The flags at the start of Info, by frame."""
+    infos = column(tshark, capture, info_of(tshark), options=options)
+    return {frame: found[0] for frame, (info,) in enumerate(infos, 1) if (found := re.match(r"\[.*\]", info))}
+
+
+def frozen(folder: Path) -> Path:
+    story, waiting = Story(), []
+    story.exchange(0, "alice", "carol")
+    for second in range(1, 6):
+        story.syn(second, "alice", "carol")
+        waiting.append(story.heartbeats["alice"])
+    for place, heartbeat in enumerate(waiting):
+        story.answer(5.5 + place / 100, "carol", "alice", alice=heartbeat)
+    story.exchange(6, "alice", "carol")
+    return story.written(folder)
+
+
+@both_dissectors
+def test_a_frozen_node_is_marked_in_each_pass(tshark, tmp_path):
+    one, two = (flags(tshark, frozen(tmp_path), *passes) for passes in PASSES)
+    late = [f"[Late response: carol, {seconds} s]" for seconds in (4.5, 3.5, 2.5, 1.5)]
+    assert [*one.values()] == ["[Destination silent: carol]"] * 3 + late
+    assert [*two.values()] == [*late, "[Destination silent: carol]", *late]
+    assert one.keys() < two.keys()
+
+
+@every_tshark
+def test_tables_count_late_answers_under_the_slow_node(tshark, tmp_path):
+    rows = statistic(tshark, frozen(tmp_path), "findings")
+    assert [(row["Node"], row["Count"]) for row in rows] == [("carol", "1"), ("carol", "8")]
+    requests, _ = tables(tshark.run(frozen(tmp_path), "-q", "-z", "chitchat,answers"))
+    assert [requests[0][name] for name in ("Request", "Answered", "Late")] == ["Syn to carol", "3", "4"]
+
+
+@both_dissectors
+def test_a_broken_link_is_marked_in_the_first_pass_and_has_one_finding_later(tshark, tmp_path):
+    story = Story()
+    for second in range(5):
+        story.exchange(second, "alice", "carol")
+        story.syn(second + 0.5, "bob", "carol")
+    one, two = (flags(tshark, story.written(tmp_path), *passes) for passes in PASSES)
+    assert one == dict.fromkeys((12, 16, 20), "[Destination silent: carol]")
+    assert two == dict.fromkeys((4, 8, 12, 16, 20), "[No response: carol]")
+
+
+@both_dissectors
+def test_a_new_generation_is_not_blamed_for_the_silence_of_the_old_one(tshark, tmp_path):
+    story = Story()
+    for second in range(3):
+        story.syn(second, "bob", "carol")
+    story.generations["carol"] = 2
+    story.exchange(4, "carol", "alice")
+    story.exchange(5, "bob", "carol")
+    marks = flags(tshark, story.written(tmp_path), "-2")
+    assert [*marks.values()] == ["[No response: carol]"] * 3 + ["[Restart: carol]"]
+
+
+@both_dissectors
+def test_a_seed_that_starts_later_gets_a_note_and_one_that_never_does_a_warning(tshark, tmp_path):
+    story = Story(known=["alice"])
+    story.syn(0, "alice", "bob", "carol")
+    story.exchange(2, "alice", "bob")
+    capture = story.written(tmp_path)
+    assert flags(tshark, capture, "-2") == {1: "[Not yet seen: bob]", 2: "[No response: 10.0.0.3:7280]"}
+    assert column(tshark, capture, "chitchat.finding.severity", options=["-2"])[:2] == [("Note",), ("Warning",)]
+
+
+@both_dissectors
+@pytest.mark.parametrize("answered_port", [7280, 40000])
+def test_of_a_request_and_its_translated_copy_only_an_unanswered_original_is_marked(tshark, tmp_path, answered_port):
+    story = Story()
+    for second in range(4):
+        syn = story.syn(second, "alice", "bob", "carol")
+        for target in ("bob", "carol"):
+            story.send(second + 0.0001, "alice", target, syn, source_port=40000)
+        story.answer(second + 0.001, "bob", "alice", port=answered_port)
+    capture = story.written(tmp_path)
+    one, two = (flags(tshark, capture, *passes) for passes in PASSES)
+    copies = {first + place + 2: f"[Copy of {first + place}]" for first in (1, 7, 13, 19) for place in (0, 1)}
+    assert one == copies | dict.fromkeys((14, 20), "[Destination silent: carol]")
+    assert two == copies | dict.fromkeys((2, 8, 14, 20), "[No response: carol]")
+    assert column(tshark, capture, "chitchat.copy_of")[:4] == [("",), ("",), ("1",), ("2",)]
+
+
+@both_dissectors
+def test_an_icmp_error_has_no_finding_about_what_it_quotes(tshark, tmp_path):
+    story = Story()
+    story.syn(0, "alice", "carol")
+    error = IP(src=IPS["carol"], dst=IPS["alice"]) / ICMP(type=3, code=3) / Raw(bytes(story.frames[0])[:90])
+    error.time = story.frames[0].time + 0.001
+    story.frames.append(error)
+    assert column(tshark, story.written(tmp_path), "chitchat.type", "chitchat.finding") == [("0", "")] * 2
+
+
+@every_tshark
+def test_a_restart_is_listed_under_the_node_that_restarted(tshark, tmp_path):
+    story = Story()
+    story.exchange(0, "alice", "bob")
+    story.generations["carol"] = 2
+    story.exchange(1, "alice", "bob")
+    assert [row["Node"] for row in statistic(tshark, story.written(tmp_path), "findings")] == ["carol"]
+
+
+@both_dissectors
+def test_the_digest_says_which_generation_is_old(tshark, tmp_path):
+    digest = [NodeDigest("a", generation, "10.0.0.1:7280", generation, 0, 0) for generation in (1, 2)]
+    shown = tshark.run(write_capture(tmp_path / "old.pcap", [encode(Syn(digest=digest))]), "-V")
+    assert "Digest (1 node + 1 old)" in shown
+    assert re.findall(r"heartbeat (\d), max version 0(.*)", shown) == [("1", " [old generation]"), ("2", "")]
+
+
+def keys(count: int) -> bytes:
+    changes = (KeyValueOp(f"k{version}", "", version, "Set") for version in range(1, count + 1))
+    return encode(Ack(delta=(NodeOp("a", 1, "10.0.0.1:7280", 0, 0), *changes)))
+
+
+@both_dissectors
+def test_a_limit_of_the_tree_is_reported_in_each_pass_and_filters_go_further(tshark, tmp_path):
+    capture = write_capture(tmp_path / "keys.pcap", [keys(50), keys(200), keys(400)])
+    low = ("-o", "chitchat.tree_items:1000")
+    for passes in PASSES:
+        assert flags(tshark, capture, *low, *passes) == {2: "[Not all shown]", 3: "[Not all shown]"}
+        assert tshark.run(capture, *low, *passes, "-Y", "chitchat.tree_limit").count("[Not all shown]") == 2
+    assert tshark.run(capture, *low, "-Y", 'chitchat.key_value_op.key == "k200"').count("\n") == 2
+    assert "Key: k200" not in tshark.run(capture, *low, "-V")
+    assert not flags(tshark, capture)
+
+
+@pytest.mark.long
+@both_dissectors
+def test_as_many_keys_as_a_real_node_sends_are_all_shown(tshark, tmp_path):
+    capture = write_capture(tmp_path / "keys.pcap", [keys(21_831)])
+    assert column(tshark, capture, "chitchat.key_value_op.key")[0][0].endswith(",k21831")
