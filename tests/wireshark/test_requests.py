@@ -116,6 +116,17 @@ def test_a_new_generation_is_not_blamed_for_the_silence_of_the_old_one(tshark, t
 
 
 @both_dissectors
+def test_requests_to_the_address_that_a_node_has_left_say_so(tshark, tmp_path):
+    story = Story()
+    syn = story.syn(0, "alice", "carol")
+    moved = NodeDigest("carol", 2, "10.0.0.9:7280", 1, 0, 0)
+    story.send(2, "alice", "carol", Syn(cluster_id="c", digest=[*syn.digest, moved]))
+    story.exchange(4, "alice", "bob")
+    marks = flags(tshark, story.written(tmp_path), "-2")
+    assert marks == {1: "[No response: carol]", 2: "[Restart: carol] [No response: carol, old generation]"}
+
+
+@both_dissectors
 def test_a_seed_that_starts_later_gets_a_note_and_one_that_never_does_a_warning(tshark, tmp_path):
     story = Story(known=["alice"])
     story.syn(0, "alice", "bob", "carol")

@@ -117,6 +117,9 @@ static void check_node_digest(reader_t *reader, unsigned start, const node_diges
     const bool is_in_order = before == 0 || compare_identities(&checks->last, &identity) < 0;
     if (before > 0 && is_same_text(checks->last.node_id, identity.node_id)
         && identity.generation_id > checks->last.generation_id) {
+        const digest_t digest = digest_of(message); /* empty after the first pass */
+        if (digest.count > before)
+            note_successor(digest.entries[before - 1].generation, digest.entries[before].generation, message->pinfo->num);
         checks->old++;
         if (message->is_visible)
             proto_item_append_text(checks->last_item, " [old generation]");

@@ -113,14 +113,20 @@ static void show_exchange(const message_t *message, const exchange_t *exchange, 
         proto_item_append_text(tree, ", response in %u", response->frame);
 }
 
-/* Reports that a node has not answered as it should. `seconds`: those of a late answer, or 0. */
-static void report_answer(message_t *message, const exchange_t *exchange, code_t code, text_t node, double seconds)
+/* Reports that the node at one end, called `name` if that is known, has not answered as it should. `seconds`: those of a
+ * late answer, or 0. */
+static void report_answer(
+    message_t *message, const exchange_t *exchange, code_t code, bool is_sender, const text_t *name, double seconds)
 {
-    wmem_allocator_t *pool = message->pinfo->pool;
+    const packet_info *pinfo = message->pinfo;
+    wmem_allocator_t *pool = pinfo->pool;
+    const text_t node = end_text(message, name, is_sender ? &pinfo->src : &pinfo->dst, is_sender ? pinfo->srcport : pinfo->destport);
+    const uint32_t old_since = (is_sender ? exchange->from : exchange->to)->old_since;
+    const char *has_left = old_since && old_since <= exchange->frame ? "old generation" : NULL;
     const char *late = seconds > 0 ? wmem_strdup_printf(pool, "%.1f s", seconds) : NULL;
     const char *since = exchange->silent_since ? wmem_strdup_printf(pool, "since frame %u", exchange->silent_since) : NULL;
     const char *detail = late ? wmem_strdup_printf(pool, "after %s", late) : since;
-    report_about(message, code, message->exchange, detail, printable(message, node), late);
+    report_about(message, code, message->exchange, detail, printable(message, node), late ? late : has_left);
 }
 
 /* `from` and `to`: the names of the two ends, or NULL. */
@@ -135,13 +141,12 @@ static void report_events(message_t *message, const exchange_t *exchange, const 
     }
     const double late = lateness(exchange->request, exchange);
     if (late > 0)
-        report_answer(message, exchange, CODE_LATE_RESPONSE, end_text(message, from, &pinfo->src, pinfo->srcport), late);
+        report_answer(message, exchange, CODE_LATE_RESPONSE, true, from, late);
     code_t code = exchange->is_request ? verdict(exchange, PINFO_FD_VISITED(pinfo)) : NO_TROUBLE;
     if (message->values.type == BAD_CLUSTER)
         code = CODE_BAD_CLUSTER;
     if (code != NO_TROUBLE)
-        report_answer(message, exchange, code, end_text(message, to, &pinfo->dst, pinfo->destport),
-                      lateness(exchange, exchange->response));
+        report_answer(message, exchange, code, false, to, lateness(exchange, exchange->response));
     if (exchange->original)
         message->flags = wmem_strdup_printf(pinfo->pool, "%s[Copy of %u] ", message->flags, exchange->original->frame);
 }

@@ -63,6 +63,7 @@ struct speaker {
     told_t *names, *clusters;
     uint32_t has_read; /* the latest request that it has answered */
     silence_t silence;
+    uint32_t old_since; /* the frame from which its generation has a successor at another address, or 0 */
     bool has_spoken;
     digest_t candidates; /* those entries that have risen with each statement */
     text_t heard; /* its last message with a digest */
@@ -158,8 +159,18 @@ static bool begins_after(const told_t *told, uint32_t frame)
 
 static void name_speaker(speaker_t *speaker, generation_t *generation, uint32_t frame)
 {
+    if (speaker->generation != generation)
+        speaker->old_since = 0;
     speaker->generation = generation;
     tell(&speaker->names, generation->identity.node_id, frame);
+}
+
+/* A digest has a younger generation of the same node. If that is at another address, the node has left the old one. */
+static void note_successor(const generation_t *old, const generation_t *young, uint32_t frame)
+{
+    speaker_t *speaker = old->speaker;
+    if (speaker && speaker->generation == old && speaker != young->speaker && !speaker->old_since)
+        speaker->old_since = frame;
 }
 
 /* Copies what a digest says, to be dropped later; nothing where there is no room for it. */
