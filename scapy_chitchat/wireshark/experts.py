@@ -86,7 +86,7 @@ EXPERTS = {code: finding_expert(code, *known) for code, known in FINDINGS.items(
         "SEQUENCE",
         "Warning",
         "Destination silent",
-        "When this was sent, the destination had not answered the sender, or anybody, for more than a second.",
+        "When this was sent, the destination had left earlier requests unanswered for over a second.",
         "[Destination silent] ",
     ),
     "not-yet-seen": Expert(

@@ -20,10 +20,10 @@ NAME = "chitchat"
 """The name of the profile in Wireshark."""
 
 COLUMNS = (
-    ("No.", "%m", 65),
-    ("Time", "%t", 100),
-    ("Source node", "%Cus:chitchat.src:0:R", 250),
-    ("Destination node", "%Cus:chitchat.dst:0:R", 250),
+    ("No.", "%m", 70),
+    ("Time", "%t", 90),
+    ("Source node", "%Cus:chitchat.src:0:R", 260),
+    ("Destination node", "%Cus:chitchat.dst:0:R", 260),
     ("Response time", "%Cus:chitchat.response_time:0:R", 105),
     ("Info", "%i", 900),
     ("Source", "%s", 105),

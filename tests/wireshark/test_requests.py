@@ -104,6 +104,25 @@ def test_a_broken_link_is_marked_in_the_first_pass_and_has_one_finding_later(tsh
 
 
 @both_dissectors
+def test_lost_syn_acks_are_marked_in_the_first_pass_although_syns_are_answered(tshark, tmp_path):
+    story = Story()
+    for second in range(3):
+        story.exchange(second, "alice", "carol")
+        story.exchange(second + 0.5, "carol", "alice")
+        story.frames.pop()  # the Ack
+    assert flags(tshark, story.written(tmp_path)) == {15: "[Destination silent: carol]"}
+
+
+@both_dissectors
+def test_a_message_with_a_bad_header_has_the_names_of_its_ends(tshark, tmp_path):
+    story = Story()
+    story.exchange(0, "alice", "carol")
+    story.frames[-1].load = bytes.fromhex("53b00900")
+    ends = column(tshark, story.written(tmp_path), "chitchat.malformed", "chitchat.src", "chitchat.dst")
+    assert ends[-1] == ("bad-version", "alice", "carol")
+
+
+@both_dissectors
 def test_a_new_generation_is_not_blamed_for_the_silence_of_the_old_one(tshark, tmp_path):
     story = Story()
     for second in range(3):

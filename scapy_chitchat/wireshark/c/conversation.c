@@ -83,6 +83,13 @@ static text_t end_text(const message_t *message, const text_t *name, const addre
     return (text_t){ (const uint8_t *)text, (unsigned)strlen(text) };
 }
 
+/* Shows one end of a message that belongs to no exchange. */
+static void show_end(const message_t *message, int field, const address *ip, uint32_t port)
+{
+    const text_t *name = told_at(speaker_of(ip, port)->names, message->pinfo->num);
+    show_hidden(message, message->root, field, (const char *)end_text(message, name, ip, port).bytes);
+}
+
 static void show_exchange(const message_t *message, const exchange_t *exchange, const text_t *from, const text_t *to)
 {
     const packet_info *pinfo = message->pinfo;
@@ -142,9 +149,12 @@ static void report_events(message_t *message, const exchange_t *exchange, const 
     const double late = lateness(exchange->request, exchange);
     if (late > 0)
         report_answer(message, exchange, CODE_LATE_RESPONSE, true, from, late);
-    code_t code = exchange->is_request ? verdict(exchange, PINFO_FD_VISITED(pinfo)) : NO_TROUBLE;
-    if (message->values.type == BAD_CLUSTER)
-        code = CODE_BAD_CLUSTER;
+    if (message->values.type == BAD_CLUSTER) {
+        const char *refusing = printable(message, end_text(message, from, &pinfo->src, pinfo->srcport));
+        const char *refused = printable(message, end_text(message, to, &pinfo->dst, pinfo->destport));
+        report_about(message, CODE_BAD_CLUSTER, message->exchange, NULL, refused, wmem_strdup_printf(pinfo->pool, "by %s", refusing));
+    }
+    const code_t code = exchange->is_request ? verdict(exchange, PINFO_FD_VISITED(pinfo)) : NO_TROUBLE;
     if (code != NO_TROUBLE)
         report_answer(message, exchange, code, false, to, lateness(exchange, exchange->response));
     if (exchange->original)
@@ -159,6 +169,10 @@ static void describe(message_t *message)
     const text_t *to = exchange ? told_at(exchange->to->names, pinfo->num) : NULL;
     if (exchange && message->exchange)
         show_exchange(message, exchange, from, to);
+    if (!has_header(message) && !pinfo->flags.in_error_pkt && message->root) {
+        show_end(message, field_src, &pinfo->src, pinfo->srcport);
+        show_end(message, field_dst, &pinfo->dst, pinfo->destport);
+    }
     if (exchange)
         report_events(message, exchange, from, to);
     char *text = wmem_strdup_printf(pinfo->pool, "%s%s", message->flags, has_header(message) ? summary(message) : "");

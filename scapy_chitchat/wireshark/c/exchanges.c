@@ -19,7 +19,8 @@ typedef struct exchange {
     struct exchange *request, *response; /* those that it is linked with, or NULL */
     struct exchange *original; /* the request that it is a copy of, or NULL */
     const generation_t *generation; /* of its destination, when it was sent */
-    struct exchange *next; /* in its queue of requests */
+    struct queue *queue;
+    struct exchange *next; /* in that queue of requests */
     struct exchange *next_answer; /* among the answers of a queue */
     bool is_request;
     bool may_be_answered; /* also without a link, or through a copy */
@@ -36,12 +37,12 @@ typedef struct {
 } direction_t;
 
 /* Requests of one type and direction, the oldest first; and the messages that may answer the first of them. */
-typedef struct {
+typedef struct queue {
     direction_t direction;
     exchange_t *first, *first_answer, *last_answer;
     unsigned count, answers, candidates;
     bool is_answered;
-    silence_t silence; /* of the whole direction: only the queue for NO_TYPE has it */
+    silence_t silence;
 } queue_t;
 
 static wmem_map_t *queues;
@@ -152,18 +153,13 @@ static unsigned open_syns(const exchange_t *answer, uint64_t syn, bool is_prompt
     return count > queue->answers ? count - queue->answers : 0;
 }
 
-static silence_t *silence_between(const speaker_t *from, const speaker_t *to)
-{
-    return &queue_of(from, to, NO_TYPE)->silence;
-}
-
 static void note_answered(exchange_t *request)
 {
     exchange_t *original = request->original;
     request->may_be_answered = true;
     if (original) {
         original->may_be_answered = true;
-        original->to->silence.count = silence_between(original->from, original->to)->count = 0;
+        original->to->silence.count = original->queue->silence.count = 0;
     }
 }
 
@@ -186,7 +182,7 @@ static void settle(const queue_t *queue, unsigned count, bool is_certain)
 static void note_answer(exchange_t *answer, uint64_t asked, const entry_t *repeated)
 {
     queue_t *queue = queue_of(answer->to, answer->from, asked);
-    answer->from->silence.count = silence_between(answer->to, answer->from)->count = 0;
+    answer->from->silence.count = queue->silence.count = 0;
     drop_answered(queue, &answer->time);
     exchange_t *requests[MOST_WAITING];
     unsigned end = 0;
@@ -264,12 +260,13 @@ static void note_request(exchange_t *request, uint64_t type, text_t bytes)
         end = &(*end)->next;
     *end = request;
     queue->count++;
+    request->queue = queue;
     request->generation = request->to->generation;
     request->original = original_of(request, bytes);
     if (request->original)
         return;
     const uint32_t to_anybody = count_unanswered(&request->to->silence, request);
-    const uint32_t to_sender = count_unanswered(silence_between(request->from, request->to), request);
+    const uint32_t to_sender = count_unanswered(&queue->silence, request);
     request->silent_since = to_anybody ? to_anybody : to_sender;
 }
 

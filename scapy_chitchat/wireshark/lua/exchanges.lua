@@ -47,7 +47,7 @@ local function link_between(source, source_port, destination, destination_port)
   local by_ports, ports = from_there[destination] or {}, source_port * 65536 + destination_port
   local link = by_ports[ports]
   if not link then
-    link = { queues = {}, times = {}, responses = {}, requests = {}, unanswered = 0 }
+    link = { queues = {}, times = {}, responses = {}, requests = {} }
     link.from, link.to = speaker_at(source, source_port), speaker_at(destination, destination_port)
     links[source], from_there[destination], by_ports[ports] = from_there, by_ports, link
     link.back = link_between(destination, destination_port, source, source_port)
@@ -115,7 +115,7 @@ local function set_response(request, response)
   request.link.responses[request.frame] = response
   local original = request.original
   if original then
-    noted.answered[original.frame], original.link.unanswered, original.link.to.unanswered = true, 0, 0
+    noted.answered[original.frame], original.queue.unanswered, original.link.to.unanswered = true, 0, 0
   end
 end
 
@@ -134,10 +134,11 @@ end
 
 local function note_answer(link, kind, frame, time, heartbeat)
   local queue, responses = link.back.queues[ANSWERED_TYPE[kind]], link.back.responses
-  link.from.unanswered, link.back.unanswered = 0, 0
+  link.from.unanswered = 0
   if not queue then
     return
   end
+  queue.unanswered = 0
   drop_answered(queue, time)
   local first, last = candidates(queue, link, kind, time, heartbeat)
   if first > last then
@@ -187,7 +188,7 @@ local function original_of(request, bytes)
   return found
 end
 
--- Counts a request to `asked`, which is a speaker or a link. Gives the frame since which it is silent, or nil. One request
+-- Counts a request to `asked`, which is a speaker or a queue. Gives the frame since which it is silent, or nil. One request
 -- may have been lost, and a new generation is not to blame for the requests to an old one.
 local function count_unanswered(asked, request)
   local count, first = asked.unanswered, asked.first_unanswered
@@ -200,7 +201,7 @@ local function count_unanswered(asked, request)
 end
 
 local function note_request(link, kind, frame, time, heartbeat, bytes)
-  local queue = link.queues[kind] or { answers = {} }
+  local queue = link.queues[kind] or { answers = {}, unanswered = 0 }
   link.queues[kind] = queue
   if queue.is_answered then
     drop(queue, #queue.answers)
@@ -208,14 +209,14 @@ local function note_request(link, kind, frame, time, heartbeat, bytes)
     drop(queue, 1)
   end
   drop_answered(queue, time)
-  local request = { frame = frame, time = time, heartbeat = heartbeat, link = link, generation = link.to.generation }
+  local request = { frame = frame, time = time, heartbeat = heartbeat, link = link, queue = queue, generation = link.to.generation }
   queue[#queue + 1] = request
   local original = original_of(request, bytes)
   if original then
     request.original, noted.originals[frame] = original, original.frame
     return
   end
-  local to_anybody, to_sender = count_unanswered(link.to, request), count_unanswered(link, request)
+  local to_anybody, to_sender = count_unanswered(link.to, request), count_unanswered(queue, request)
   if to_anybody or to_sender then
     noted.silent_since[frame] = to_anybody or to_sender
   end
