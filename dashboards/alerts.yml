@@ -111,7 +111,7 @@ groups:
         # The second part is about losses that are spread over all links.
         expr: >-
           max by (cluster, exported_cluster) (chitchat_problems{kind="lossy"}) > 0
-          or sum by (cluster, exported_cluster) (rate(chitchat_not_read_total[5m])) > 1
+          or max by (cluster, exported_cluster) (sum by (cluster, exported_cluster, job, instance) (rate(chitchat_not_read_total[5m]))) > 1
           unless on (cluster, exported_cluster) max by (cluster, exported_cluster) (chitchat_problems{kind=~"split|dead|unreachable|paused|ignored"}) > 0
         for: 10m
         labels:
@@ -151,14 +151,14 @@ groups:
     rules:
       - alert: ChitchatPropagationSlow
         expr: >-
-          histogram_quantile(0.95, sum by (cluster, exported_cluster, le) (rate(chitchat_propagation_seconds_bucket[10m]))) > 30
+          max by (cluster, exported_cluster) (histogram_quantile(0.95, sum by (cluster, exported_cluster, le, job, instance) (rate(chitchat_propagation_seconds_bucket[10m]))) >= 0) > 30
         for: 10m
         labels:
           severity: warning
         annotations:
           summary: "Of the changes in {{ or $labels.exported_cluster $labels.cluster }}, 5 % take more than 30 seconds to reach all nodes. Find the node that gets them late with scapy-chitchat follow."
       - alert: ChitchatResets
-        expr: sum by (cluster, exported_cluster) (increase(chitchat_resets_total[15m])) > 2 * max by (cluster, exported_cluster) (chitchat_observers)
+        expr: max by (cluster, exported_cluster) (sum by (cluster, exported_cluster, job, instance) (increase(chitchat_resets_total[15m]))) > 2 * max by (cluster, exported_cluster) (chitchat_observers)
         labels:
           severity: warning
         annotations:

@@ -29,6 +29,17 @@ stop() {
     echo "$1 has ended"
 }
 
+# On macOS, the loopback interface has only 127.0.0.1.
+give_up() {
+    for node in alice bob carol; do stop $node >/dev/null || true; done
+    advice=
+    if [ "$(uname)" = Darwin ] && ! ifconfig lo0 2>/dev/null | grep -q "inet ${2%:*} "; then
+        advice="
+Add the addresses until the next reboot: sudo sh -c 'ifconfig lo0 alias 127.0.0.2 && ifconfig lo0 alias 127.0.0.3'"
+    fi
+    fail "$1 could not start at $2: $(cat "$folder/$1.log")$advice"
+}
+
 start() {
     mkfifo "$folder/$1"
     : >"$folder/$1.log"
@@ -39,7 +50,7 @@ start() {
         rm -f "$folder/$1"
     ) >>"$folder/$1.log" 2>&1 &
     until grep -q '"ready"' "$folder/$1.log"; do
-        [ -p "$folder/$1" ] || fail "$1 could not start at $2: $(cat "$folder/$1.log")"
+        [ -p "$folder/$1" ] || give_up "$1" "$2"
         sleep 0.05
     done
     echo "$1 listens on $2"

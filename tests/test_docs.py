@@ -24,13 +24,13 @@ REFERENCE = sorted((ROOT / "docs" / "reference").glob("*.md"))
 
 def anchors(page: Path) -> set[str]:
     """The anchors of a page's headings, as GitHub makes them."""
-    titles = re.findall(r"^#+ (.+)$", page.read_text(), re.MULTILINE)
+    titles = re.findall(r"^#+ (.+)$", page.read_text("utf-8"), re.MULTILINE)
     return {re.sub(r"[^\w\- ]", "", title.lower()).replace(" ", "-") for title in titles}
 
 
 @pytest.mark.parametrize("page", PAGES + REFERENCE, ids=lambda page: page.name)
 def test_links_lead_somewhere(page: Path) -> None:
-    links = re.findall(r"\]\(([^)\s]+)\)", re.sub(r"```.*?```", "", page.read_text(), flags=re.DOTALL))
+    links = re.findall(r"\]\(([^)\s]+)\)", re.sub(r"```.*?```", "", page.read_text("utf-8"), flags=re.DOTALL))
     for link in links:
         if "://" in link:
             continue
@@ -68,7 +68,7 @@ def parse(arguments: list[str]) -> None:
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
 def test_printed_commands_have_the_options_that_they_use(page: Path) -> None:
-    for arguments in printed_commands(page.read_text()):
+    for arguments in printed_commands(page.read_text("utf-8")):
         try:
             parse(arguments)
         except Exception as error:
@@ -84,7 +84,7 @@ def test_a_printed_option_that_does_not_exist_is_seen() -> None:
 
 def python_examples(page: Path) -> str:
     """The blocks of a page that show a Python session. Those of the guide need nodes, and tests/manual has them."""
-    found = re.findall(r"^```\w*\n(>>> .*?)^```$", page.read_text(), re.MULTILINE | re.DOTALL)
+    found = re.findall(r"^```\w*\n(>>> .*?)^```$", page.read_text("utf-8"), re.MULTILINE | re.DOTALL)
     return "" if page.name == "guide.md" else "\n".join(found)
 
 
@@ -107,10 +107,12 @@ def test_every_filter_that_is_recommended_is_one_of_the_dissector() -> None:
     from scapy_chitchat.wireshark.experts import EXPERTS
     from scapy_chitchat.wireshark.filters import FILTERS
 
-    names = set(re.findall(r'"(chitchat\.[a-z0-9_.]+)"', (ROOT / "lua" / "chitchat.lua").read_text()))
+    names = set(re.findall(r'"(chitchat\.[a-z0-9_.]+)"', (ROOT / "lua" / "chitchat.lua").read_text("utf-8")))
     names |= {f"chitchat.{code.replace('-', '_')}" for code in EXPERTS}
     used = set(re.findall(r"chitchat\.[a-z0-9_.]+", "\n".join(each.condition for each in FILTERS)))
-    used |= set(re.findall(r"(?<![-/])chitchat\.(?!so\b)[a-z0-9_.]+", (ROOT / "docs" / "wireshark.md").read_text()))
+    used |= set(
+        re.findall(r"(?<![-/])chitchat\.(?!so\b)[a-z0-9_.]+", (ROOT / "docs" / "wireshark.md").read_text("utf-8"))
+    )
     assert len(used) > 10
     assert used <= names
 
@@ -142,16 +144,16 @@ def _calls(node: ast.Assign | ast.AnnAssign, *names: str) -> bool:
 @pytest.mark.parametrize("package", PACKAGES)
 def test_public_constants_are_explained(package: str) -> None:
     modules = (ROOT / "scapy_chitchat" / package).rglob("*.py")
-    assert not {f"{path.name}: {name}" for path in modules for name in undocumented(path.read_text())}
+    assert not {f"{path.name}: {name}" for path in modules for name in undocumented(path.read_text("utf-8"))}
 
 
 def test_the_page_for_contributors_names_every_package() -> None:
-    table = (ROOT / "docs" / "contributing.md").read_text().partition("| imports from |")[2].partition("\n\n")[0]
+    table = (ROOT / "docs" / "contributing.md").read_text("utf-8").partition("| imports from |")[2].partition("\n\n")[0]
     assert sorted(re.findall(r"^\| `(\w+)` \|", table, re.MULTILINE)) == PACKAGES
 
 
 def test_the_readme_is_short_and_names_every_page() -> None:
-    readme = (ROOT / "README.md").read_text()
+    readme = (ROOT / "README.md").read_text("utf-8")
     assert len(readme.splitlines()) <= 100
     named = {ROOT / name for name in re.findall(r"\((docs/[\w/-]+\.md)[)#]", readme)}
     assert named == {*PAGES[1:], *REFERENCE}

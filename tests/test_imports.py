@@ -139,7 +139,7 @@ def test_the_table_has_no_circle() -> None:
 
 
 def test_no_package_imports_what_is_not_below_it() -> None:
-    found = {each for path in modules() for each in upward(path, path.read_text())}
+    found = {each for path in modules() for each in upward(path, path.read_text("utf-8"))}
     assert found == set(EXPECTED)
 
 
@@ -175,7 +175,7 @@ def test_no_modules_import_each_other_in_a_circle() -> None:
 
 @cache
 def _top_level(path: Path) -> list[ast.stmt]:
-    return ast.parse(path.read_text()).body
+    return ast.parse(path.read_text("utf-8")).body
 
 
 def _imported_at_start(path: Path) -> Iterator[str]:
@@ -207,7 +207,7 @@ def test_the_wireshark_commands_import_nothing_that_windows_lacks() -> None:
 
 def test_programs_outside_the_package_import_modules_that_exist() -> None:
     scripts = [path for folder in ("benchmarks", "examples", "tools") for path in (ROOT / folder).rglob("*.py")]
-    named = {node.module for path in scripts for node in ast.walk(ast.parse(path.read_text())) if _is_ours(node)}
+    named = {node.module for path in scripts for node in ast.walk(ast.parse(path.read_text("utf-8"))) if _is_ours(node)}
     known = {name_of(path) for path in modules()}
     assert "scapy_chitchat.records" in known
     assert not named - known

@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import argparse
 import random
-import resource
 import struct
 import subprocess
 import sys
@@ -234,7 +233,9 @@ def as_fields(reading: Reading) -> list[tuple[int, int, int]]:
 @contextmanager
 def little_memory() -> Iterator[None]:
     """Meanwhile the process may have ROOM more memory than it has: MemoryError where something wants more."""
-    size = int(Path("/proc/self/statm").read_text().split()[0]) * resource.getpagesize()
+    import resource  # not on Windows, where the tests import this module
+
+    size = int(Path("/proc/self/statm").read_text("utf-8").split()[0]) * resource.getpagesize()
     resource.setrlimit(resource.RLIMIT_AS, (size + ROOM, resource.RLIM_INFINITY))
     try:
         yield

@@ -55,9 +55,9 @@ def has_packet_socket(process: subprocess.Popen[Any]) -> bool:
     try:
         family = [str(process.pid)]
         for pid in family:
-            family += Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
+            family += Path(f"/proc/{pid}/task/{pid}/children").read_text("utf-8").split()
         sockets = {link.readlink().name for pid in family for link in Path(f"/proc/{pid}/fd").iterdir()}
-        rows = Path(f"/proc/{process.pid}/net/packet").read_text().splitlines()[1:]
+        rows = Path(f"/proc/{process.pid}/net/packet").read_text("utf-8").splitlines()[1:]
     except OSError:
         return False
     return any(f"socket:[{row.split()[8]}]" in sockets and row.split()[3] != "0000" for row in rows)

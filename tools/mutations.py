@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import argparse
 import random
-import resource
 import struct
 import sys
 import time
@@ -295,6 +294,8 @@ def compare_item(record: Any, packet: Packet) -> None:
 def run(count: int, seed: int, *, show: bool = False) -> Counter[tuple[str, str]]:
     """Check ``count`` inputs. Gives how often each strategy had each outcome."""
     outcomes: Counter[tuple[str, str]] = Counter()
+    import resource  # not on Windows, where the tests import this module
+
     before = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
     for index, (strategy, data) in enumerate(Mutator(seed)):
         if index == count:

@@ -186,7 +186,7 @@ class Subject:
 def run(subjects: Sequence[Subject], count: int, seed: int, size: int, folder: Path) -> None:
     """Every batch through every tshark."""
     script, capture = folder / "timed.lua", folder / "batch.pcap"
-    script.write_text(DISSECTOR.read_text() + TIMER)
+    script.write_text(DISSECTOR.read_text("utf-8") + TIMER)
     for number, batch in enumerate(itertools.islice(batches(seed, size), -(-count // size))):
         write_capture(capture, batch)
         for subject in subjects:

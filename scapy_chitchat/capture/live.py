@@ -249,6 +249,9 @@ class LiveSource:
     @property
     def place(self) -> str:
         """The interfaces in words, such as "eth0, eth1"."""
+        taken = self._backend.taken if isinstance(self._backend, CapturingProgram) else []
+        if taken and not {*self.names} <= {*taken, *(each.rpartition(": ")[2] for each in taken)}:
+            return ", ".join(taken)  # dumpcap also accepts a number, or the start of a description
         return "all interfaces" if ANY in self.names else ", ".join(self.names)
 
     @property
@@ -318,7 +321,7 @@ def _open(settings: LiveSettings, names: Sequence[str]) -> PacketSocket | Captur
             "; ".join([f"capturing needs root or CAP_NET_RAW: {privileges.how_to_get_the_right()}", *special])
         )
     is_forbidden = all(map(_is_about_rights, reasons)) and (settings.way == "auto" or "installed" not in reasons[0])
-    raise CaptureError("; ".join([*reasons, *[privileges.how_to_get_the_right()] * is_forbidden]))
+    raise CaptureError("; ".join([*reasons, *[privileges.how_to_get_the_right(on_any=ANY in names)] * is_forbidden]))
 
 
 def _is_about_rights(reason: str) -> bool:

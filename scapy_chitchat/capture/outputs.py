@@ -14,7 +14,7 @@ from typing import IO, Any, Literal, NamedTuple, TypeAlias
 
 from scapy_chitchat.capture.remote import is_remote
 from scapy_chitchat.capture.sources import CaptureError, expand, is_capture
-from scapy_chitchat.net.text import printable
+from scapy_chitchat.net.text import one_line
 
 Role: TypeAlias = Literal["captures", "input", "module", "output", "result", "folder", "updated"]
 """What a command does with the path in an option or argument.
@@ -73,7 +73,7 @@ def check_outputs(files: Sequence[NamedFile]) -> None:
 
 
 def _shown(output: NamedFile) -> str:
-    return "standard output" if output.path == "-" else printable(output.path)
+    return "standard output" if output.path == "-" else one_line(output.path)
 
 
 def _identity(path: str, stream: IO[Any]) -> Any:
@@ -108,9 +108,9 @@ def _check_writable(file: NamedFile) -> None:
     elif file.role == "folder":
         nearest = next(path for path in (Path(file.path), *Path(file.path).parents) if os.path.lexists(path))
         if not os.path.isdir(nearest):
-            raise OutputError(f"{printable(nearest)} is a file: {file.option} needs a folder")
+            raise OutputError(f"{one_line(str(nearest))} is a file: {file.option} needs a folder")
         if not os.access(nearest, os.W_OK):
-            raise OutputError(f"no file can be written in {printable(nearest)}: {os.strerror(errno.EACCES)}")
+            raise OutputError(f"no file can be written in {one_line(str(nearest))}: {os.strerror(errno.EACCES)}")
 
 
 def _file_error(path: str) -> int:

@@ -79,6 +79,11 @@ def _user_ids() -> list[range]:
     return [range(first, first + count) for first, _, count in rows]
 
 
+def _set_groups(groups: list[int]) -> None:
+    """Set as many groups as a process may have. macOS takes 16, but reports more for an account (xnu, syslimits.h)."""
+    os.setgroups(groups[: os.sysconf("SC_NGROUPS_MAX")])
+
+
 @contextmanager
 def _changing() -> Iterator[None]:
     try:
@@ -96,7 +101,7 @@ def acting_as(account: Account | None) -> Iterator[None]:
         return
     gid, groups = os.getegid(), os.getgroups()
     with _changing():
-        os.setgroups(account.groups)
+        _set_groups(account.groups)
         os.setegid(account.gid)
         os.seteuid(account.uid)
     try:
@@ -104,7 +109,7 @@ def acting_as(account: Account | None) -> Iterator[None]:
     finally:
         os.seteuid(0)
         os.setegid(gid)
-        os.setgroups(groups)
+        _set_groups(groups)
 
 
 def drop(account: Account | None) -> str:
@@ -120,7 +125,7 @@ def drop(account: Account | None) -> str:
         if account:
             if sys.platform == "linux":
                 ctypes.CDLL(None).prctl(_PR_SET_KEEPCAPS, 1, 0, 0, 0)
-            os.setgroups(account.groups)
+            _set_groups(account.groups)
             os.setgid(account.gid)
             os.setuid(account.uid)
     unreadable = _import_through(folders)
@@ -175,8 +180,8 @@ def _keep_capabilities(mask: int) -> bool:
     return not ctypes.CDLL(None).capset(header, sets)
 
 
-def how_to_get_the_right() -> str:
-    """Return what this user can do to be allowed to capture."""
+def how_to_get_the_right(*, on_any: bool = False) -> str:
+    """Return what this user can do to be allowed to capture. ``on_any``: on the interface ``any``."""
     if sys.platform == "win32":
         return "install Wireshark with Npcap"
     if is_root():
@@ -185,5 +190,6 @@ def how_to_get_the_right() -> str:
         return "this root lacks CAP_NET_RAW: add it to the container, as with docker run --cap-add NET_RAW"
     as_root = f"run sudo {shlex.join(sys.argv)}" if shutil.which("sudo") else "run it as root"
     if sys.platform == "darwin":
-        return f"{as_root}, or install Wireshark with ChmodBPF"
+        # for any, libpcap creates an interface, which only root may (Apple's libpcap, pcap-darwin.c)
+        return f"{as_root}, or install Wireshark with ChmodBPF{' and name one interface, such as en0' * on_any}"
     return f"{as_root}, or install Wireshark and join the group wireshark, whose members may run dumpcap"

@@ -50,7 +50,7 @@ def commands(
     path, expression = find_program(name), udp_expression(ports, tunnels=tunnels)
     if path is None:
         raise CaptureError(f"{name} is not installed")
-    options = ["-w", "-", *([] if promiscuous else ["-p"])]
+    options = ["-w", "-", *([] if promiscuous and [*interfaces] != [ANY] else ["-p"])]  # any has no such mode
     if name == "tcpdump":
         if len(interfaces) > 1:
             raise CaptureError("tcpdump takes one interface: name one, or install Wireshark's dumpcap")
@@ -83,6 +83,8 @@ class CapturingProgram:
         self._capture: CaptureFile | None = None
         self._trouble = ""
         self._is_listening = False
+        self.taken: list[str] = []
+        """What dumpcap calls the interfaces that it has taken."""
         self._process = subprocess.Popen(
             [sys.executable, "-I", "-S", Path(__file__).with_name("keeper.py"), *command],
             stdin=subprocess.PIPE,
@@ -117,6 +119,9 @@ class CapturingProgram:
             time.sleep(POLL_SECONDS)
         if self.linktype is None and not self._is_listening:
             raise CaptureError(f"{self.program} has not begun to capture after {PATIENCE:g} s")
+        until = time.monotonic() + 0.5  # it has printed that line by now, but another thread reads it
+        while self.program == "dumpcap" and not self.taken and time.monotonic() < until:
+            time.sleep(POLL_SECONDS)
 
     def _failure(self) -> CaptureError:
         self.close()
@@ -144,6 +149,8 @@ class CapturingProgram:
         for raw in cast("IO[bytes]", self._process.stderr):
             line = raw.decode(errors="replace").strip()
             self._is_listening |= "listening on " in line
+            if line.startswith("Capturing on "):
+                self.taken = re.findall(r"'(.*?)'(?=,| and|$)", line)
             if drops := _DROPS.search(line):  # tcpdump gives the total so far, dumpcap each interface at the end
                 self._dropped = int(drops[1]) if drops[1] else self._dropped + int(drops[2])
             elif line and not _ROUTINE.match(line):

@@ -6,10 +6,13 @@ Every error of a storage becomes an OSError with one line that says what is wron
 
 from __future__ import annotations
 
+import glob
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
+
+from scapy_chitchat.net import shell
 
 _SCHEME = re.compile(r"[a-z][a-z0-9+.-]+(::|://)")
 
@@ -28,8 +31,20 @@ def remote_files(name: str) -> list[str]:
         return [name]
     with _errors_in_one_line():
         files, path = _storage_and_path(name)
-        found = files.glob(path) if "*" in path else files.ls(path, detail=False)
-        return [files.unstrip_protocol(path) for path in sorted(found)]
+        if "*" in path and not files.exists(path):
+            folder, _, _ = path.partition("*")[0].rpartition("/")
+            if glob.has_magic(folder) and files.exists(folder):  # as on a disk, a name that exists is no pattern
+                path = glob.escape(folder) + path.removeprefix(folder)
+            found = files.glob(path, detail=True).values()
+        else:
+            found = files.ls(path, detail=True)
+        return [files.unstrip_protocol(each) for each in sorted(each["name"] for each in found if _is_file(each))]
+
+
+def _is_file(listed: dict[str, Any]) -> bool:
+    """Return False for a folder, a hidden file, or the empty object that S3's console makes for a folder."""
+    name = listed["name"].rpartition("/")[2]
+    return listed["type"] != "directory" and name != "" and not name.startswith(".")
 
 
 class RemoteFile:
@@ -54,7 +69,7 @@ def _storage_and_path(name: str) -> Any:
     try:
         from fsspec.core import url_to_fs
     except ImportError:
-        raise OSError("needs fsspec: pip install 'fsspec[http]'") from None
+        raise OSError(f"needs fsspec: pip install {shell.quote('fsspec[http]')}") from None
     return url_to_fs(name)
 
 

@@ -12,6 +12,7 @@ from contextlib import contextmanager
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Literal, TextIO
 
+from scapy_chitchat.net import shell
 from scapy_chitchat.net.text import counted as counted
 from scapy_chitchat.net.text import one_line, printable
 
@@ -52,7 +53,7 @@ def want_extra(feature: str, extra: str, *modules: str) -> None:
     if missing := [module for module in modules if find_spec(module) is None]:
         raise CommandFailed(
             f"{feature} needs {' and '.join(missing)}, from the extra '{extra}': "
-            f"run pip install '.[{extra}]' in the clone, or pip install {' '.join(missing)}"
+            f"run pip install {shell.quote(f'.[{extra}]')} in the clone, or pip install {' '.join(missing)}"
         )
 
 
@@ -77,11 +78,24 @@ def prepare_streams() -> None:
     for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
         if getattr(sys, name) is None:
             setattr(sys, name, open(os.devnull, mode))  # noqa: SIM115
+        elif sys.platform == "win32" and mode == "w" and getattr(sys, name) is getattr(sys, f"__{name}__"):
+            _prepare_redirected(name)
     if isinstance(sys.stdout, io.TextIOWrapper):
         if isinstance(sys.stdout.buffer, io.RawIOBase):
             # PYTHONUNBUFFERED: if a full disk takes only a part of what is written, Python raises no error
             sys.stdout = open(os.dup(sys.stdout.fileno()), "w", encoding=sys.stdout.encoding)  # noqa: SIM115
         sys.stdout.reconfigure(errors="backslashreplace")
+
+
+def _prepare_redirected(name: str) -> None:
+    """Let "stdout" or "stderr" on Windows write UTF-8 to a pipe or file, and notice when the pipe's reader has gone."""
+    from scapy_chitchat.net.writing import open_duplicate
+
+    stream = getattr(sys, name)
+    if not stream.isatty():
+        encoding = stream.encoding if "PYTHONIOENCODING" in os.environ else "utf-8"
+        file = open_duplicate(stream.fileno())
+        setattr(sys, name, io.TextIOWrapper(file, encoding, "backslashreplace", line_buffering=name == "stderr"))
 
 
 def hush_scapy() -> None:

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Annotated, ClassVar
@@ -17,7 +18,7 @@ from scapy_chitchat.cli.tables import show_tables
 from scapy_chitchat.export.folders import clear
 from scapy_chitchat.export.tables import TABLES
 from scapy_chitchat.jobs import cores
-from scapy_chitchat.net.text import printable
+from scapy_chitchat.net.text import one_line
 
 if TYPE_CHECKING:
     from scapy_chitchat.capture import CapturedMessage
@@ -82,14 +83,29 @@ class ExportOptions(FileOptions, DetectorOptions):
 def export(files: Files, options: ExportOptions) -> int:
     """Write the messages and events in captures as tables. Return the exit code."""
     want_extra("an export", "export", "pyarrow")
-    if options.scheduler or is_remote(options.output):
-        from scapy_chitchat.cli.scheduled import export_in_steps
+    from scapy_chitchat.cli.scheduled import export_in_steps
 
-        return export_in_steps(files, options)
+    code, has_deleted = None, False
+
+    def on_deleting() -> None:
+        nonlocal has_deleted
+        has_deleted = True
+
+    try:
+        is_in_steps = options.scheduler or is_remote(options.output)
+        code = (export_in_steps if is_in_steps else _export_here)(files, options, on_deleting)
+    finally:
+        if has_deleted and code != 0:
+            complain(f"{one_line(options.output)}: the tables of the earlier export are gone, or a part of them")
+    return code
+
+
+def _export_here(files: Sequence[str], options: ExportOptions, on_deleting: Callable[[], None]) -> int:
+    """Export to a local folder, without Dask. ``on_deleting``: is called before earlier tables are deleted."""
     reader = EngineReader(files, options, options.settings())
     os.makedirs(options.output, exist_ok=True)
     if not options.force and os.listdir(options.output):
-        shown = printable(options.output)
+        shown = one_line(options.output)
         raise WrongUsage(f"{shown} is not empty: choose another folder, or --force to replace its tables")
     from scapy_chitchat.export.writing import Writer
 
@@ -98,7 +114,7 @@ def export(files: Files, options: ExportOptions) -> int:
 
         def take(message: CapturedMessage) -> None:
             if not exporter.messages:
-                clear(options.output)  # not earlier: without a message, the tables in the folder stay
+                clear(options.output, on_deleting)  # not earlier: without a message, the tables in the folder stay
             exporter.take(message)
 
         try:

@@ -16,6 +16,7 @@ from scapy_chitchat import __version__
 from scapy_chitchat.cli import COMMANDS, PROGRAM, SECTIONS
 from scapy_chitchat.cli.common import WrongUsage
 from scapy_chitchat.cli.declaring import Argument, Group, Option, Parameter, arguments_of, parameters_of
+from scapy_chitchat.net import shell
 
 
 class _PlainTypes:
@@ -105,7 +106,7 @@ def _add_commands(
 def _help(first: str, more: str, examples: tuple[str, ...]) -> str:
     """Return the text of ``-h``: the first sentence, more paragraphs, and examples. Rich wraps the lines."""
     paragraphs = [" ".join(paragraph.split()) for paragraph in (first, *more.strip().split("\n\n")) if paragraph]
-    shown = "\n".join(f"  {line}" for example in examples for line in example.splitlines())
+    shown = "\n".join(f"  {line}" for example in examples for line in shell.example(example).splitlines())
     return "\n\n".join([*paragraphs, "Examples:" if len(examples) > 1 else "Example:", shown])
 
 

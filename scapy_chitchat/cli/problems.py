@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import fields
@@ -16,6 +15,7 @@ from scapy_chitchat.cli.options import FileOptions
 from scapy_chitchat.diagnosis import SEVERITIES, Problem
 from scapy_chitchat.formatting.events import when
 from scapy_chitchat.formatting.moments import Clock
+from scapy_chitchat.net import shell
 from scapy_chitchat.net.text import printable
 
 if TYPE_CHECKING:
@@ -47,7 +47,7 @@ class StyledLine(NamedTuple):
 def capture_words(files: Sequence[str], options: FileOptions) -> str:
     """Return the part of a command line that says which captures to read, and how: ``--port 7281 a.pcap``."""
     words = words_of(options, [field.name for field in fields(FileOptions)])
-    return shlex.join([*words, *("FILE" if file == "-" else file for file in files)])
+    return shell.join([*words, *("FILE" if file == "-" else file for file in files)])
 
 
 def print_worst(lacking: str, problems: Sequence[Problem], capture: str) -> None:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from scapy_chitchat.cli.common import console
 from scapy_chitchat.export.tables import TABLES
-from scapy_chitchat.net.text import printable, short_names
+from scapy_chitchat.net.text import one_line, printable, short_names
 from scapy_chitchat.records.checks import CODES
 
 if TYPE_CHECKING:
@@ -226,4 +226,4 @@ def show_tables(files: Mapping[str, int], rows: Mapping[str, int], folder: str) 
     """Print how many ``files`` and ``rows`` of each table an export has written to ``folder``."""
     cells = [[name, f"{rows.get(name, 0):,}", f"{files[name]:,}"] for name in TABLES if files.get(name)]
     if cells:
-        console().print(table(f"Tables in {printable(folder)}", ["table"], ["rows", "files"], cells))
+        console().print(table(f"Tables in {one_line(folder)}", ["table"], ["rows", "files"], cells))

@@ -8,7 +8,6 @@ an example.
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from msgspec import structs
@@ -20,6 +19,7 @@ from scapy_chitchat.diagnosis.facts import ClusterFacts, EventSeries
 from scapy_chitchat.diagnosis.links import late, lost
 from scapy_chitchat.diagnosis.missing import loners, missing, splits
 from scapy_chitchat.diagnosis.problem import OFTEN, Problem, Severity, duration, goes_on, names, only, short
+from scapy_chitchat.net import shell
 from scapy_chitchat.net.text import counted
 from scapy_chitchat.wire.protocol import DIGEST_PANICS_ABOVE
 
@@ -263,7 +263,7 @@ def addresses(facts: ClusterFacts) -> Iterator[Problem]:
                     "reaches it there."
                 ),
                 evidence=["it gets answers, and answers no request itself"],
-                next=f"read --from {shlex.quote(stray.address)}",
+                next=f"read --from {shell.quote(stray.address)}",
             )
     if taken := sorted(facts.events.by_kind["address-taken"].values(), key=lambda series: series.first.time):
         nodes = [series.last.node_id or "" for series in taken]

@@ -8,7 +8,6 @@ have in common.
 
 from __future__ import annotations
 
-import shlex
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from statistics import median_low
@@ -20,6 +19,7 @@ from scapy_chitchat.cluster.liveness import MILLISECOND, SECOND
 from scapy_chitchat.cluster.reachability import LEAST_ANSWERS, Link
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.problem import Problem, names, only, short, side
+from scapy_chitchat.net import shell
 from scapy_chitchat.net.text import counted
 
 _LEAST_LOST = 10
@@ -112,7 +112,7 @@ def _ignored(lossy: Sequence[Link]) -> Problem:
             "which nodes before chitchat 0.12 cannot read."
         ),
         evidence=_evidence(lossy),
-        next=f"read --type Syn --to {shlex.quote(old[0])}",
+        next=f"read --type Syn --to {shell.quote(old[0])}",
     )
 
 
@@ -235,7 +235,7 @@ def _lost(links: LossyGroup, facts: ClusterFacts) -> Problem | None:
         until=last if is_over else None,
         text=f"{much[0].upper()}{much[1:]} {which} {fate}",
         evidence=_evidence(group),
-        next=f"timeline --kind unanswered,not-read --node {shlex.quote(nodes[0])}",
+        next=f"timeline --kind unanswered,not-read --node {shell.quote(nodes[0])}",
     )
 
 
@@ -366,7 +366,7 @@ def late(facts: ClusterFacts) -> Iterator[Problem]:
                 for pair in pairs
                 if pair.response_time is not None and set(found.nodes) <= {pair.source, pair.destination}
             ],
-            next=f"read --from {shlex.quote(found.nodes[0])}",
+            next=f"read --from {shell.quote(found.nodes[0])}",
         )
 
 
@@ -396,7 +396,7 @@ def _late_in_bursts(facts: ClusterFacts, busy: set[str]) -> Iterator[Problem]:
             evidence=[
                 f"{_way(link)}: {link.requests.late:,} of {link.requests.answered:,} answers late" for link in group
             ],
-            next=f"read --from {shlex.quote(accused[0])}",
+            next=f"read --from {shell.quote(accused[0])}",
         )
 
 

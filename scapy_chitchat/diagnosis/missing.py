@@ -8,7 +8,6 @@ problem, unless the capture shows its successor or its own announcement: a scale
 from __future__ import annotations
 
 import re
-import shlex
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TypeVar
@@ -33,6 +32,7 @@ from scapy_chitchat.diagnosis.problem import (
     short,
     side,
 )
+from scapy_chitchat.net import shell
 from scapy_chitchat.net.text import counted
 
 Key = TypeVar("Key")
@@ -289,7 +289,7 @@ def _command(absences: Sequence[Absence], facts: ClusterFacts) -> str:
     verdicts = facts.events.by_kind["dead"].get(first.node_id)
     if first.lived and verdicts and verdicts.last.time >= first.since:
         return f"timeline --kind dead,silent{nodes}"
-    return f"read --from {shlex.quote(first.node_id)}" if first.until else f"state --wide{nodes}"
+    return f"read --from {shell.quote(first.node_id)}" if first.until else f"state --wide{nodes}"
 
 
 def _was(nodes: Sequence[object]) -> str:
@@ -425,5 +425,5 @@ def loners(facts: ClusterFacts) -> Iterator[Problem]:
             since=min(loner.since for loner in found),
             text=text,
             evidence=[f"{counted(asked, 'message')} without an answer"] if seeds else ["all that it sends comes back"],
-            next=f"read --from {shlex.quote(nodes[0])}",
+            next=f"read --from {shell.quote(nodes[0])}",
         )

@@ -8,6 +8,8 @@ no good name for a folder, or if there are too many: such clusters share a folde
 from __future__ import annotations
 
 import re
+import sys
+from collections.abc import Callable
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from urllib.parse import quote
@@ -30,8 +32,8 @@ MOST_CLUSTERS = 200
 MOST_HOURS = 10_000
 """The most hours that have folders of their own: more than a year has."""
 
-_LONGEST = 200
-"""The most characters of a folder's name; file systems take 255."""
+_LONGEST = 64 if sys.platform == "win32" else 200
+"""The most characters of a folder's name. File systems take 255, but Windows by default only 260 for a whole path."""
 
 _TABLE_FILE = r"(part|rows|events)(-\w+)?-\d{6,}\.(parquet|jsonl|csv|exact\.csv)"
 _FILE_NAME = re.compile(rf"{_TABLE_FILE}|_{_TABLE_FILE}(-\w+)?{re.escape(UNFINISHED)}")
@@ -54,7 +56,7 @@ class Folders:
         """
         cluster = self._clusters.get(cluster_id)
         if cluster is None:
-            cluster = quote(cluster_id or "", safe="")
+            cluster = re.sub(r"\.\Z", "%2E", quote(cluster_id or "", safe=""))  # Windows drops a last dot
             if cluster in ("", NULL, OTHER) or len(cluster) > _LONGEST or len(self._clusters) > MOST_CLUSTERS:
                 cluster = OTHER
             else:
@@ -70,14 +72,15 @@ def is_export_file(name: str) -> bool:
     return bool(_FILE_NAME.fullmatch(name))
 
 
-def clear(folder: str) -> None:
-    """Delete the tables below a folder, including unfinished files, and nothing else."""
+def clear(folder: str, on_deleting: Callable[[], None] = lambda: None) -> None:
+    """Delete the tables below a folder, including unfinished files, and nothing else. ``on_deleting`` is told first."""
     for table in TABLES:
         for hour in Path(folder, table).glob("cluster=*/hour=*"):
             if not hour.is_dir():
                 continue
             for file in hour.iterdir():
                 if is_export_file(file.name):
+                    on_deleting()
                     file.unlink()
             for parent in (hour, hour.parent, hour.parent.parent):
                 if any(parent.iterdir()):

@@ -38,13 +38,15 @@ class _ExactCsv:
     """A CSV file with text exactly as it was sent. Text is in quotes, null is empty without quotes."""
 
     def __init__(self, path: Path, schema: pa.Schema) -> None:
-        self._writer = pyarrow.csv.CSVWriter(path, _plain(schema.empty_table(), join=True).schema)
+        self._file = pa.OSFile(str(path), "w")  # the writer closes no file, and Windows renames no open one
+        self._writer = pyarrow.csv.CSVWriter(self._file, _plain(schema.empty_table(), join=True).schema)
 
     def write(self, rows: pa.Table) -> None:
         self._writer.write_table(_plain(rows, join=True))
 
     def close(self) -> None:
-        self._writer.close()
+        with self._file:
+            self._writer.close()
 
 
 _FORMULA = r"\A('*[=+\-@\t\r\n＝＋－＠])"  # noqa: RUF001  # some spreadsheets also take the wide forms
@@ -91,7 +93,8 @@ def _plain_column(values: pa.ChunkedArray, join: bool) -> pa.ChunkedArray:
     if pa.types.is_dictionary(type_):
         return values.cast(type_.value_type)
     if pa.types.is_timestamp(type_):
-        return pc.replace_substring(values.cast(pa.string()), " ", "T")
+        naive = values.cast(pa.timestamp(type_.unit))  # on Windows, pyarrow has no database of time zones
+        return pc.binary_join_element_wise(pc.replace_substring(naive.cast(pa.string()), " ", "T"), "Z", "")
     if pa.types.is_list(type_) and join:
         if pa.types.is_list(type_.value_type):
             lists = [outer and [", ".join(inner) for inner in outer] for outer in values.to_pylist()]

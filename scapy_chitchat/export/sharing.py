@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection
+from contextlib import suppress
 from operator import methodcaller
 from pathlib import Path
 from types import TracebackType
@@ -124,7 +125,8 @@ class SharingExporter(TableExporter):
         if error is not None:
             for path in Path(self._folder).glob(f"*/cluster=*/hour=*/_part-*{UNFINISHED}"):
                 if is_export_file(path.name):
-                    path.unlink(missing_ok=True)
+                    with suppress(OSError):  # it must not hide the error before
+                        path.unlink()
 
     def _add(self, message: CapturedMessage, cluster_id: str | None) -> None:
         self._datagrams.append(message.datagram)

@@ -60,11 +60,12 @@ class _File:
             os.replace(self._unfinished, self.path)
 
     def abandon(self) -> None:
-        """Delete the file that is being written, because it will not be completed."""
+        """Delete the file that is being written, if possible: an error here must not hide the one before."""
         if self._file is not None:
-            with suppress(OSError):  # or pyarrow complains on standard error that it was not closed
+            with suppress(OSError, pa.ArrowException):  # or pyarrow complains on standard error that it was not closed
                 self._file.close()
-        self._unfinished.unlink(missing_ok=True)
+        with suppress(OSError):
+            self._unfinished.unlink()
 
 
 class Writer:

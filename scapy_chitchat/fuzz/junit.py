@@ -11,6 +11,7 @@ from xml.etree import ElementTree
 
 from scapy_chitchat.fuzz.finding import minimize_command, repetitions
 from scapy_chitchat.fuzz.report import Report, ReportedFinding
+from scapy_chitchat.net import shell
 from scapy_chitchat.net.text import one_line, printable
 
 
@@ -56,9 +57,9 @@ def _add_finding(suite: ElementTree.Element, finding: ReportedFinding, *, has_co
         return
     failure = ElementTree.SubElement(case, "failure", {"type": finding.kind, "message": symptom})
     tried = repetitions(finding.reproduced, finding.tries, has_command=has_command)
-    command = f"scapy-chitchat fuzz reproduce --trust {printable(finding.folder)}"
+    command = f"scapy-chitchat fuzz reproduce --trust {one_line(shell.quote(finding.folder))}"
     if finding.unconfirmed:
-        command = printable(minimize_command(finding.folder, has_command=has_command))
+        command = one_line(minimize_command(finding.folder, has_command=has_command))
     failure.text = f"{tried}, {finding.messages} messages of {finding.bytes} bytes\n{command}"
     if finding.stderr:
         ElementTree.SubElement(case, "system-err").text = "\n".join(map(printable, finding.stderr.splitlines()))

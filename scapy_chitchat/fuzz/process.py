@@ -184,6 +184,11 @@ class Process:
                         links.append(str(descriptor.readlink()))
         return {int(link[8:-1]) for link in links if link.startswith("socket:[")}
 
+    def terminate(self, seconds: float) -> None:
+        """Send SIGTERM, which a wrapper can pass on to its node, and wait for the end for at most ``seconds``."""
+        self._signal_group(signal.SIGTERM)
+        self.wait(seconds)
+
     def end(self, seconds: float = 0.0) -> None:
         """Kill the process and all that it started. A wrapper first gets SIGTERM, and ``seconds`` to clean up.
 
@@ -192,8 +197,7 @@ class Process:
         is_wrapper = self.is_wrapper or self.has_children()
         try:
             if is_wrapper:
-                self._signal_group(signal.SIGTERM)
-                self.wait(seconds)
+                self.terminate(seconds)
         finally:
             self._signal_group(signal.SIGKILL)
             for pid in _marked(self._mark) if is_wrapper else ():

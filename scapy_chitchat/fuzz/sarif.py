@@ -59,7 +59,7 @@ def as_sarif(report: Report) -> bytes:
 
 def _result(finding: ReportedFinding, rule: int, spawn: str) -> JsonObject:
     what = one_line(": ".join(filter(None, (finding.title, finding.details))))
-    how = f"Found by strategy {finding.strategy}; the case is in {printable(finding.folder)}."
+    how = f"Found by strategy {finding.strategy}; the case is in {one_line(finding.folder)}."
     if finding.unconfirmed:
         how += " It is unconfirmed: fuzz minimize tries it on a fresh node."
     result: JsonObject = {

@@ -21,7 +21,7 @@ BUFFER_SIZE = 4 * 1024 * 1024
 
 def connected_to(address: Address) -> socket.socket:
     """Return a UDP socket that sends to one address and receives only from there. Raises OSError."""
-    connected = _udp_socket(socket.AF_INET6 if len(address) == 4 else socket.AF_INET)
+    connected = udp_socket(socket.AF_INET6 if len(address) == 4 else socket.AF_INET)
     try:
         connected.connect(address)
         if connected.getsockname()[:2] != connected.getpeername()[:2]:
@@ -36,8 +36,8 @@ def connected_to(address: Address) -> socket.socket:
     return other
 
 
-def _udp_socket(family: int) -> socket.socket:
-    """Return a new UDP socket with large buffers."""
+def udp_socket(family: int) -> socket.socket:
+    """Return a new UDP socket with large buffers. Without them, macOS sends no datagram of more than 9,216 bytes."""
     opened = socket.socket(family, socket.SOCK_DGRAM)
     opened.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, BUFFER_SIZE)
     opened.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, BUFFER_SIZE)
@@ -78,6 +78,8 @@ class Line:
         except ConnectionRefusedError:
             self._forget_errors()
             raise
+        except ConnectionResetError:
+            raise ConnectionRefusedError(errno.ECONNREFUSED, "Connection refused") from None
 
     def receive(self) -> tuple[bytes, Address] | None:
         """Return the next datagram and its sender, or None if none is waiting. Raises OSError, as ``send`` does."""
@@ -86,6 +88,8 @@ class Line:
         except BlockingIOError:
             self._forget_errors()
             return None
+        except ConnectionResetError:  # Windows' name for it (WSAECONNRESET in the manual of recvfrom)
+            raise ConnectionRefusedError(errno.ECONNREFUSED, "Connection refused") from None
         except OSError as error:
             self._forget_errors()
             if error.errno == errno.EMSGSIZE:  # a smaller MTU on the way has become known: what comes next is cut to it
@@ -121,7 +125,7 @@ def _unconnected(connected: socket.socket) -> socket.socket:
     held = [connected]
     try:
         while True:
-            opened = _udp_socket(connected.family)
+            opened = udp_socket(connected.family)
             held.append(opened)
             opened.setsockopt(socket.IPPROTO_IP, IP_RECVERR, 1)
             if connected.family == socket.AF_INET6:

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import errno
+import io
 import os
 import shutil
 import stat
@@ -69,12 +70,29 @@ def is_stream(path: FilePath) -> bool:
     return descriptor_of(path) is not None or (os.path.exists(path) and not os.path.isfile(path))
 
 
+class _WindowsPipe(io.FileIO):
+    """Raises BrokenPipeError if the reader has gone. Windows says EINVAL, as CPython's subprocess.py notes."""
+
+    def write(self, data: Any, /) -> int:
+        try:
+            return super().write(data)
+        except OSError as error:
+            if error.errno != errno.EINVAL:
+                raise
+            raise BrokenPipeError(errno.EPIPE, os.strerror(errno.EPIPE)) from None
+
+
+def open_duplicate(descriptor: int) -> BinaryIO:
+    """Return a buffered file that writes to the same place as an open descriptor."""
+    return io.BufferedWriter((_WindowsPipe if sys.platform == "win32" else io.FileIO)(os.dup(descriptor), "w"))
+
+
 def open_output(path: FilePath, mode: str = "wb") -> BinaryIO:
     """Open a path for writing in place. If it stands for an open descriptor, write to a duplicate of that."""
     descriptor = descriptor_of(path)
     if descriptor is not None:
         sys.stdout.flush()
-    file: Any = open(path, mode) if descriptor is None else open(os.dup(descriptor), "wb")  # noqa: SIM115
+    file: Any = open(path, mode) if descriptor is None else open_duplicate(descriptor)  # noqa: SIM115
     OPEN_OUTPUTS.add(file)
     return file  # type: ignore[no-any-return]
 
@@ -84,7 +102,8 @@ def whole_file(path: FilePath) -> Iterator[BinaryIO]:
     """Yield a temporary file to write, which replaces ``path`` if the ``with`` block succeeds. Raises OSError.
 
     The file keeps its owner, group, mode and extended attributes. It is written in place if it is no regular file, or
-    if a new one could not take its place: a file with hard links, a mounted one, one in a read-only folder.
+    lies in a read-only folder. If a new file cannot take its place, the complete contents are copied into it: if it has
+    hard links or is mounted, and always on macOS and Windows.
     """
     target = _replaceable(path)
     if target is None:
@@ -133,19 +152,19 @@ def _make_alike(new: int, target: str) -> bool:
         old = os.lstat(target)
     except FileNotFoundError:
         return True
-    if hasattr(os, "listxattr"):  # they include access control lists
-        with suppress(OSError):
-            os.removexattr(new, "system.posix_acl_access")  # inherited from the folder
-        with suppress(OSError):
-            for name in os.listxattr(target, follow_symlinks=False):
-                with suppress(OSError):
-                    os.setxattr(new, name, os.getxattr(target, name, follow_symlinks=False))
-    if hasattr(os, "fchown"):
-        try:
-            os.fchmod(new, stat.S_IMODE(old.st_mode))
-            os.fchown(new, old.st_uid, old.st_gid)  # last: it clears set-user-ID and capabilities, as a write does
-        except OSError:
-            return False
+    if not hasattr(os, "listxattr"):  # only on Linux can Python copy them, and they include access control lists
+        return False
+    with suppress(OSError):
+        os.removexattr(new, "system.posix_acl_access")  # inherited from the folder
+    with suppress(OSError):
+        for name in os.listxattr(target, follow_symlinks=False):
+            with suppress(OSError):
+                os.setxattr(new, name, os.getxattr(target, name, follow_symlinks=False))
+    try:
+        os.fchmod(new, stat.S_IMODE(old.st_mode))
+        os.fchown(new, old.st_uid, old.st_gid)  # last: it clears set-user-ID and capabilities, as a write does
+    except OSError:
+        return False
     return old.st_nlink == 1
 
 
@@ -153,7 +172,7 @@ def _rename(complete: str, target: str, path: FilePath) -> None:
     try:
         os.replace(complete, target)
     except OSError as error:
-        # mounted into a container; another user's file in /tmp; open in another program on Windows
+        # mounted into a container, or another user's file in /tmp
         if error.errno not in (errno.EBUSY, errno.EPERM, errno.EACCES):
             raise
         with open(complete, "rb") as file:

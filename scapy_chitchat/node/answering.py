@@ -27,7 +27,7 @@ from scapy_chitchat.integration.session import BytesSession
 from scapy_chitchat.net.addresses import join_address, split_address
 from scapy_chitchat.net.packets import Endpoints, ip_packets
 from scapy_chitchat.net.targets import is_here, stays_here
-from scapy_chitchat.net.udp import LARGEST_DATAGRAM
+from scapy_chitchat.net.udp import LARGEST_DATAGRAM, udp_socket
 from scapy_chitchat.node.members import FORMAT, Membership
 from scapy_chitchat.records.base import JsonObject
 from scapy_chitchat.records.classes import Syn
@@ -45,7 +45,7 @@ class GossipSocket(SuperSocket):
 
     def __init__(self, listen: str) -> None:
         host, port = split_address(listen)
-        self.ins = self.outs = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_DGRAM)
+        self.ins = self.outs = udp_socket(socket.AF_INET6 if ":" in host else socket.AF_INET)
         try:
             self.ins.bind((host, UDP_PORTS[0] if port is None else port))
         except OSError:
@@ -54,7 +54,10 @@ class GossipSocket(SuperSocket):
 
     def recv(self, x: int = LARGEST_DATAGRAM, **kwargs: object) -> Packet | None:
         """Return the next datagram as a packet: IP, UDP and Raw. ``x``: the largest number of bytes to receive."""
-        data, (host, port, *_) = self.ins.recvfrom(x)
+        try:
+            data, (host, port, *_) = self.ins.recvfrom(x)
+        except ConnectionResetError:  # Windows reports here that an earlier answer reached a closed port
+            return None
         own_host, own_port, *_ = self.ins.getsockname()
         ip = IPv6 if ":" in host else IP
         pkt: Packet = ip(src=host, dst=own_host) / UDP(sport=port, dport=own_port) / Raw(data)

@@ -11,6 +11,7 @@ import select
 import socket
 import time
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from typing import TypeVar
 
 from scapy_chitchat.net.udp import LARGEST_DATAGRAM, Address, Line
@@ -85,11 +86,8 @@ def send(line: Line | socket.socket, data: bytes) -> None:
 
 def next_datagram(opened: socket.socket, until: float) -> bytes | None:
     """Return the next datagram that a socket receives; None after the time ``until``, as ``time.monotonic`` counts."""
-    left = until - time.monotonic()
-    if left <= 0:
-        return None
-    opened.settimeout(left)
-    try:
-        return opened.recv(LARGEST_DATAGRAM)
-    except TimeoutError:
-        return None
+    while (left := until - time.monotonic()) > 0:
+        opened.settimeout(left)
+        with suppress(TimeoutError, ConnectionResetError):  # the second: on Windows, after sending to a closed port
+            return opened.recv(LARGEST_DATAGRAM)
+    return None

@@ -80,8 +80,10 @@ class ExportOutcome(NamedTuple):
 class ExportPlan:
     """Plans and runs the steps of an export that several processes share. It also continues an interrupted export."""
 
-    def __init__(self, work: Work, *, anew: bool = False) -> None:
+    def __init__(self, work: Work, *, anew: bool = False, on_deleting: Callable[[], None] = lambda: None) -> None:
         """Begin or continue the export ``work``. ``anew``: first delete the tables of any export in the folder.
+
+        ``on_deleting``: is called before the first of them is deleted.
 
         Without ``anew``, raises NotOurs if the folder contains anything but this unfinished export, and NewerFormat if
         a newer version of this package has begun it.
@@ -102,10 +104,10 @@ class ExportPlan:
         self.is_started_over = is_earlier and not self.is_carried_over
         """True if an earlier version began this export, and nothing of it can be kept."""
         if anew or self.is_started_over:
-            self._store.clear()
+            self._delete(self._store.table_files(), on_deleting)
             self._remove_notes()
         elif self.is_carried_over:
-            self._store.clear(["events"])
+            self._delete(self._store.table_files(["events"]), lambda: None)
             self._remove_notes(keep_rows=True)
         elif noted and noted != own:
             raise NotOurs("an export of other captures, or with other options, is unfinished there")
@@ -118,6 +120,12 @@ class ExportPlan:
         """The number of parts whose end is known."""
         self._with_events = 0
         """The number of parts whose events are written."""
+
+    def _delete(self, files: list[str], on_deleting: Callable[[], None]) -> None:
+        if files:
+            on_deleting()
+        for name in files:
+            self._store.remove(name)
 
     def run(self, executor: Executor, capacity: Callable[[], int]) -> ExportOutcome:
         """Have ``executor`` do all steps of the export. ``capacity`` returns how many it can take at once."""

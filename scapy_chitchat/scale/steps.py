@@ -148,7 +148,7 @@ def local_writer(store: Store, kind: str, name: str = "part") -> Iterator[Writer
 
     ``kind``: the format of the files, such as parquet. ``name``: the beginning of their names.
     """
-    with tempfile.TemporaryDirectory() as folder:
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
         with Writer(folder, kind, name) as writer:
             yield writer
         for path in sorted(Path(folder).rglob(f"*.{kind}")):

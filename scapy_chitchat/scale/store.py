@@ -56,7 +56,8 @@ class Store:
 
     def write(self, name: str, data: bytes) -> None:
         """Write ``data`` to the file ``name`` in the shared folder. An earlier file is replaced."""
-        with tempfile.TemporaryDirectory() as folder:  # not every system reads a temporary file that is still open
+        # a folder, because not every system reads a temporary file that is still open
+        with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
             file = Path(folder, "file")
             file.write_bytes(data)
             self.put(file, name)
@@ -75,21 +76,23 @@ class Store:
     def names(self, folder: str) -> set[str]:
         """Return the names of the files in a folder below the shared one; an empty set if there is no such folder."""
         self._files.invalidate_cache()
+        own = self._path(folder).rstrip("/")
         try:
             with self._errors(folder):
-                paths = self._files.ls(self._path(folder).rstrip("/"), detail=False)
+                paths = {str(path).rstrip("/") for path in self._files.ls(own, detail=False)}
         except FileNotFoundError:
             return set()
-        return {str(path).rstrip("/").rpartition("/")[2] for path in paths}
+        return {path.rpartition("/")[2] for path in paths - {own}}  # S3's console makes an object for a folder
 
-    def clear(self, tables: Iterable[str] = TABLES) -> None:
-        """Delete the files of these tables in the shared folder, including unfinished ones, and nothing else."""
-        self._files.invalidate_cache()
-        for table in tables:
-            with self._errors(table):
-                for path in self._files.glob(self._path(f"{table}/cluster=*/hour=*/*")):
-                    if is_export_file(Path(path).name):
-                        self._files.rm_file(path)
+    def table_files(self, tables: Iterable[str] = TABLES) -> list[str]:
+        """Return the files of these tables, including unfinished ones, and nothing else.
+
+        It lists folder by folder, because fsspec's ``glob`` would take the shared folder's own name as a pattern.
+        """
+        found = list(tables)
+        for start in ("cluster=", "hour="):
+            found = [f"{folder}/{name}" for folder in found for name in self.names(folder) if name.startswith(start)]
+        return [f"{folder}/{name}" for folder in found for name in self.names(folder) if is_export_file(name)]
 
     def remove(self, name: str) -> None:
         """Delete a file of the shared folder, if it exists."""

@@ -17,7 +17,7 @@ from textual.binding import Binding
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.cluster import ClusterState
 from scapy_chitchat.formatting.moments import SECOND, Clock, Zone
-from scapy_chitchat.net.text import printable, without_middle
+from scapy_chitchat.net.text import one_line, printable, without_middle
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.watch.rows import EventRows
 from scapy_chitchat.watch.screens import Help, OneNode, Overview, PeerScreen, Problems, TableScreen
@@ -240,7 +240,7 @@ class WatchApp(App[None]):
             with CaptureWriter(path) as writer:
                 for frame in self.watcher.frames():
                     writer.frame(frame)
-                message = f"{writer.packets:,} frames written to {printable(path)}"
+                message = f"{writer.packets:,} frames written to {one_line(path)}"
         except OSError as error:
-            message = f"{printable(path)}: {error.strerror}"
+            message = f"{one_line(path)}: {error.strerror}"
         self.call_from_thread(self.say, message)

@@ -54,7 +54,7 @@ def test_sniffed_outside_of_the_tunnel_is_what_tcpdump_sees_inside(kind: str, tm
         _watch_both_sides(kind, ours, inside)
     except NoNamespaces as missing:
         pytest.skip(str(missing))
-    sniffed = [json.loads(line) for line in ours.read_text().splitlines()]
+    sniffed = [json.loads(line) for line in ours.read_text("utf-8").splitlines()]
     expected = list(read_messages(inside))
     assert len(expected) > 20
     assert max(len(each.data) for each in expected) > 1500

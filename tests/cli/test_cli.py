@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import json
 import os
-import pty
 import re
 import signal
 import struct
@@ -22,6 +21,7 @@ from scapy.utils import wrpcap
 from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, KeyValueOp, NodeDigest, NodeOp
 from tests.support import PCAPS
 from tests.support.commands import run
+from tests.support.systems import unix_module
 
 FAULTS = Path(__file__).parents[1] / "capture" / "faults"
 THREE = PCAPS / "v0-three-nodes.pcap"
@@ -40,7 +40,7 @@ def interrupt(*arguments: object) -> tuple[int, str]:
     assert process.stdin is not None
     process.stdin.write(THREE.read_bytes())
     process.stdin.flush()
-    while "pipe_read" not in Path(f"/proc/{process.pid}/wchan").read_text():
+    while "pipe_read" not in Path(f"/proc/{process.pid}/wchan").read_text("utf-8"):
         assert process.poll() is None
         time.sleep(0.05)
     process.send_signal(signal.SIGINT)
@@ -355,7 +355,7 @@ def test_a_refused_message_shows_what_was_read_and_why(tmp_path: Path) -> None:
 @pytest.mark.long
 def test_colours_are_for_terminals() -> None:
     assert "\x1b" not in run("read", THREE).stdout
-    master, slave = pty.openpty()
+    master, slave = unix_module("pty").openpty()
     process = subprocess.Popen([*COMMAND, "read", str(PCAPS / "v0-bad-cluster.pcap")], stdout=slave, stderr=slave)
     os.close(slave)
     seen = b""

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import io
 import os
-import resource
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -16,6 +15,7 @@ import pytest
 from scapy_chitchat.cli import COMMANDS, main
 from scapy_chitchat.net.writing import write_whole
 from tests.support import PCAPS
+from tests.support.systems import unix_module
 
 THREE = str(PCAPS / "v0-three-nodes.pcap")
 PRINTING = [
@@ -68,6 +68,7 @@ def test_a_full_disk_is_named(
 @contextmanager
 def small_files() -> Iterator[None]:
     """No file can be larger than 1,000 bytes: of what is written, the first part is taken."""
+    resource = unix_module("resource")
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (1000, limits[1]))
     try:

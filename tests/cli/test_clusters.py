@@ -391,5 +391,5 @@ def test_ctrl_c_shows_what_is_known_until_then(command: list[str]) -> None:
 
 def _waits_for_input(pid: int) -> bool:
     """Whether a process sleeps in a read of standard input, which is a pipe."""
-    syscall = Path(f"/proc/{pid}/syscall").read_text().split()
+    syscall = Path(f"/proc/{pid}/syscall").read_text("utf-8").split()
     return syscall[0] in ("0", "63") and int(syscall[1], 16) == 0  # of x86-64, and of others

@@ -6,7 +6,6 @@ from __future__ import annotations
 import contextlib
 import io
 import os
-import pty
 import re
 import struct
 import subprocess
@@ -29,13 +28,14 @@ from scapy_chitchat.records.codec import encode
 from tests.cli.test_cli import COMMAND, THREE, run
 from tests.cli.test_clusters import objects, pcap
 from tests.support import PCAPS
+from tests.support.systems import unix_module
 
 # --- on a terminal ---
 
 
 def on_terminal(columns: int, *arguments: object, **environment: str) -> str:
     """What a terminal of so many columns shows."""
-    master, slave = pty.openpty()
+    master, slave = unix_module("pty").openpty()
     command = [*COMMAND, *map(str, arguments)]
     settled = {"TERM": "xterm", "COLUMNS": str(columns), "PATH": os.environ["PATH"], **environment}
     process = subprocess.Popen(command, stdout=slave, stderr=slave, env=settled)

@@ -29,7 +29,7 @@ LATE = 2 * INTERVAL + 0.5
 UNSENDABLE = 65_000
 
 
-BLOCKS = [block for page in questions.PAGES for block in questions.blocks(page.read_text())]
+BLOCKS = [block for page in questions.PAGES for block in questions.blocks(page.read_text("utf-8"))]
 
 
 @pytest.mark.parametrize("block", BLOCKS, ids=lambda block: block.splitlines()[1][2:70])

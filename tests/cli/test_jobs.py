@@ -110,7 +110,7 @@ def reading(tmp_path: Path) -> Iterator[subprocess.Popen[bytes]]:
 
 def _children(process: subprocess.Popen[bytes]) -> list[int]:
     """The workers; Python also starts a process that looks after what they share."""
-    children = Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text().split()
+    children = Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text("utf-8").split()
     return [int(process) for process in children if b"spawn_main" in Path(f"/proc/{process}/cmdline").read_bytes()]
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import ast
 import os
-import pty
 import re
 import shlex
 import subprocess
@@ -32,6 +31,7 @@ from scapy_chitchat.wire.protocol import ProtocolVersion
 from tests.cli.test_outputs import USES
 from tests.support import PCAPS, ROOT, commands
 from tests.support.commands import Done
+from tests.support.systems import unix_module
 
 THREE = str(PCAPS / "v0-three-nodes.pcap")
 PROGRAM = [sys.executable, "-m", "scapy_chitchat"]
@@ -92,7 +92,7 @@ def help_of(*words: str, width: int = 80) -> str:
 def test_no_option_is_declared_in_two_places() -> None:
     declared: Counter[str] = Counter()
     for path in (ROOT / "scapy_chitchat" / "cli").rglob("*.py"):
-        for node in ast.walk(ast.parse(path.read_text())):
+        for node in ast.walk(ast.parse(path.read_text("utf-8"))):
             if isinstance(node, ast.Call) and ast.unparse(node.func) in ("Option", "typer.Option", "filter_option"):
                 texts = [argument.value for argument in node.args if isinstance(argument, ast.Constant)]
                 usage = next((text for text in texts if isinstance(text, str)), "")
@@ -289,7 +289,7 @@ def test_an_error_names_the_help_of_its_command(arguments: list[str], help_of: s
 
 def on_terminal(*arguments: str, **environment: str) -> bytes:
     """What a command writes to a terminal."""
-    master, slave = pty.openpty()
+    master, slave = unix_module("pty").openpty()
     variables = {**os.environ, "TERM": "xterm-256color", **environment}
     variables = {name: value for name, value in variables.items() if value}
     process = subprocess.Popen([*PROGRAM, *arguments], stdout=slave, stderr=slave, env=variables)

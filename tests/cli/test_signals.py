@@ -19,8 +19,8 @@ from tools.live import PROGRAM
 pytestmark = pytest.mark.long
 
 
-@pytest.mark.parametrize(("command", "way"), [("report", signal.SIGTERM), ("export", signal.SIGHUP)])
-def test_what_was_read_so_far_is_written(command: str, way: signal.Signals, tmp_path: Path) -> None:
+@pytest.mark.parametrize(("command", "way"), [("report", "SIGTERM"), ("export", "SIGHUP")])
+def test_what_was_read_so_far_is_written(command: str, way: str, tmp_path: Path) -> None:
     """The signal comes twice, as ``timeout`` and a terminal that closes send it."""
     written = tmp_path / "written"
     with subprocess.Popen(
@@ -34,7 +34,7 @@ def test_what_was_read_so_far_is_written(command: str, way: signal.Signals, tmp_
         process.stdin.write(gzip.decompress((PCAPS / "story.pcap.gz").read_bytes()))
         process.stdin.flush()
         for _ in range(2):
-            os.kill(process.pid, way)
+            os.kill(process.pid, signal.Signals[way])
         assert process.wait(PATIENCE) == 130
         assert b"interrupted: the " in process.stderr.read()
     assert written.exists()

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import io
 import os
-import pty
 import subprocess
 import sys
 
@@ -13,6 +12,7 @@ import pytest
 
 from scapy_chitchat import read_messages
 from tests.support import PCAPS
+from tests.support.systems import unix_module
 from tools.live import PROGRAM
 
 THREE = PCAPS / "v0-three-nodes.pcap"
@@ -33,7 +33,7 @@ def test_standard_error_does_not_mix_with_a_capture() -> None:
 
 
 def test_a_terminal_gets_no_capture() -> None:
-    ours, theirs = pty.openpty()
+    ours, theirs = unix_module("pty").openpty()
     done = subprocess.run(
         [*COMMAND, "read", "-w", "-", str(THREE)], stdout=theirs, stderr=subprocess.PIPE, text=True, check=False
     )

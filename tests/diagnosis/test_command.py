@@ -38,7 +38,7 @@ def test_the_answer_is_short_and_the_worst_stands_first() -> None:
     severities = [line.split()[0] for line in lines if not line.startswith(" ")]
     assert severities == ["problem", "problem", "warning", "warning", "warning", "note"]
     assert max(len(line) for line in lines if "scapy-chitchat" not in line) <= 100
-    picture = "".join(text_in(PICTURE.read_text()).split())
+    picture = "".join(text_in(PICTURE.read_text("utf-8")).split())
     said = "".join(done.stdout.replace(str(STORY), "pcaps/story.pcap.gz").split())
     assert picture.endswith(said), "python -m tools.diagnose_picture takes it anew"
 

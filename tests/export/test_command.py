@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import json
-import resource
 import subprocess
 import sys
 from pathlib import Path
@@ -21,6 +20,7 @@ from tests.cli.test_cli import COMMAND, THREE, interrupt, run
 from tests.diagnosis import CAPTURES
 from tests.export.rows import parsed, rows_of
 from tests.report.hostile import write_hostile
+from tests.support.systems import unix_module
 
 
 def files(folder: Path) -> list[str]:
@@ -86,7 +86,7 @@ def test_other_formats_have_the_same_rows(tmp_path: Path, kind: str) -> None:
 
 
 def _json_rows(path: Path) -> list[dict[str, object]]:
-    rows = [json.loads(line) for line in path.read_text().splitlines()]
+    rows = [json.loads(line) for line in path.read_text("utf-8").splitlines()]
     return [_in_nanoseconds(row) for row in rows]
 
 
@@ -118,7 +118,8 @@ def test_a_split_has_its_sides_and_times(tmp_path: Path) -> None:
     export(read_messages(capture), str(tmp_path / "csv"), tables=["events"], kind="csv")
     (path,) = (tmp_path / "csv").rglob("*.csv")
     assert (
-        ',"quickwit-control-plane-0, quickwit-indexer-1, quickwit-searcher-0; quickwit-indexer-0, ' in path.read_text()
+        ',"quickwit-control-plane-0, quickwit-indexer-1, quickwit-searcher-0; quickwit-indexer-0, '
+        in path.read_text("utf-8")
     )
 
 
@@ -199,6 +200,7 @@ def test_ctrl_c_leaves_whole_files(tmp_path: Path) -> None:
 @pytest.mark.long
 @pytest.mark.parametrize("form", ["parquet", "jsonl", "csv"])
 def test_a_full_disk_is_one_line_and_leaves_no_half_file(tmp_path: Path, form: str) -> None:
+    resource = unix_module("resource")
     # to a program a limit on the size of files is what a full disk is: a write fails
     wish = [] if form == "parquet" else [f"--{form}"]
     done = subprocess.run(

@@ -53,7 +53,7 @@ def plain(rows: pa.Table) -> list[dict[str, Any]]:
 def test_both_give_the_same_answer(name: str, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(folder)
     with duckdb.connect() as connection:
-        found = plain(pa.table(connection.sql((QUERIES / f"{name}.sql").read_text())))
+        found = plain(pa.table(connection.sql((QUERIES / f"{name}.sql").read_text("utf-8"))))
     assert len(found) == ROWS[name]
     with_polars = runpy.run_path(str(QUERIES / "with_polars.py"))["queries"]
     assert with_polars.keys() == ROWS.keys()

@@ -105,7 +105,7 @@ def test_no_text_in_csv_is_a_formula_and_each_can_be_had_back(tmp_path: Path) ->
     for kind in ("csv", "exact.csv", "jsonl"):
         export([message], str(tmp_path / kind), ["operations"], kind=kind)
         (path,) = (tmp_path / kind).rglob(f"*.{kind}")
-        found[kind] = path.read_text() if kind == "jsonl" else list(csv.DictReader(path.open(newline="")))
+        found[kind] = path.read_text("utf-8") if kind == "jsonl" else list(csv.DictReader(path.open(newline="")))
     exact, escaped = found["exact.csv"], found["csv"]
     assert [row["value"] for row in exact[1:]] == values
     assert [row["value"] for row in escaped[1:]] == [*(f"'{each}" for each in FORMULAS), *HARMLESS]

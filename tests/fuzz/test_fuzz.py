@@ -56,7 +56,7 @@ def test_a_finding_comes_back_from_its_folder(tmp_path: Path) -> None:
     finding = some_finding(messages)
     write_finding(finding, tmp_path / "one")
     assert read_finding(tmp_path / "one") == finding.__class__(**{**_fields(finding), "stderr": ""})
-    assert "\x1b" not in (tmp_path / "one" / "README.txt").read_text()
+    assert "\x1b" not in (tmp_path / "one" / "README.txt").read_text("utf-8")
     done = subprocess.run([sys.executable, tmp_path / "one" / "case.py"], capture_output=True, text=True, check=True)
     assert [bytes.fromhex(line) for line in done.stdout.split("\n")[:-1]] == list(messages)
     with pytest.raises(ValueError, match="no folder of a finding"):
@@ -363,8 +363,8 @@ def test_a_real_node_is_stopped_and_the_case_reproduces(peer: Path, tmp_path: Pa
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("stop", [signal.SIGTERM, signal.SIGHUP])
-def test_a_run_that_is_stopped_reports_and_leaves_no_process(peer: Path, tmp_path: Path, stop: signal.Signals) -> None:
+@pytest.mark.parametrize("stop", ["SIGTERM", "SIGHUP"])
+def test_a_run_that_is_stopped_reports_and_leaves_no_process(peer: Path, tmp_path: Path, stop: str) -> None:
     port = free_port()
     command = spawn_command(peer, "0.13", port)
     words = ["run", "--to", f"127.0.0.1:{port}", "--spawn", command, "--strategy", "truncation", "-o", str(tmp_path)]
@@ -380,7 +380,7 @@ def test_a_run_that_is_stopped_reports_and_leaves_no_process(peer: Path, tmp_pat
             except (TimeoutError, ConnectionRefusedError):
                 continue
     time.sleep(0.5)
-    process.send_signal(stop)
+    process.send_signal(signal.Signals[stop])
     try:
         out, _ = process.communicate(timeout=PATIENCE)
     finally:

@@ -87,7 +87,7 @@ def test_without_a_capture_no_generated_case_is_of_keys():
 
 
 def planted(name):
-    lines = (FOLDER / "src" / "bin" / f"{name}.rs").read_text().splitlines()
+    lines = (FOLDER / "src" / "bin" / f"{name}.rs").read_text("utf-8").splitlines()
     return {f"src/bin/{name}.rs:{number}" for number, line in enumerate(lines, 1) if line.endswith("// BUG")}
 
 
@@ -129,7 +129,7 @@ def test_minimize_finds_the_member_of_an_unfinished_finding(peer, tmp_path):
 def test_sarif_points_into_the_repository(peer, tmp_path, monkeypatch):
     monkeypatch.chdir(FOLDER.parent.parent)
     fuzz(peer, tmp_path, "job-runner", "-c", 100, "--stop-on-first", "--sarif", tmp_path / "a.sarif")
-    (result,) = json.loads((tmp_path / "a.sarif").read_text())["runs"][0]["results"]
+    (result,) = json.loads((tmp_path / "a.sarif").read_text("utf-8"))["runs"][0]["results"]
     place = result["locations"][0]["physicalLocation"]
     assert place["artifactLocation"]["uri"] == "tests/peer/src/bin/job-runner.rs"
     assert f"src/bin/job-runner.rs:{place['region']['startLine']}" in planted("job-runner")

@@ -52,7 +52,7 @@ def heard(within: list[str], path: Path) -> Iterator[None]:
     with path.open("wb") as out:
         process = subprocess.Popen([*within, sys.executable, "-c", LISTEN], stdout=out)
         try:
-            while not path.read_text():
+            while not path.read_text("utf-8"):
                 assert process.poll() is None
             yield
         finally:
@@ -84,7 +84,7 @@ def fuzzed(peer: Path, folder: Path, *options: str) -> tuple[list[str], bool]:
             assert " cases, " in done.stdout
             assert "other machines reach the target" in done.stderr
             after = held(nodes)
-        return (folder / "heard").read_text().split()[1:], after != before
+        return (folder / "heard").read_text("utf-8").split()[1:], after != before
 
 
 CAPTURES = [PCAPS / name for name in ("v0-ipv6.pcap", "v0-three-nodes.pcap", "v1-five-nodes.pcap")]

@@ -100,7 +100,7 @@ def test_each_poisoning_of_a_real_node_is_seen(peer: Path, version: str) -> None
 
 def test_each_failure_is_explained() -> None:
     """With its kind, and whether the protocol allows it."""
-    text = (ROOT / "docs" / "reference" / "fuzzing.md").read_text()
+    text = (ROOT / "docs" / "reference" / "fuzzing.md").read_text("utf-8")
     known = [failure for failure in vars(failures).values() if isinstance(failure, Failure)]
     known += failures.SPREADS.values()
     assert len(known) > 20

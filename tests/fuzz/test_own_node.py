@@ -42,7 +42,7 @@ def test_a_wrapper_cleans_up_and_leaves_no_process(command, tmp_path):
     (tmp_path / "wrapper.sh").write_text(script)
     with target_of(f"bash {tmp_path}/wrapper.sh {command}", cluster_id="c") as target:
         target.start()
-        helper = Path("/proc", (tmp_path / "pid").read_text().strip(), "cmdline")
+        helper = Path("/proc", (tmp_path / "pid").read_text("utf-8").strip(), "cmdline")
         assert helper.read_bytes()
     assert (tmp_path / "clean").exists()
     assert eventually(lambda: not helper.exists() or not helper.read_bytes())

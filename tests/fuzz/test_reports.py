@@ -103,7 +103,7 @@ def test_a_finding_without_a_try_is_unconfirmed(report: Report, tmp_path: Path, 
     assert (report.findings[0].unconfirmed, report.findings[0].fails) == (True, True)
     assert b"unconfirmed" in as_sarif(report)
     for text in (
-        (tmp_path / "README.txt").read_text(),
+        (tmp_path / "README.txt").read_text("utf-8"),
         as_junit(report).decode(),
         " ".join(_about_finding(1, finding)),
     ):

@@ -71,7 +71,7 @@ def test_a_finding_keeps_its_pauses(tmp_path: Path) -> None:
     again = read_finding(tmp_path / "one").messages
     assert again == messages
     assert pause_seconds(again) == 0.25
-    assert "0.25 s later" in (tmp_path / "one" / "case.py").read_text()
+    assert "0.25 s later" in (tmp_path / "one" / "case.py").read_text("utf-8")
 
 
 @pytest.mark.long

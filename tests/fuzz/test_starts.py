@@ -231,7 +231,7 @@ def test_reducing_is_bounded_and_every_finding_is_saved(slow: SlowTarget, tmp_pa
     assert "4 s to reduce findings" in text
     for finding in saved:
         assert f"fuzz minimize --trust {finding.folder}" in text
-        assert "fuzz minimize" in Path(finding.folder, "README.txt").read_text()
+        assert "fuzz minimize" in Path(finding.folder, "README.txt").read_text("utf-8")
 
 
 # --- titles and numbers ---

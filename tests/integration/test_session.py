@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import logging
-import os
 import random
 import socket
 import threading
@@ -25,6 +24,7 @@ from scapy_chitchat import Chitchat, ChitchatSession, ChitchatSyn, NodeDigest, r
 from scapy_chitchat.integration.session import BytesSession
 from tests.support import PCAPS
 from tests.support.peers import PATIENCE, eventually, free_port
+from tests.support.systems import IS_ROOT
 
 TOKEN_RING = 6
 SMALL = bytes(Chitchat() / ChitchatSyn(cluster_id="c"))
@@ -126,7 +126,7 @@ def test_messages_from_a_socket_need_no_root() -> None:
         assert [bytes(packet) for packet in sniffer.results or ()] == [SMALL, LARGE]
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="capturing on an interface needs root")
+@pytest.mark.skipif(not IS_ROOT, reason="capturing on an interface needs root")
 @pytest.mark.parametrize("kind", [ChitchatSession, BytesSession])
 def test_a_message_on_loopback_is_given_once(kind: type[ChitchatSession]) -> None:
     port = free_port()
@@ -149,7 +149,7 @@ def test_a_message_on_loopback_is_given_once(kind: type[ChitchatSession]) -> Non
     assert seen == sent
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="capturing on an interface needs root")
+@pytest.mark.skipif(not IS_ROOT, reason="capturing on an interface needs root")
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
 def test_live_messages_come_off_an_interface(host: str) -> None:
     family = socket.AF_INET6 if ":" in host else socket.AF_INET

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import ctypes
 import os
-import pty
 import signal
 import socket
 import subprocess
@@ -20,6 +19,7 @@ from scapy_chitchat import encode, read_messages
 from scapy_chitchat.records.classes import Syn
 from tests.support.namespaces import namespace
 from tests.support.peers import PATIENCE, eventually
+from tests.support.systems import unix_module
 from tools.live import PROGRAM
 
 
@@ -112,7 +112,7 @@ class Lab:
         output = self._stack.enter_context(TemporaryFile("a+b"))  # noqa: SIM115
         streams = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output}
         if command == "watch":  # it wants a terminal, and draws on standard error
-            terminal = pty.openpty()
+            terminal = unix_module("pty").openpty()
             self._stack.callback(lambda: [*map(os.close, terminal)])
             streams["stdin"] = streams["stdout"] = terminal[1]
         words = [*command.split(), "-w", self.file, *options.split()]

@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import socket
 import subprocess
@@ -18,12 +17,13 @@ from scapy_chitchat import (
     NodeDigest,
     NodeOp,
 )
+from tests.support.systems import IS_ROOT
 
 SYN = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id="a")]))
 ACK = bytes(Chitchat(version=1) / ChitchatAck(delta=[NodeOp(node_id="b"), KeyValueOp(key="k", value="v" * 50_000)]))
 BEGINS = re.compile("scapy-chitchat: listening on .*, (?:all UDP ports|UDP ports? [0-9, ]+)(?:, metrics at .*)?\n")
 """What ``sniff`` says on standard error when it begins."""
-needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="capturing on an interface needs root")
+needs_root = pytest.mark.skipif(not IS_ROOT, reason="capturing on an interface needs root")
 
 
 def send(port: int, *messages: bytes, host: str = "127.0.0.1") -> None:

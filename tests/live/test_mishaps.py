@@ -98,7 +98,7 @@ def test_a_lost_fragment_of_gossip_is_told_while_it_runs(lab: Lab, command: str)
 @needs("tshark")
 def test_drops_are_told_while_it_runs_and_recorded_in_the_file(lab: Lab, command: str) -> None:
     running = lab.start(command, "-i e1", before=WITHOUT_NET_ADMIN)
-    sent = 2 * int(Path("/proc/sys/net/core/rmem_max").read_text()) // 1000 + 100
+    sent = 2 * int(Path("/proc/sys/net/core/rmem_max").read_text("utf-8")) // 1000 + 100
     with running.suspended():
         lab.send(*[syn("c" * 1000)] * sent)
     assert running.says("the kernel dropped")
@@ -185,7 +185,7 @@ def test_nothing_fails_for_an_import_after_the_drop(lab: Lab, command: str, file
     tmp_path.chmod(0o700)
     options = "--cluster c -v --summary" if command.startswith("sniff") else ""
     running = lab.start(command, f"-i e1 {options}", env={"PYTHONPATH": str(tmp_path)}, cwd=tmp_path)
-    status = Path(f"/proc/{running.process.pid}/status").read_text()
+    status = Path(f"/proc/{running.process.pid}/status").read_text("utf-8")
     lab.send(syn("c"), syn("日本"), syn("c")[:-1])
     running.end()
     assert re.search(r"Uid:\t65534\t65534\t65534", status)

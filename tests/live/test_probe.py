@@ -81,7 +81,7 @@ def test_another_machine_needs_allow_remote(lab: Lab, command: str) -> None:
 @needs_promtool
 def test_prometheus_notices_that_the_exporter_is_gone_and_keeps_the_page(lab: Lab, nodes, tmp_path: Path) -> None:
     # the alerts as they are, with a second for each minute that they wait
-    (tmp_path / "alerts.yml").write_text(re.sub(r"( for: \d+)m", r"\1s", ALERTS.read_text()))
+    (tmp_path / "alerts.yml").write_text(re.sub(r"( for: \d+)m", r"\1s", ALERTS.read_text("utf-8")))
     target = {"targets": ["127.0.0.1:9117"], "labels": {"cluster": "eu-west"}}
     config = {
         "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},

@@ -26,18 +26,18 @@ def with_each_program(test):
 
 
 def pid_of(lab: Lab, program: str) -> int:
-    return next(pid for pid in lab.processes() if Path(f"/proc/{pid}/comm").read_text() == f"{program}\n")
+    return next(pid for pid in lab.processes() if Path(f"/proc/{pid}/comm").read_text("utf-8") == f"{program}\n")
 
 
 @with_each_program
-@pytest.mark.parametrize("end", [signal.SIGINT, signal.SIGKILL])
-def test_the_program_is_never_left_running(lab: Lab, way: str, end: signal.Signals) -> None:
+@pytest.mark.parametrize("end", ["SIGINT", "SIGKILL"])
+def test_the_program_is_never_left_running(lab: Lab, way: str, end: str) -> None:
     running = lab.start("sniff", f"-i any --capture-with {way}")
     assert pid_of(lab, way)
     subprocess.run(["tcpdump", "-r", lab.file], check=True, capture_output=True)
     lab.send(syn("live"))
     assert running.says("cluster=live")
-    running.end(end)
+    running.end(signal.Signals[end])
     assert eventually(lambda: not lab.processes())
     subprocess.run(["tcpdump", "-r", lab.file], check=True, capture_output=True)
 

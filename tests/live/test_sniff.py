@@ -99,7 +99,7 @@ def test_a_signal_stops_it_cleanly_with_all_that_came_before(way: signal.Signals
         process.send_signal(way)
         _, said = process.communicate(timeout=PATIENCE)
     assert process.returncode == 0
-    shown = (tmp_path / "out").read_text().splitlines()
+    shown = (tmp_path / "out").read_text("utf-8").splitlines()
     assert len(shown) == 200
     assert all(json.loads(line) for line in shown)
     assert "Node pairs" in said

@@ -3,8 +3,6 @@
 
 from __future__ import annotations
 
-import os
-import pwd
 import re
 import shutil
 import signal
@@ -28,6 +26,7 @@ from scapy_chitchat.wire.protocol import BlockType
 from tests.live.sniffed import ACK, SYN, lines_of, needs_root, send
 from tests.support.legacy import legacy_frame
 from tests.support.peers import PATIENCE, free_port
+from tests.support.systems import IS_ROOT, unix_module
 from tests.support.tools import needs
 from tools.live import SNIFF, sniffing
 
@@ -40,7 +39,7 @@ def test_once_it_captures_it_has_no_rights_left(
     sudo: str, option: list[str], uid: int | None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("SUDO_UID", sudo)
-    wanted = pwd.getpwnam("nobody").pw_uid if uid is None else uid
+    wanted = unix_module("pwd").getpwnam("nobody").pw_uid if uid is None else uid
     port = free_port()
     with tempfile.TemporaryDirectory() as folder:  # those of pytest are root's alone
         Path(folder).chmod(0o777)
@@ -49,7 +48,7 @@ def test_once_it_captures_it_has_no_rights_left(
         with sniffing(*arguments) as process:
             send(port, SYN)
             lines_of(process, 1)
-            status = Path(f"/proc/{process.pid}/status").read_text()
+            status = Path(f"/proc/{process.pid}/status").read_text("utf-8")
             process.send_signal(signal.SIGINT)
             said = process.communicate(timeout=PATIENCE)[1]
         assert process.returncode == 0, said
@@ -113,7 +112,7 @@ def test_what_cannot_be_is_one_line(arguments: list[str], says: str) -> None:
 
 
 @needs("setpriv")
-@pytest.mark.skipif(os.geteuid() != 0, reason="setpriv takes the right from root only")
+@pytest.mark.skipif(not IS_ROOT, reason="setpriv takes the right from root only")
 def test_without_privileges_there_is_one_line() -> None:
     taken = ["setpriv", "--bounding-set", "-net_raw", "--inh-caps", "-net_raw"]
     done = subprocess.run([*taken, *SNIFF, "-i", "lo"], capture_output=True, text=True, check=False)

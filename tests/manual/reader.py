@@ -134,7 +134,7 @@ def prepare_clone() -> None:
 
 def main() -> None:
     """``--quick`` waits 14 s where the page waits longer, and starts the guide's cluster first."""
-    page = Path(sys.argv[1]).read_text()
+    page = Path(sys.argv[1]).read_text("utf-8")
     prepare_clone()
     try:
         if "--quick" in sys.argv:

@@ -18,7 +18,7 @@ GUIDE = ROOT / "docs" / "guide.md"
 PAGES = [
     page
     for page in (ROOT / "README.md", *sorted(ROOT.glob("docs/*.md")))
-    if page.name not in ("guide.md", "contributing.md") and any(blocks(page.read_text()))
+    if page.name not in ("guide.md", "contributing.md") and any(blocks(page.read_text("utf-8")))
 ]
 """contributing.md has the commands that run the tests, and says which of its others they leave out."""
 
@@ -79,7 +79,7 @@ def test_a_wrong_example_is_noticed(example, tmp_path):
 
 @pytest.mark.long
 def test_the_commands_in_the_tables_of_troubleshooting_run():
-    page = (ROOT / "docs" / "troubleshooting.md").read_text()
+    page = (ROOT / "docs" / "troubleshooting.md").read_text("utf-8")
     found = re.findall(r"(?m)^\| [^|]+ \| `((?:timeline|state|follow|read) [^`]+)` \|", page)
     assert len(found) == 12
     for words in found:

@@ -45,7 +45,7 @@ Series = dict[str, list[float]]
 
 def rules() -> list[dict[str, Any]]:
     """The alerts."""
-    return [rule for group in yaml.safe_load(ALERTS.read_text())["groups"] for rule in group["rules"]]
+    return [rule for group in yaml.safe_load(ALERTS.read_text("utf-8"))["groups"] for rule in group["rules"]]
 
 
 def scrapes(captured: Iterable[CapturedMessage], dropped: int = 0) -> Iterator[list[Family]]:

@@ -273,5 +273,5 @@ def test_every_kind_of_problem_that_needs_an_operator_has_an_alert():
 
 
 def test_every_alert_has_a_test():
-    tests = Path(__file__).read_text() + (HERE / "test_dashboards.py").read_text()
+    tests = Path(__file__).read_text("utf-8") + (HERE / "test_dashboards.py").read_text("utf-8")
     assert not {rule["alert"] for rule in rules()} - set(re.findall(r'"(Chitchat\w+)"', tests))

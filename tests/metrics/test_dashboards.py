@@ -21,8 +21,8 @@ from scapy_chitchat.metrics.tally import Tally
 from tests.metrics.alerts import ALERTS, PROMTOOL, needs_promtool, rules
 from tests.support import PCAPS, ROOT
 
-DASHBOARD: dict[str, Any] = json.loads((ROOT / "dashboards" / "chitchat.json").read_text())
-PAGE = (ROOT / "docs" / "monitoring.md").read_text()
+DASHBOARD: dict[str, Any] = json.loads((ROOT / "dashboards" / "chitchat.json").read_text("utf-8"))
+PAGE = (ROOT / "docs" / "monitoring.md").read_text("utf-8")
 
 
 def expressions() -> Iterator[tuple[str, str]]:
@@ -176,7 +176,7 @@ def test_the_page_shows_what_the_command_prints() -> None:
 
 def test_the_example_of_a_prometheus_configuration_loads_the_alerts() -> None:
     path = ROOT / "examples" / "deploy" / "prometheus.yml"
-    (rule_file,) = yaml.safe_load(path.read_text())["rule_files"]
+    (rule_file,) = yaml.safe_load(path.read_text("utf-8"))["rule_files"]
     assert (path.parent / rule_file).samefile(ALERTS)
 
 

@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import json
-import os
 import re
 import socket
 import threading
@@ -32,11 +31,12 @@ from scapy_chitchat.node.probe import BadClusterError, NoAnswerError, NotChitcha
 from scapy_chitchat.records import classes
 from tests.support.commands import run as command
 from tests.support.peers import PATIENCE, RunningNodes, eventually, free_port, running, why_no_peer
+from tests.support.systems import IS_ROOT
 from tests.support.typed import decoded
 
 NO_PEER = why_no_peer()
 needs_peer = pytest.mark.skipif(bool(NO_PEER), reason=NO_PEER)
-needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="packets past the kernel's UDP need root")
+needs_root = pytest.mark.skipif(not IS_ROOT, reason="packets past the kernel's UDP need root")
 
 
 # --- probe ---

@@ -54,7 +54,7 @@ def test_a_cluster_file_of_a_newer_format_is_refused(tmp_path: Path) -> None:
 
 
 def test_known_findings() -> None:
-    assert Known.of((RELEASED / "known.txt").read_text()).patterns == (
+    assert Known.of((RELEASED / "known.txt").read_text("utf-8")).patterns == (
         "chitchat-0.13.0/src/state.rs:237",
         "chitchat-*/src/listener.rs:*",
         "keys are dropped that their owner still has",
@@ -83,7 +83,7 @@ def test_a_finding(tmp_path: Path) -> None:
 def test_a_finding_of_a_newer_format_is_refused(tmp_path: Path) -> None:
     shutil.copytree(RELEASED / "finding", tmp_path / "new")
     path = tmp_path / "new" / "finding.json"
-    path.write_text(path.read_text().replace("{", '{"format": "scapy-chitchat.finding 2",', 1))
+    path.write_text(path.read_text("utf-8").replace("{", '{"format": "scapy-chitchat.finding 2",', 1))
     with pytest.raises(ValueError, match=rf"new: scapy-chitchat\.finding 2 {NEWER}$"):
         read_finding(tmp_path / "new")
 

@@ -20,6 +20,7 @@ from scapy_chitchat.net.packets import Endpoints, ip_packets
 from tests.replay.targets import CLUSTER, HERE, REPLAY, THREE, Sink, run
 from tests.support.namespaces import NoNamespaces, check_namespaces
 from tests.support.peers import PATIENCE
+from tests.support.systems import IS_ROOT
 
 # --- into a file, and onto an interface ---
 
@@ -72,7 +73,7 @@ def test_fragments_are_put_together_again(tmp_path: Path) -> None:
         assert [captured.data for captured in read_messages(path)] == [data]
 
 
-@pytest.mark.skipif(os.geteuid() != 0 or not hasattr(socket, "AF_PACKET"), reason="whole packets need root on Linux")
+@pytest.mark.skipif(not IS_ROOT or not hasattr(socket, "AF_PACKET"), reason="whole packets need root on Linux")
 def test_whole_packets_reach_who_listens() -> None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as listening:
         try:

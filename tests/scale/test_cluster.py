@@ -47,9 +47,9 @@ def dask(tmp_path: Path) -> Iterator[Dask]:
         for _ in range(2):
             command = [*DASK, "worker", *shared, "--nthreads", "1", "--no-nanny"]
             started.append(subprocess.Popen(command, stdout=log, stderr=log))
-        _until(lambda: (tmp_path / "dask.log").read_text().count("Registered to") >= 2)
+        _until(lambda: (tmp_path / "dask.log").read_text("utf-8").count("Registered to") >= 2)
         address = next(
-            word for word in (tmp_path / "dask.log").read_text().split() if word.startswith("tcp://127.0.0.1")
+            word for word in (tmp_path / "dask.log").read_text("utf-8").split() if word.startswith("tcp://127.0.0.1")
         )
         yield Dask(address, started[0], started[1:])
     finally:

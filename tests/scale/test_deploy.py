@@ -29,7 +29,9 @@ def _commands(what: Any) -> Iterator[list[str]]:
 
 
 def test_the_commands_use_options_that_exist() -> None:
-    commands = [each for path in DEPLOY.glob("*.yaml") for each in _commands([*yaml.safe_load_all(path.read_text())])]
+    commands = [
+        each for path in DEPLOY.glob("*.yaml") for each in _commands([*yaml.safe_load_all(path.read_text("utf-8"))])
+    ]
     unit = configparser.ConfigParser()
     unit.read(DEPLOY / "chitchat-metrics.service")
     commands.append(unit["Service"]["ExecStart"].rpartition("/")[2].split())

@@ -327,12 +327,12 @@ def test_the_command(tmp_path: Path) -> None:
     ran = subprocess.run([*command, "--port", "4789", "--port", "99/tcp"], capture_output=True, text=True)
     assert (ran.returncode, ran.stderr) == (0, "")
     assert ran.stdout.splitlines()[:2] == [f"{target} written", "claims UDP 4789 and TCP 99"]
-    assert "chitchat" not in target.read_text().partition("Names and fields")[2]
+    assert "chitchat" not in target.read_text("utf-8").partition("Names and fields")[2]
 
 
 @every_tshark
 def test_the_example_of_the_page(tshark: Tshark, tmp_path: Path) -> None:
-    page = (ROOT / "docs" / "dissectors.md").read_text()
+    page = (ROOT / "docs" / "dissectors.md").read_text("utf-8")
     (tmp_path / "station.py").write_text(page.partition("```python\n")[2].partition("```")[0])
     command = [*GENERATE, "--layer", "station:Station", "-o", "station.lua"]
     ran = subprocess.run(command, capture_output=True, text=True, cwd=tmp_path)

@@ -74,7 +74,7 @@ def python_says(function: Callable[[Any], Any], data: bytes) -> int:
 def test_lua_gives_what_python_gives(lua: str) -> None:
     want(lua)
     fields = writer()
-    source = READING.read_text().partition("-- Fields\n")[0].replace("TreeItem.", "nil and TreeItem.")
+    source = READING.read_text("utf-8").partition("-- Fields\n")[0].replace("TreeItem.", "nil and TreeItem.")
     lines = [source, "local function there(r, value) return value or error('not there') end", "local r"]
     for data in MESSAGES:
         packet = Sample(data)

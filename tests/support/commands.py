@@ -74,6 +74,8 @@ def run(
 @cache
 def _ready_workers() -> BaseContext:
     """Return what starts workers as copies of a process that has imported what they need."""
+    if sys.platform == "win32":
+        return get_context("spawn")
     context = get_context("forkserver")
     context.set_forkserver_preload(["scapy_chitchat.cli.parallel", "scapy_chitchat.export.sharing"])
     return context

@@ -26,6 +26,8 @@ NOT_IN_KERNEL = "this machine's kernel makes no"
 @cache
 def check_namespaces() -> None:
     """Raises NoNamespaces where none can be made."""
+    if sys.platform != "linux":
+        raise NoNamespaces("only Linux has network namespaces")
     if os.geteuid() != 0:
         raise NoNamespaces("making network namespaces needs root")
     if why := why_not("ip"):

@@ -41,6 +41,7 @@ from scapy_chitchat.wireshark.install import PLUGIN_NAME
 from scapy_chitchat.wireshark.names import snake_case
 from tests.support import ROOT
 from tests.support.captures import FEW, capture_paths, is_quick, name_of
+from tests.support.systems import IS_ROOT
 from tests.support.tools import why_not
 
 DISSECTOR = ROOT / "lua" / "chitchat.lua"
@@ -87,7 +88,7 @@ class Tshark:
 
     def _is_apart(self) -> bool:
         """Whether it runs as another user, who cannot read everything."""
-        return self.folder is not None or (self.in_c and os.geteuid() == 0)
+        return self.folder is not None or (self.in_c and IS_ROOT)
 
     def command(self) -> list[str]:
         """How to call it."""
@@ -181,7 +182,7 @@ def all_tsharks() -> list[Any]:
     found = [] if why_not("tshark") else [Tshark()]
     for name in filter(None, os.environ.get("CHITCHAT_TSHARK_FOLDERS", "").split(":")):
         folder = Path(name)
-        if os.geteuid() == 0 and (folder / "usr/bin/tshark").exists():
+        if IS_ROOT and (folder / "usr/bin/tshark").exists():
             found.append(Tshark(folder))
     if not found:
         return [pytest.param(None, marks=pytest.mark.skip(reason=why_not("tshark")))]

@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import os
-import pty
 import signal
 import sys
 
@@ -12,6 +11,7 @@ import pytest
 
 from tests.support import PCAPS
 from tests.support.peers import PATIENCE, eventually
+from tests.support.systems import unix_module
 from tools.live import PROGRAM
 
 SETS = (b"\x1b[?1049", b"\x1b[?1000", b"\x1b[?1003")
@@ -20,7 +20,7 @@ SETS = (b"\x1b[?1049", b"\x1b[?1000", b"\x1b[?1003")
 
 @pytest.mark.parametrize("way", ["SIGTERM", "SIGHUP", "closed"])
 def test_watch_leaves_the_terminal_as_it_was(way: str) -> None:
-    process, terminal = pty.fork()
+    process, terminal = unix_module("pty").fork()
     if process == 0:
         os.environ["TERM"] = "xterm"
         os.execv(sys.executable, [sys.executable, "-c", PROGRAM, "watch", str(PCAPS / "v0-three-nodes.pcap")])

@@ -496,5 +496,5 @@ def test_the_pictures_in_the_documentation_are_current() -> None:
     made = screens()
     assert {path.stem for path in PICTURES.glob("watch-*.svg")} == set(made)
     for name, svg in made.items():
-        there = (PICTURES / f"{name}.svg").read_text()
+        there = (PICTURES / f"{name}.svg").read_text("utf-8")
         assert text_in(there) == text_in(svg), f"{name}: python -m tools.watch_pictures"

@@ -189,7 +189,7 @@ def test_a_cluster_file_can_be_named_by_text(tmp_path: Path):
 @pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
 def test_the_example_of_the_manual_gives_a_real_node_a_key_and_then_a_panic(peer: Path):
-    page = (ROOT / "docs" / "scapy.md").read_text()
+    page = (ROOT / "docs" / "scapy.md").read_text("utf-8")
     sections = page.partition("## Send a crafted SynAck\n")[2].partition("## Answer as a node\n")[0]
     send, fuzzing = re.findall(r"```python\n(.*?)```", sections, re.S)
     send = f"from scapy.all import *\nfrom scapy_chitchat import *\n{send}"

@@ -6,25 +6,26 @@
 #     tests/wireshark/get_tshark.sh trixie FOLDER     Wireshark 4.4
 #     tests/wireshark/get_tshark.sh sid FOLDER        Wireshark 4.6, and the interpreter of Lua 5.5
 #
-# What the dissector in C is built with comes along. Does nothing where the folder is complete already. Must be root;
-# needs debootstrap. Print the line that it ends with into the environment, and `pytest tests/wireshark` tests that
-# tshark as well.
+# What the dissector in C is built with comes along, and so do packages that are named after FOLDER. Does nothing where
+# the folder is complete already. Must be root; needs debootstrap. Print the line that it ends with into the environment,
+# and `pytest tests/wireshark` tests that tshark as well.
 
 set -eu
 
-if [ $# -ne 2 ]; then
+if [ $# -lt 2 ]; then
     sed -n '4,11s/^# \{0,1\}//p' "$0"
     exit 2
 fi
 suite=$1
 folder=$2
-packages="tshark gcc libc6-dev pkg-config libwireshark-dev libglib2.0-dev libzstd-dev"
+shift 2
+packages="tshark gcc libc6-dev pkg-config libwireshark-dev libglib2.0-dev libzstd-dev $*"
 [ "$suite" != sid ] || packages="$packages lua5.5"
 log=$folder/debootstrap.out
 
 is_complete() {
-    chroot "$folder" tshark --version >"$folder/version.out" 2>&1 &&
-        { [ "$suite" != sid ] || chroot "$folder" lua5.5 -v >/dev/null 2>&1; }
+    # shellcheck disable=SC2086
+    chroot "$folder" tshark --version >"$folder/version.out" 2>&1 && chroot "$folder" dpkg -s $packages >/dev/null 2>&1
 }
 
 # The folder's apt uses the same mirror as this machine's, so it judges the dates of that mirror's lists the same way.

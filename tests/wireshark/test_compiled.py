@@ -6,7 +6,6 @@ That it shows what the one in Lua shows is tested with that one: every test with
 
 from __future__ import annotations
 
-import os
 import subprocess
 from pathlib import Path
 
@@ -17,6 +16,7 @@ from scapy_chitchat.wireshark import dissector
 from scapy_chitchat.wireshark import install as setup
 from scapy_chitchat.wireshark.c import compiled
 from scapy_chitchat.wireshark.install import FILE_NAME, PLUGIN_NAME
+from tests.support.systems import IS_ROOT
 from tests.support.tools import want
 from tests.support.tsharks import Tshark, every_compiled
 from tests.wireshark.test_install import PCAP, run
@@ -93,7 +93,7 @@ def test_build_writes_the_plugin_and_its_source(tmp_path: Path, version: str) ->
     plugin, source = tmp_path / "plugin.so", tmp_path / "source.c"
     assert f"for Wireshark {version}" in run("build", "-o", str(plugin), "--source", str(source))
     assert plugin.read_bytes()[:4] == b"\x7fELF"
-    assert source.read_text() == dissector.c()
+    assert source.read_text("utf-8") == dissector.c()
 
 
 def test_what_is_missing_is_one_line(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -114,7 +114,7 @@ def test_what_is_missing_is_one_line(tmp_path: Path, monkeypatch: pytest.MonkeyP
 
 
 def test_root_is_told_why_it_is_not_loaded(tmp_path: Path, version: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    if os.geteuid() != 0:
+    if not IS_ROOT:
         pytest.skip("needs root")
     want("tshark")
     monkeypatch.setenv("HOME", str(tmp_path))

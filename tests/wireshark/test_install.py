@@ -20,6 +20,7 @@ from scapy_chitchat.cli.framework import application
 from scapy_chitchat.net import programs
 from scapy_chitchat.wireshark import install as setup
 from tests.support import ROOT
+from tests.support.systems import IS_ROOT
 from tests.support.tsharks import (
     DISSECTOR,
     NOBODY,
@@ -53,11 +54,11 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def test_generate_writes_the_file_of_the_repository(tmp_path: Path) -> None:
-    assert run("generate") == DISSECTOR.read_text()
+    assert run("generate") == DISSECTOR.read_text("utf-8")
     target = tmp_path / "chitchat.lua"
     assert "written" in run("generate", "-o", str(target))
     assert "up to date" in run("generate", "-o", str(target))
-    assert target.read_text() == DISSECTOR.read_text()
+    assert target.read_text("utf-8") == DISSECTOR.read_text("utf-8")
 
 
 def test_the_last_line_names_the_faster_dissector(home: Path) -> None:
@@ -67,7 +68,7 @@ def test_the_last_line_names_the_faster_dissector(home: Path) -> None:
 @every_dissector
 def test_a_second_copy_is_silent(tshark: Tshark, tmp_path: Path) -> None:
     copy = tmp_path / "copy.lua"
-    copy.write_text(DISSECTOR.read_text())
+    copy.write_text(DISSECTOR.read_text("utf-8"))
     shown = tshark.run(PCAP, "-X", f"lua_script:{tshark.path_of(copy)}", "-c", "1")  # fails on any complaint
     assert "Syn V1, cluster prod, 1 node" in shown
 
@@ -76,7 +77,7 @@ def test_install_and_uninstall(home: Path) -> None:
     said = run("install", "--colors", "--filters")
     installed = next(home.rglob("chitchat.lua"))
     assert str(installed) in said
-    assert installed.read_text() == DISSECTOR.read_text()
+    assert installed.read_text("utf-8") == DISSECTOR.read_text("utf-8")
     assert "chitchat.reset" in said
     assert "(installed)" in run("where")
     said = run("uninstall")
@@ -91,16 +92,16 @@ def test_a_file_of_somebody_else_stays(tmp_path: Path) -> None:
     for command in ("install", "uninstall"):
         with pytest.raises(CommandFailed, match="--force"):
             run(command, "--folder", str(tmp_path))
-        assert target.read_text() == "-- mine"
+        assert target.read_text("utf-8") == "-- mine"
     run("install", "--folder", str(tmp_path), "--force")
-    assert target.read_text() == DISSECTOR.read_text()
+    assert target.read_text("utf-8") == DISSECTOR.read_text("utf-8")
 
 
 def test_an_older_version_of_ours_is_replaced(tmp_path: Path) -> None:
     target = tmp_path / "chitchat.lua"
-    target.write_text(DISSECTOR.read_text() + "-- an old line\n")
+    target.write_text(DISSECTOR.read_text("utf-8") + "-- an old line\n")
     assert "replaced" in run("install", "--folder", str(tmp_path))
-    assert target.read_text() == DISSECTOR.read_text()
+    assert target.read_text("utf-8") == DISSECTOR.read_text("utf-8")
 
 
 def test_of_several_copies_one_is_left(tmp_path: Path) -> None:
@@ -108,7 +109,7 @@ def test_of_several_copies_one_is_left(tmp_path: Path) -> None:
     others = tmp_path / "mine" / "other.lua"
     for path in (*copies, others):
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(DISSECTOR.read_text() if path in copies else "-- another protocol")
+        path.write_text(DISSECTOR.read_text("utf-8") if path in copies else "-- another protocol")
     said = run("install", "--folder", str(tmp_path))
     assert all(f"{path} removed" in said for path in copies)
     assert sorted(tmp_path.rglob("*.lua")) == sorted([tmp_path / setup.FILE_NAME, others])
@@ -151,7 +152,7 @@ def platform(request: pytest.FixtureRequest, home: Path, monkeypatch: pytest.Mon
 
 def test_without_tshark_each_platform_has_its_folders(home: Path, platform: str) -> None:
     assert str(home / PERSONAL[platform] / setup.FILE_NAME) in run("install", "--profile")
-    assert (home / PERSONAL[platform] / setup.FILE_NAME).read_text() == DISSECTOR.read_text()
+    assert (home / PERSONAL[platform] / setup.FILE_NAME).read_text("utf-8") == DISSECTOR.read_text("utf-8")
     assert (home / SETTINGS[platform] / "profiles" / "chitchat" / "colorfilters").exists()
 
 
@@ -181,7 +182,7 @@ def test_without_tshark_older_settings_are_not_hidden(home: Path, monkeypatch: p
 @pytest.mark.parametrize("command", ["install", "uninstall"])
 def test_a_copy_in_the_settings_is_found(command: str, home: Path, platform: str) -> None:
     copy = home / SETTINGS[platform] / "plugins" / "gossip.lua"
-    setup.write(copy, DISSECTOR.read_text())
+    setup.write(copy, DISSECTOR.read_text("utf-8"))
     assert run("where").count(f"{copy} (installed)") == 1
     assert f"{copy} removed" in run(command)
     assert not copy.exists()
@@ -236,7 +237,7 @@ def test_it_works_for_everybody_from_every_plugin_folder(tshark: Tshark, user: s
 @pytest.fixture
 def ordinary_home(tshark: Tshark, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     """Make this process an ordinary user, who has ``tshark`` on PATH. Return that user's home."""
-    if os.geteuid() != 0:
+    if not IS_ROOT:
         pytest.skip("needs root")
     home = Path(tempfile.mkdtemp(dir=open_folder(tshark.root)))
     shutil.chown(home, NOBODY)
@@ -255,7 +256,7 @@ def ordinary_home(tshark: Tshark, monkeypatch: pytest.MonkeyPatch) -> Iterator[P
     # that user may be unable to read the repository: import and read everything now
     for command in ("install", "uninstall"):
         run(command, "--help")
-    text = DISSECTOR.read_text()
+    text = DISSECTOR.read_text("utf-8")
     monkeypatch.setattr("scapy_chitchat.cli.wireshark.install.lua", lambda: text)
     os.seteuid(NOBODY)
     try:
@@ -269,7 +270,7 @@ def test_an_ordinary_user_installs_and_uninstalls(ordinary_home: Path) -> None:
     assert "tshark loads it" in run("install", "--profile")
     installed = ordinary_home / PERSONAL["linux"] / setup.FILE_NAME
     assert installed.stat().st_uid == NOBODY
-    assert "@ICMP errors@" in (ordinary_home / SETTINGS["linux"] / "profiles/chitchat/colorfilters").read_text()
+    assert "@ICMP errors@" in (ordinary_home / SETTINGS["linux"] / "profiles/chitchat/colorfilters").read_text("utf-8")
     assert f"{installed} removed" in run("uninstall")
     assert not list(ordinary_home.rglob("chitchat*"))
     assert setup.is_loaded() is False
@@ -279,7 +280,7 @@ def test_an_ordinary_user_installs_and_uninstalls(ordinary_home: Path) -> None:
 def test_only_the_copy_that_decodes_counts_as_loaded(ordinary_home: Path) -> None:
     run("install")
     installed = ordinary_home / PERSONAL["linux"] / setup.FILE_NAME
-    text, other = installed.read_text(), ordinary_home / SETTINGS["linux"] / "plugins" / "gossip.lua"
+    text, other = installed.read_text("utf-8"), ordinary_home / SETTINGS["linux"] / "plugins" / "gossip.lua"
     setup.write(other, text)
     assert [setup.is_loaded(installed), setup.is_loaded(other)].count(True) == 1
     other.unlink()

@@ -22,7 +22,7 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_only_copies_of_the_dissector_are_removed() -> None:
-    ours = DISSECTOR.read_text()
+    ours = DISSECTOR.read_text("utf-8")
     for layer, name in (("scapy.layers.vxlan:VXLAN", "tunnel"), ("scapy_chitchat:Chitchat", "second")):
         assert not run("wireshark", "generate", "--layer", layer, "--name", name, "-o", f"plugins/{name}.lua")[0]
     Path("plugins/notes.lua").write_text("-- see `scapy-chitchat wireshark generate`\n")

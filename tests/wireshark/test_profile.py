@@ -40,7 +40,7 @@ def settings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 def texts(settings: Path) -> dict[str, str]:
     """What every file there holds."""
-    return {str(path.relative_to(settings)): path.read_text() for path in settings.rglob("*") if path.is_file()}
+    return {str(path.relative_to(settings)): path.read_text("utf-8") for path in settings.rglob("*") if path.is_file()}
 
 
 def test_it_comes_and_goes_and_leaves_the_rest_alone(settings: Path) -> None:
@@ -60,7 +60,7 @@ def test_one_of_another_version_is_replaced(settings: Path) -> None:
     buttons = settings / "profiles" / "chitchat" / "dfilter_buttons"
     buttons.write_text(profile.marked('"TRUE","Old","chitchat",""\n'))
     assert "chitchat replaced" in run("install", "--profile")
-    assert buttons.read_text() == profile.files()["dfilter_buttons"]
+    assert buttons.read_text("utf-8") == profile.files()["dfilter_buttons"]
 
 
 @pytest.mark.parametrize("name", ["preferences", "dfilters", "coloring_rules.jsonc"])
@@ -82,7 +82,7 @@ def test_a_file_that_is_not_utf_8_is_replaced_where_that_is_wanted(settings: Pat
     buttons = settings / "profiles" / "chitchat" / "dfilter_buttons"
     buttons.write_text('"TRUE","Zürich","chitchat",""', encoding="latin-1")
     assert "chitchat replaced" in run("install", "--profile", "--force")
-    assert buttons.read_text() == profile.files()["dfilter_buttons"]
+    assert buttons.read_text("utf-8") == profile.files()["dfilter_buttons"]
 
 
 def test_force_leaves_nothing_that_needs_it_again(settings: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -180,7 +180,7 @@ def test_every_filter_turns_the_filter_bar_green(tshark: Tshark) -> None:
     home = open_folder(tshark.root) / "filter-bar"
     plugins = home / ".local/lib/wireshark/plugins"
     plugins.mkdir(parents=True, exist_ok=True)
-    (plugins / DISSECTOR.name).write_text(DISSECTOR.read_text())
+    (plugins / DISSECTOR.name).write_text(DISSECTOR.read_text("utf-8"))
     inside = Path("/") / home.relative_to(tshark.root)
     source = tshark.path_of(Path(__file__).with_name("filter_bar.c"))
     flags = compiled._run([*tshark.within(), "pkg-config", "--cflags", "--libs", "wireshark", "glib-2.0"]).split()

@@ -310,7 +310,7 @@ BUSY = "is_busy = true\n"
 @every_tshark
 def test_a_window_shows_what_is_printed(tshark: Tshark, tmp_path: Path) -> None:
     capture, script = PCAPS / "v1-emptied-nodes.pcap.gz", tmp_path / "chitchat.lua"
-    script.write_text(WINDOW + DISSECTOR.read_text())
+    script.write_text(WINDOW + DISSECTOR.read_text("utf-8"))
     printed = tshark.run(capture, "-q", "-z", "chitchat,resets")
     shown = tshark.run(capture, "-q", "-z", "menu,Chitchat/Resets", script=script)
     assert shown == f"chitchat.reset\nChitchat: Resets\n{printed}\n"
@@ -320,7 +320,7 @@ def test_a_window_shows_what_is_printed(tshark: Tshark, tmp_path: Path) -> None:
 @every_tshark
 def test_no_tap_comes_while_a_capture_is_read(tshark: Tshark, tmp_path: Path) -> None:
     script = tmp_path / "chitchat.lua"
-    script.write_text(BUSY + WINDOW + DISSECTOR.read_text())
+    script.write_text(BUSY + WINDOW + DISSECTOR.read_text("utf-8"))
     shown = tshark.run(PCAPS / "v0-ipv6.pcap", "-q", "-z", "menu,Chitchat/Resets", script=script)
     assert "Chitchat: Resets\nNo capture is open, or Wireshark is still reading it" in shown
     assert "node" not in shown

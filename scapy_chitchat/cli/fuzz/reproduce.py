@@ -21,7 +21,7 @@ from scapy_chitchat.fuzz.finding import CampaignFinding, finding_folders
 from scapy_chitchat.fuzz.process import TargetDownError
 from scapy_chitchat.fuzz.titles import title_of
 from scapy_chitchat.fuzz.trial import Trial
-from scapy_chitchat.net.text import printable
+from scapy_chitchat.net.text import one_line, printable
 
 
 @with_own_exit_code
@@ -45,7 +45,7 @@ def reproduce(
     findings = [finding for folder in folders for finding in _findings_in(Path(folder), options)]
     failing = unchecked = 0
     for finding in findings:
-        print(f"{printable(finding.title)} ({printable(finding.folder)})", flush=True)
+        print(f"{printable(finding.title)} ({one_line(finding.folder)})", flush=True)
         try:
             with closing(options.target(finding, timeout)) as target:
                 failing += _fails(Trial(target, finding), tries if target.command else 1)

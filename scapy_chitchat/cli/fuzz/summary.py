@@ -10,7 +10,7 @@ from scapy_chitchat.fuzz.campaign import Campaign
 from scapy_chitchat.fuzz.coverage.explorer import Explorer
 from scapy_chitchat.fuzz.finding import CampaignFinding
 from scapy_chitchat.fuzz.titles import title_of
-from scapy_chitchat.net.text import printable
+from scapy_chitchat.net.text import one_line, printable
 
 
 def status_line(campaign: Campaign) -> str:
@@ -81,7 +81,7 @@ def _all_findings(campaign: Campaign) -> Iterable[str]:
     if unmet := campaign.plan.known.unmet(finding.group for finding in progress.findings):
         yield f"known findings that did not occur: {', '.join(map(printable, unmet))}"
     if progress.findings:
-        yield f"each entry has a folder in {printable(campaign.folder)}"
+        yield f"each entry has a folder in {one_line(str(campaign.folder))}"
 
 
 def _about_finding(number: int, finding: CampaignFinding) -> Iterable[str]:
@@ -92,7 +92,7 @@ def _about_finding(number: int, finding: CampaignFinding) -> Iterable[str]:
         yield "     the reason is in the node's own log; with --spawn it is printed here"
     size = f"{counted(len(finding.messages), 'message')}, {counted(finding.size, 'byte')}"
     yield f"     {size}; {finding.repetitions}; seen {counted(finding.seen, 'time')}"
-    yield f"     found by {first}; {printable(finding.folder)}"
+    yield f"     found by {first}; {one_line(finding.folder)}"
     if finding.next_step:
         yield f"     {printable(finding.next_step)}"
 

@@ -112,10 +112,10 @@ local function open_syns(link, kind, is_prompt)
 end
 
 local function set_response(request, response)
-  request.link.responses[request.frame] = response
+  request.queue.link.responses[request.frame] = response
   local original = request.original
   if original then
-    noted.answered[original.frame], original.queue.unanswered, original.link.to.unanswered = true, 0, 0
+    noted.answered[original.frame], original.queue.unanswered, original.queue.link.to.unanswered = true, 0, 0
   end
 end
 
@@ -165,7 +165,7 @@ end
 
 -- The request that this one is a copy of, or nil. A node sends one Syn to several others: of these, it is the one with the
 -- same destination, or else the last.
-local function original_of(request, bytes)
+local function original_of(request, link, bytes)
   local recent, count, found = noted.recent, noted.count, nil
   for back = 0, min(count, MOST_BETWEEN) - 1 do
     local place = (count - back) % MOST_BETWEEN
@@ -173,9 +173,9 @@ local function original_of(request, bytes)
     if request.time - other.time > COPIED_WITHIN then
       break
     elseif noted.bytes[place] == bytes then
-      if other.link.from == request.link.from then
+      if other.queue.link.from == link.from then
         break
-      elseif other.link.to == request.link.to then
+      elseif other.queue.link.to == link.to then
         return other
       end
       found = found or other
@@ -190,18 +190,18 @@ end
 
 -- Counts a request to `asked`, which is a speaker or a queue. Gives the frame since which it is silent, or nil. One request
 -- may have been lost, and a new generation is not to blame for the requests to an old one.
-local function count_unanswered(asked, request)
-  local count, first = asked.unanswered, asked.first_unanswered
-  if count == 0 or first.generation ~= request.generation then
-    asked.unanswered, asked.first_unanswered = 1, request
+local function count_unanswered(asked, request, generation)
+  local count = asked.unanswered
+  if count == 0 or asked.silent_generation ~= generation then
+    asked.unanswered, asked.first_unanswered, asked.silent_generation = 1, request, generation
     return nil
   end
   asked.unanswered = count + 1
-  return count > 1 and request.time - first.time > PATIENCE and first.frame or nil
+  return count > 1 and request.time - asked.first_unanswered.time > PATIENCE and asked.first_unanswered.frame or nil
 end
 
 local function note_request(link, kind, frame, time, heartbeat, bytes)
-  local queue = link.queues[kind] or { answers = {}, unanswered = 0 }
+  local queue = link.queues[kind] or { link = link, answers = {}, unanswered = 0 }
   link.queues[kind] = queue
   if queue.is_answered then
     drop(queue, #queue.answers)
@@ -209,14 +209,15 @@ local function note_request(link, kind, frame, time, heartbeat, bytes)
     drop(queue, 1)
   end
   drop_answered(queue, time)
-  local request = { frame = frame, time = time, heartbeat = heartbeat, link = link, queue = queue, generation = link.to.generation }
+  local request = { frame = frame, time = time, heartbeat = heartbeat, queue = queue }
   queue[#queue + 1] = request
-  local original = original_of(request, bytes)
+  local original = original_of(request, link, bytes)
   if original then
     request.original, noted.originals[frame] = original, original.frame
     return
   end
-  local to_anybody, to_sender = count_unanswered(link.to, request), count_unanswered(queue, request)
+  local generation = link.to.generation
+  local to_anybody, to_sender = count_unanswered(link.to, request, generation), count_unanswered(queue, request, generation)
   if to_anybody or to_sender then
     noted.silent_since[frame] = to_anybody or to_sender
   end

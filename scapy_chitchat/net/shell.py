@@ -1,0 +1,42 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Writes command lines that users can copy into their system's shell."""
+
+from __future__ import annotations
+
+import re
+import shlex
+import sys
+from collections.abc import Iterable
+
+_PLAIN = re.compile(r"[\w+=:,./\\-]+", re.ASCII)
+_ACTIVE = re.compile(r'["$`%!“”„\x00-\x1f]')
+"""What cmd.exe or PowerShell would act on, even between double quotes."""
+
+
+def quote(word: str) -> str:
+    """Return a word as one argument for a POSIX shell, or on Windows for both cmd.exe and PowerShell.
+
+    These two have no common escape, and a name from the network must not run a command. So on Windows an active
+    character becomes ``?``, which our options for nodes, keys and captures take as a wildcard.
+    """
+    if sys.platform != "win32":
+        return shlex.quote(word)
+    if _PLAIN.fullmatch(word):
+        return word
+    return '"' + re.sub(r"(\\+)\Z", r"\1\1", _ACTIVE.sub("?", word)) + '"'
+
+
+def join(words: Iterable[str]) -> str:
+    """Return the command line of these words."""
+    return " ".join(map(quote, words))
+
+
+def example(command: str) -> str:
+    """Return an example of the help, which is written for a POSIX shell, as it must be typed here.
+
+    sudo has a PATH of its own, so it needs the path of a program in a virtual environment.
+    """
+    if sys.platform != "win32":
+        return command.replace("sudo scapy-chitchat", 'sudo "$(which scapy-chitchat)"')
+    one_line = re.sub(r" \\\n +", " ", command.replace("sudo ", "")).replace("-i eth0", "-i Ethernet")
+    return re.sub(r"\"[^\"]*\"|'([^']*)'", lambda found: found[0] if found[1] is None else f'"{found[1]}"', one_line)

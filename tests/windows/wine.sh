@@ -1,0 +1,73 @@
+#!/bin/bash
+# SPDX-License-Identifier: GPL-2.0-or-later
+#
+# Runs the project on Windows' own CPython, under Wine:
+#
+#     tests/windows/wine.sh FOLDER                  the README's tests, and a walk through the commands (walk.py)
+#     tests/windows/wine.sh FOLDER -m pytest -x     Python with these arguments instead
+#
+# FOLDER gets a Debian sid with Wine, because the Wine of Debian 12 cannot load pydantic_core. It may be the folder of
+# tests/wireshark/get_tshark.sh. Needs root, debootstrap, micromamba, uv and a built tests/peer. Everything runs in a
+# network namespace, on a copy of the project, beside two real nodes.
+set -euo pipefail
+if [ $# -lt 1 ]; then
+    sed -n '4,11s/^# \{0,1\}//p' "$0"
+    exit 2
+fi
+project=$(cd "$(dirname "$0")/../.." && pwd)
+folder=$(realpath -m "$1")
+shift
+python=$folder/opt/python
+
+set_up() {
+    "$project/tests/wireshark/get_tshark.sh" sid "$folder" wine wine64 >/dev/null
+    if [ ! -e "$python/python.exe" ]; then
+        micromamba create -q -y -p "$python" --platform win-64 -c conda-forge python=3.12 >/dev/null 2>&1
+        rm "$python/DLLs/_wmi.pyd" # with it, platform.platform() hangs under Wine
+    fi
+    uv pip install -q --link-mode copy --python-platform x86_64-pc-windows-msvc --python-version 3.12 \
+        --target "$python/Lib/site-packages" --extra test -r "$project/pyproject.toml" pip setuptools
+    cat >"$python/Lib/site-packages/sitecustomize.py" <<'END'
+"""What Wine lacks and Windows has."""
+import ctypes
+
+_find = ctypes.CDLL.__getitem__
+# Scapy binds this function when it is imported, and nothing here calls it
+ctypes.CDLL.__getitem__ = lambda dll, name: _find(dll, "SspiFreeAuthIdentity" if name == "SspiGetTargetHostName" else name)
+END
+    rm -rf "$folder/project" && mkdir "$folder/project"
+    (cd "$project" && tar -c --exclude=target --exclude=__pycache__ --exclude=build --exclude='*.egg-info' -- * .ci) |
+        tar -x -C "$folder/project"
+}
+
+# Wine's servers outlive a command and hold its pipes. They end with the namespace of process IDs.
+if [ -z "${IN_NAMESPACE:-}" ]; then
+    set_up
+    IN_NAMESPACE=1 exec timeout -k 5 "${WINE_SECONDS:-900}" unshare -n -m -p -f --kill-child "$0" "$folder" "$@"
+fi
+ip link set lo up
+mount -t proc proc "$folder/proc"
+mount --rbind /dev "$folder/dev"
+
+in_folder() {
+    chroot "$folder" env -i -C /project HOME=/root PATH=/usr/bin LANG=C.UTF-8 TERM="${TERM:-xterm}" XDG_RUNTIME_DIR=/tmp \
+        WINEDEBUG=-all WINEPATH='Z:\opt\python;Z:\opt\python\Library\bin;Z:\opt\python\Scripts' "$@"
+}
+windows_python() { in_folder wine /opt/python/python.exe "$@"; }
+
+# Wine saves its registry only when its server ends by itself.
+[ -e "$folder/root/.wine/system.reg" ] || in_folder sh -c 'wine wineboot && /usr/lib/*/wine/wineserver -w' </dev/null
+
+peer=${CHITCHAT_PEER:-$project/tests/peer/target/release/chitchat-peer}
+for number in 0 1; do
+    sleep infinity | "$peer" node --version 0.13 --cluster-id demo --node-id "node-$number" --interval 200 \
+        --listen "127.0.0.1:1728$number" --seed 127.0.0.1:17280 --key role=worker >/dev/null 2>&1 &
+done
+
+windows_python -m pip install -q --no-index --no-deps --no-build-isolation -e . </dev/null >"$folder/pip.out" 2>&1 ||
+    { cat "$folder/pip.out" && exit 1; }
+if [ $# -gt 0 ]; then
+    windows_python "$@"
+else
+    windows_python -m pytest -q -n auto --dist worksteal tests tests/windows/walk.py </dev/null
+fi
