@@ -67,7 +67,7 @@ def namespaces() -> None:
 @pytest.fixture(scope="session")
 def verdicts() -> list[dict[str, Any]]:
     """Messages, as ``hex``, with what a real node read of them, its Debug text, as ``0.13``."""
-    with gzip.open(ROOT / "tests" / "verdicts.jsonl.gz", "rt") as lines:
+    with gzip.open(ROOT / "tests" / "verdicts.jsonl.gz", "rt", encoding="utf-8") as lines:
         return [json.loads(line) for line in lines]
 
 

@@ -7,6 +7,7 @@ import ast
 import doctest
 import re
 import shlex
+import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -94,7 +95,7 @@ def test_the_pages_that_teach_python_have_examples() -> None:
 
 @pytest.mark.parametrize("page", list(filter(python_examples, PAGES)), ids=lambda page: page.name)
 def test_python_examples_print_what_the_page_shows(page, tmp_path, monkeypatch):
-    (tmp_path / "pcaps").symlink_to(ROOT / "pcaps")
+    shutil.copytree(ROOT / "pcaps", tmp_path / "pcaps")
     monkeypatch.chdir(tmp_path)
     examples = doctest.DocTestParser().get_doctest(python_examples(page), {}, page.name, page.name, 0)
     options = doctest.ELLIPSIS | doctest.NORMALIZE_WHITESPACE | doctest.IGNORE_EXCEPTION_DETAIL
@@ -109,6 +110,7 @@ def test_every_filter_that_is_recommended_is_one_of_the_dissector() -> None:
 
     names = set(re.findall(r'"(chitchat\.[a-z0-9_.]+)"', (ROOT / "lua" / "chitchat.lua").read_text("utf-8")))
     names |= {f"chitchat.{code.replace('-', '_')}" for code in EXPERTS}
+    names |= {f"chitchat.{name}" for name in ("ports", "tree_items")}  # preferences
     used = set(re.findall(r"chitchat\.[a-z0-9_.]+", "\n".join(each.condition for each in FILTERS)))
     used |= set(
         re.findall(r"(?<![-/])chitchat\.(?!so\b)[a-z0-9_.]+", (ROOT / "docs" / "wireshark.md").read_text("utf-8"))

@@ -54,7 +54,7 @@ def text_of(page: str) -> str:
 
 def story_page(path: Path) -> None:
     """Write the report of the story's capture, as the command line does."""
-    command = [sys.executable, "-m", "scapy_chitchat", "report", str(STORY.relative_to(ROOT)), "-o", str(path)]
+    command = [sys.executable, "-m", "scapy_chitchat", "report", STORY.relative_to(ROOT).as_posix(), "-o", str(path)]
     subprocess.run(command, check=True, cwd=ROOT)
 
 

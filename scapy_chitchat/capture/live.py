@@ -333,7 +333,7 @@ def interface_list(way: str) -> str:
     if _has_sockets(way):
         return "".join(f"{number}. {name}\n" for number, name in socket.if_nameindex()) + f"{ANY} (all of them)"
     for path in filter(None, (find_program(name) for name in PROGRAMS if way in ("auto", name))):
-        listed = subprocess.run([path, "-D"], capture_output=True, text=True, errors="replace", check=False)
+        listed = subprocess.run([path, "-D"], capture_output=True, encoding="utf-8", errors="replace", check=False)
         if listed.returncode:
             raise CaptureError(" ".join(listed.stderr.split()))
         return listed.stdout.rstrip()

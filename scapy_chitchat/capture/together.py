@@ -10,7 +10,7 @@ from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.frame import Frame
 from scapy_chitchat.capture.frames import CaptureFile, in_time
 from scapy_chitchat.capture.sources import CaptureError, Source, expand, is_pipe, name_of
-from scapy_chitchat.net.text import counted, printable
+from scapy_chitchat.net.text import counted, one_line
 
 
 class CaptureSet:
@@ -114,7 +114,7 @@ class CaptureSet:
         if ports and counters.datagrams:
             named = ", ".join(map(str, sorted(ports)))
             return f"nothing from or to port {named} among {datagrams}: leave out --port to see all"
-        line = f"no chitchat messages in {printable(', '.join(self.arguments))}"
+        line = f"no chitchat messages in {one_line(', '.join(self.arguments))}"
         if counters.datagrams:
             return f"{line}, but {datagrams}; if gossip is among them, name its port with --port"
         return f"{line}: {counted(counters.frames, 'frame')} and no UDP datagram"

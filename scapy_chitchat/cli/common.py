@@ -8,7 +8,7 @@ import os
 import sys
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Literal, TextIO
 
@@ -78,8 +78,9 @@ def prepare_streams() -> None:
     for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
         if getattr(sys, name) is None:
             setattr(sys, name, open(os.devnull, mode))  # noqa: SIM115
-        elif sys.platform == "win32" and mode == "w" and getattr(sys, name) is getattr(sys, f"__{name}__"):
-            _prepare_redirected(name)
+        elif sys.platform == "win32" and mode == "w":
+            with suppress(io.UnsupportedOperation):  # a program that calls main() may have replaced it
+                _prepare_redirected(name)
     if isinstance(sys.stdout, io.TextIOWrapper):
         if isinstance(sys.stdout.buffer, io.RawIOBase):
             # PYTHONUNBUFFERED: if a full disk takes only a part of what is written, Python raises no error
@@ -88,14 +89,14 @@ def prepare_streams() -> None:
 
 
 def _prepare_redirected(name: str) -> None:
-    """Let "stdout" or "stderr" on Windows write UTF-8 to a pipe or file, and notice when the pipe's reader has gone."""
+    """On Windows, let a redirected "stdout" or "stderr" write UTF-8 and LF, and notice a closed pipe."""
     from scapy_chitchat.net.writing import open_duplicate
 
     stream = getattr(sys, name)
     if not stream.isatty():
         encoding = stream.encoding if "PYTHONIOENCODING" in os.environ else "utf-8"
         file = open_duplicate(stream.fileno())
-        setattr(sys, name, io.TextIOWrapper(file, encoding, "backslashreplace", line_buffering=name == "stderr"))
+        setattr(sys, name, io.TextIOWrapper(file, encoding, "backslashreplace", "\n", line_buffering=name == "stderr"))
 
 
 def hush_scapy() -> None:
@@ -130,8 +131,16 @@ def console(*, stderr: bool = False) -> Console:
 
     stream = sys.stderr if stderr else sys.stdout
     colours: Literal["auto"] | None = "auto" if is_coloured(stream) else None
-    width = None if stream.isatty() else 200
-    return PipeConsole(stderr=stderr, highlight=False, markup=False, emoji=False, color_system=colours, width=width)
+    width, legacy = (None, None) if stream.isatty() else (200, False)  # Rich takes a pipe for an old Windows console
+    return PipeConsole(
+        stderr=stderr,
+        highlight=False,
+        markup=False,
+        emoji=False,
+        color_system=colours,
+        width=width,
+        legacy_windows=legacy,
+    )
 
 
 PROGRESS_FROM = 8 * 1024 * 1024

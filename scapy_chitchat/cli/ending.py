@@ -15,12 +15,12 @@ BLOCKED_AFTER = 2.0
 DEADLINE = 8.0
 """Seconds after the signal at which a live capture ends in any case. Docker kills after ten."""
 
-_ENDING = [getattr(signal, name) for name in ("SIGTERM", "SIGHUP") if hasattr(signal, name)]
+_ENDING = [getattr(signal, name) for name in ("SIGTERM", "SIGHUP", "SIGBREAK") if hasattr(signal, name)]
 _has_deadline = False
 
 
 def end_like_ctrl_c() -> None:
-    """Let SIGTERM and SIGHUP do the same as Ctrl-C, unless they are ignored, such as SIGHUP after nohup."""
+    """Let SIGTERM, SIGHUP and Windows' Ctrl-Break do the same as Ctrl-C, unless they are ignored, as after nohup."""
     for number in _ENDING:
         if signal.getsignal(number) is signal.SIG_DFL:
             signal.signal(number, _press_ctrl_c)

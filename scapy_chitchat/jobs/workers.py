@@ -74,8 +74,15 @@ def _how_it_ended(code: int | None) -> str:
 @contextmanager
 def without_interrupts() -> Iterator[None]:
     """Let processes that start in the ``with`` block ignore Ctrl-C, SIGTERM and SIGHUP: this process handles them."""
-    if not hasattr(signal, "pthread_sigmask"):  # Windows
-        yield
+    if sys.platform == "win32":
+        import ctypes
+
+        ignore_ctrl_c = ctypes.windll.kernel32.SetConsoleCtrlHandler  # a new process inherits what this sets
+        ignore_ctrl_c(None, True)
+        try:
+            yield
+        finally:
+            ignore_ctrl_c(None, False)
         return
     resource_tracker.ensure_running()  # its start would unblock the signals
     # a new process inherits the blocked signals; for this one they are only delayed

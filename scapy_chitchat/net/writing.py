@@ -41,10 +41,21 @@ def is_same(file: FilePath | int, stream: IO[Any]) -> bool:
     try:
         status = os.stat(file)
         is_sink = stat.S_ISCHR(status.st_mode) and not stream.isatty()  # such as /dev/null
-        # Windows has no inode for pipes and consoles
+        if sys.platform == "win32" and not status.st_ino:  # it has no inode for pipes and consoles
+            return isinstance(file, int) and not is_sink and _is_same_object(file, stream.fileno())
         return bool(status.st_ino) and os.path.samestat(status, os.fstat(stream.fileno())) and not is_sink
     except (OSError, ValueError, AttributeError):  # a stream may be closed, or None
         return False
+
+
+if sys.platform == "win32":
+
+    def _is_same_object(first: int, second: int) -> bool:
+        import ctypes
+        import msvcrt
+
+        handles = (ctypes.c_void_p(msvcrt.get_osfhandle(each)) for each in (first, second))
+        return bool(ctypes.WinDLL("kernelbase").CompareObjectHandles(*handles))
 
 
 def descriptor_of(path: FilePath) -> int | None:

@@ -104,10 +104,10 @@ class ExportPlan:
         self.is_started_over = is_earlier and not self.is_carried_over
         """True if an earlier version began this export, and nothing of it can be kept."""
         if anew or self.is_started_over:
-            self._delete(self._store.table_files(), on_deleting)
+            self._store.clear(on_deleting=on_deleting)
             self._remove_notes()
         elif self.is_carried_over:
-            self._delete(self._store.table_files(["events"]), lambda: None)
+            self._store.clear(["events"])
             self._remove_notes(keep_rows=True)
         elif noted and noted != own:
             raise NotOurs("an export of other captures, or with other options, is unfinished there")
@@ -120,12 +120,6 @@ class ExportPlan:
         """The number of parts whose end is known."""
         self._with_events = 0
         """The number of parts whose events are written."""
-
-    def _delete(self, files: list[str], on_deleting: Callable[[], None]) -> None:
-        if files:
-            on_deleting()
-        for name in files:
-            self._store.remove(name)
 
     def run(self, executor: Executor, capacity: Callable[[], int]) -> ExportOutcome:
         """Have ``executor`` do all steps of the export. ``capacity`` returns how many it can take at once."""

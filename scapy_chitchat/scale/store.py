@@ -6,7 +6,7 @@ from __future__ import annotations
 import os
 import shutil
 import tempfile
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from errno import EIO, ENOENT
 from pathlib import Path
@@ -84,15 +84,17 @@ class Store:
             return set()
         return {path.rpartition("/")[2] for path in paths - {own}}  # S3's console makes an object for a folder
 
-    def table_files(self, tables: Iterable[str] = TABLES) -> list[str]:
-        """Return the files of these tables, including unfinished ones, and nothing else.
+    def clear(self, tables: Iterable[str] = TABLES, on_deleting: Callable[[], None] = lambda: None) -> None:
+        """Delete the files of these tables, including unfinished ones, and nothing else. ``on_deleting`` is told first.
 
         It lists folder by folder, because fsspec's ``glob`` would take the shared folder's own name as a pattern.
         """
-        found = list(tables)
+        folders = list(tables)
         for start in ("cluster=", "hour="):
-            found = [f"{folder}/{name}" for folder in found for name in self.names(folder) if name.startswith(start)]
-        return [f"{folder}/{name}" for folder in found for name in self.names(folder) if is_export_file(name)]
+            folders = [f"{each}/{name}" for each in folders for name in self.names(each) if name.startswith(start)]
+        for file in [f"{each}/{name}" for each in folders for name in self.names(each) if is_export_file(name)]:
+            on_deleting()
+            self.remove(file)
 
     def remove(self, name: str) -> None:
         """Delete a file of the shared folder, if it exists."""

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterator, Sequence
 from statistics import median
 from typing import TYPE_CHECKING, NamedTuple
 
-from scapy_chitchat.net.text import printable
+from scapy_chitchat.net.text import one_line
 
 if TYPE_CHECKING:
     from scapy_chitchat.sightings.endpoints import Direction
@@ -118,7 +118,7 @@ class Clocks:
         yield from self._steps
 
     def _name(self, capture: int) -> str:
-        return printable(self._captures[capture]) if capture < len(self._captures) else f"capture {capture + 1}"
+        return one_line(self._captures[capture]) if capture < len(self._captures) else f"capture {capture + 1}"
 
 
 def _difference_text(nanoseconds: int) -> str:

@@ -75,7 +75,11 @@ class WatchApp(App[None]):
 
     def on_mount(self) -> None:
         """Start the engine, the first screen and the timer for snapshots. Let SIGINT end the application."""
-        asyncio.get_running_loop().add_signal_handler(signal.SIGINT, self.exit)
+        loop = asyncio.get_running_loop()
+        try:
+            loop.add_signal_handler(signal.SIGINT, self.exit)
+        except NotImplementedError:  # on Windows
+            signal.signal(signal.SIGINT, lambda *_: loop.call_soon_threadsafe(self.exit))
         self.watcher.start()
         self.push_screen(Overview())
         self.set_interval(EVERY, self._request_snapshot)

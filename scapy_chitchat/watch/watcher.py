@@ -177,7 +177,8 @@ class Watcher:
 
     def join(self) -> None:
         """Wait until the thread has ended, but not for a pipe that delivers nothing."""
-        self._thread.join(None if self.can_rewind else LONGEST_PAUSE)
+        if self._thread.is_alive():
+            self._thread.join(None if self.can_rewind else LONGEST_PAUSE)
 
     def ask(self, *, with_steps: bool = False) -> Snapshot:
         """Return the latest snapshot at once, and ask for a newer one.

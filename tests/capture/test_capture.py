@@ -56,8 +56,14 @@ def datagram6(payload: bytes = SYN) -> Packet:
     [
         pytest.param(1, Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02") / datagram(), id="Ethernet"),
         pytest.param(1, Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02") / datagram6(), id="Ethernet, IPv6"),
-        pytest.param(1, Ether() / Dot1Q(vlan=5) / datagram(), id="VLAN"),
-        pytest.param(1, Ether() / Dot1AD(vlan=5) / Dot1Q(vlan=6) / datagram(), id="QinQ"),
+        pytest.param(
+            1, Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02") / Dot1Q(vlan=5) / datagram(), id="VLAN"
+        ),
+        pytest.param(
+            1,
+            Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02") / Dot1AD(vlan=5) / Dot1Q(vlan=6) / datagram(),
+            id="QinQ",
+        ),
         pytest.param(113, CookedLinux(proto=0x0800) / datagram(), id="Linux cooked v1"),
         pytest.param(276, CookedLinuxV2(proto=0x86DD) / datagram6(), id="Linux cooked v2"),
         pytest.param(101, datagram(), id="raw IP"),
@@ -308,7 +314,7 @@ def test_the_same_packet_captured_twice_is_dropped_on_request() -> None:
 
 def test_garbage_frames_never_raise() -> None:
     chooser = random.Random(4)
-    frames = [bytes(Ether() / datagram()) for _ in range(200)]
+    frames = [bytes(Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02") / datagram()) for _ in range(200)]
     for linktype in (0, 1, 101, 108, 113, 228, 276):
         broken = []
         for frame in frames:

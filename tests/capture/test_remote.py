@@ -45,7 +45,7 @@ def test_one_that_is_not_there_is_told_in_a_line(served: str) -> None:
 def test_patterns_and_folders_elsewhere() -> None:
     names = sorted(path.name for path in PCAPS.glob("v1-*"))
     assert [each.rpartition("/")[2] for each in expand([f"file://{PCAPS}/v1-*"])] == names
-    assert f"file://{PCAPS}/{names[0]}" in expand([f"file://{PCAPS}/"])
+    assert f"file://{PCAPS.as_posix()}/{names[0]}" in expand([f"file://{PCAPS}/"])
     with pytest.raises(CaptureError, match="no file matches"):
         expand([f"file://{PCAPS}/nothing*"])
 

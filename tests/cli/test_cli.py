@@ -21,7 +21,7 @@ from scapy.utils import wrpcap
 from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, KeyValueOp, NodeDigest, NodeOp
 from tests.support import PCAPS
 from tests.support.commands import run
-from tests.support.systems import unix_module
+from tests.support.systems import needs_unix, unix_module
 
 FAULTS = Path(__file__).parents[1] / "capture" / "faults"
 THREE = PCAPS / "v0-three-nodes.pcap"
@@ -367,6 +367,7 @@ def test_colours_are_for_terminals() -> None:
     assert b"\x1b[" in seen
 
 
+@needs_unix("bash and head")
 def test_a_reader_that_has_seen_enough_is_no_error() -> None:
     command = f"{' '.join(map(_quoted, COMMAND))} read {THREE} | head -1"
     done = subprocess.run(["bash", "-o", "pipefail", "-c", command], capture_output=True, text=True, check=False)
@@ -378,6 +379,7 @@ def _quoted(word: str) -> str:
     return f"'{word}'"
 
 
+@needs_unix("SIGINT for one process; tests/windows/walk.py presses Ctrl-C")
 def test_ctrl_c_keeps_what_was_read() -> None:
     process = subprocess.Popen(
         [*COMMAND, "read", "--json", "--stats", "-"],

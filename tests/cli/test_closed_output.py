@@ -15,7 +15,7 @@ import pytest
 from scapy_chitchat.cli import COMMANDS, main
 from scapy_chitchat.net.writing import write_whole
 from tests.support import PCAPS
-from tests.support.systems import unix_module
+from tests.support.systems import needs_unix, unix_module
 
 THREE = str(PCAPS / "v0-three-nodes.pcap")
 PRINTING = [
@@ -89,6 +89,7 @@ def test_what_an_unbuffered_output_did_not_take_is_no_success(
     assert capfd.readouterr().err == "scapy-chitchat: standard output: File too large\n"
 
 
+@needs_unix("FIFOs")
 def test_a_page_goes_into_a_device_or_a_pipe_and_replaces_neither(tmp_path: Path) -> None:
     """A rename over /dev/null would take it away from the whole machine."""
     pipe, link, page = tmp_path / "pipe", tmp_path / "link", tmp_path / "page"

@@ -24,6 +24,7 @@ from scapy_chitchat.records.classes import BadCluster, NodeDigest, Syn
 from scapy_chitchat.records.codec import encode
 from tests.cli.test_cli import COMMAND, FAULTS, THREE, run
 from tests.support import PCAPS, ROOT
+from tests.support.systems import needs_unix
 
 TWO_CLUSTERS = PCAPS / "v0-bad-cluster.pcap"
 STORY = PCAPS / "story.pcap.gz"
@@ -354,6 +355,7 @@ def test_after_the_last_message_nobody_is_heard() -> None:
     )
 
 
+@needs_unix("bash and head")
 def test_a_reader_that_has_seen_enough_is_no_error() -> None:
     command = f"{sys.executable} -m scapy_chitchat timeline {THREE} | head -1"
     done = subprocess.run(["bash", "-o", "pipefail", "-c", command], capture_output=True, text=True, cwd=ROOT)

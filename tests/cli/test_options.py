@@ -20,6 +20,7 @@ from typing import Annotated, Any, ClassVar
 
 import pytest
 import typer
+from rich.console import detect_legacy_windows
 from typer.main import get_command
 from typer.testing import CliRunner
 
@@ -31,7 +32,7 @@ from scapy_chitchat.wire.protocol import ProtocolVersion
 from tests.cli.test_outputs import USES
 from tests.support import PCAPS, ROOT, commands
 from tests.support.commands import Done
-from tests.support.systems import unix_module
+from tests.support.systems import IS_WINDOWS, unix_module
 
 THREE = str(PCAPS / "v0-three-nodes.pcap")
 PROGRAM = [sys.executable, "-m", "scapy_chitchat"]
@@ -81,9 +82,9 @@ def every_command() -> tuple[tuple[str, ...], ...]:
 @cache
 def help_of(*words: str, width: int = 80) -> str:
     """What ``-h`` of a command shows."""
-    environment = {"COLUMNS": str(width)}
+    environment = {"COLUMNS": str(width + detect_legacy_windows())}  # there, Rich leaves a column free
     asked = CliRunner().invoke(application(words), [*words, "-h"], prog_name="scapy-chitchat", env=environment)
-    return asked.output
+    return asked.output.replace("┌", "╭")
 
 
 # --- declared once ---
@@ -232,10 +233,10 @@ def test_an_unknown_type_is_told_the_known_ones() -> None:
 
 @pytest.mark.parametrize("words", list(every_command()), ids=" ".join)
 def test_help_has_examples_that_the_command_takes(words: tuple[str, ...]) -> None:
-    shown = help_of(*words)
+    shown = help_of(*words, width=200 if IS_WINDOWS else 80)  # its shells have no common way to continue a line
     assert re.search(r"^ Examples?:", shown, re.MULTILINE)
     text = shown.partition("Example")[2].partition("╭")[0]
-    joined = re.sub(r"\\\s*\n", " ", text)
+    joined = re.sub(r"\\\s*\n", " ", text).replace('"$(which scapy-chitchat)"', "scapy-chitchat")
     examples = [line.strip() for line in joined.splitlines() if "scapy-chitchat" in line]
     assert examples
     for example in examples:
@@ -380,7 +381,7 @@ def test_help_and_completion_of_read_need_no_scapy(
         f"sys.argv[1:] = {arguments!r}; from scapy_chitchat.cli import main; main()"
     )
     done = subprocess.run(
-        [sys.executable, "-c", script], capture_output=True, text=True, check=True, env=os.environ | environment
+        [sys.executable, "-c", script], capture_output=True, encoding="utf-8", check=True, env=os.environ | environment
     )
     assert done.stdout
     assert done.stderr.splitlines()[-1] == str(scapy)

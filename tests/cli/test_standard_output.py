@@ -12,14 +12,17 @@ import pytest
 
 from scapy_chitchat import read_messages
 from tests.support import PCAPS
-from tests.support.systems import unix_module
+from tests.support.systems import needs_unix, unix_module
 from tools.live import PROGRAM
 
 THREE = PCAPS / "v0-three-nodes.pcap"
 COMMAND = [sys.executable, "-c", PROGRAM]
 
 
-@pytest.mark.parametrize(("command", "path"), [("read", "-"), ("replay", "-"), ("read", "/dev/stdout")])
+@pytest.mark.parametrize(
+    ("command", "path"),
+    [("read", "-"), ("replay", "-"), pytest.param("read", "/dev/stdout", marks=needs_unix("/dev/stdout"))],
+)
 def test_a_capture_goes_to_standard_output(command: str, path: str) -> None:
     done = subprocess.run([*COMMAND, command, "-w", path, str(THREE)], capture_output=True, check=True)
     written = [message.data for message in read_messages(io.BytesIO(done.stdout))]

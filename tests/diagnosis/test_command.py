@@ -23,6 +23,7 @@ from tests.diagnosis import CAPTURES
 from tests.live.sniffed import SYN, needs_root, send
 from tests.support import PCAPS
 from tests.support.peers import free_port
+from tests.support.systems import needs_linux
 from tools.diagnose_picture import PICTURE
 from tools.watch_pictures import text_in
 
@@ -92,6 +93,7 @@ def test_what_cannot_be_judged_is_no_healthy_cluster(arguments: list[object], co
     assert "No problem" not in done.stdout
 
 
+@needs_linux("/proc")
 def test_ctrl_c_prints_the_answer_so_far() -> None:
     code, said = interrupt("diagnose", "-")
     assert code == 130
@@ -100,7 +102,10 @@ def test_ctrl_c_prints_the_answer_so_far() -> None:
 
 def test_the_command_reads_as_this_one_did() -> None:
     options = FileOptions(ports=[7281, 7283], dedup=True, skip_bytes=4)
-    assert capture_words(["a b.pcap"], options) == "--port 7281 --port 7283 --dedup --skip-bytes 4 'a b.pcap'"
+    assert (
+        capture_words(["a b.pcap"], options).replace('"', "'")
+        == "--port 7281 --port 7283 --dedup --skip-bytes 4 'a b.pcap'"
+    )
     assert capture_words(["-"], FileOptions()) == "FILE"
 
 

@@ -24,7 +24,7 @@ from tests.support.systems import unix_module
 
 
 def files(folder: Path) -> list[str]:
-    return sorted(str(path.relative_to(folder)) for path in folder.rglob("*") if path.is_file())
+    return sorted(path.relative_to(folder).as_posix() for path in folder.rglob("*") if path.is_file())
 
 
 def test_what_was_written_is_said(tmp_path: Path) -> None:

@@ -60,5 +60,7 @@ def test_a_disk_that_is_full_for_a_worker_leaves_one_line_and_no_half_file(
     monkeypatch.setattr(sharing, "MessageExporter", OnFullDisk)
     done = run("export", "--jobs", 2, "--jsonl", MIXED, "-o", tmp_path)
     assert (done.returncode, done.stdout) == (1, "")
-    assert re.fullmatch(rf"scapy-chitchat: {tmp_path}/\S+\.jsonl: No space left on device\n", done.stderr)
+    assert re.fullmatch(
+        rf"scapy-chitchat: {re.escape(str(tmp_path))}\S+\.jsonl: No space left on device\n", done.stderr
+    )
     assert not [path for path in tmp_path.rglob("*") if path.is_file()]

@@ -43,7 +43,7 @@ def plain(rows: pa.Table) -> list[dict[str, Any]]:
     """Return the rows with times as text, because DuckDB before version 2 gives them in microseconds."""
     for place, each in enumerate(rows.schema):
         if pa.types.is_timestamp(each.type):
-            times = rows.column(place).cast(pa.timestamp("ns", "UTC"))
+            times = rows.column(place).cast(pa.timestamp("ns"))
             rows = rows.set_column(place, each.name, times.cast(pa.string()))
     found: list[dict[str, Any]] = rows.to_pylist()
     return found

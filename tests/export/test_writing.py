@@ -32,7 +32,7 @@ def sent(message: Message, time: int = NOON, source: str = "10.0.0.1") -> Captur
 
 def parts(folder: Path) -> set[str]:
     """The folders below that of the messages."""
-    return {str(path.parent.relative_to(folder / "messages")) for path in folder.glob("messages/*/*/*.parquet")}
+    return {path.parent.relative_to(folder / "messages").as_posix() for path in folder.glob("messages/*/*/*.parquet")}
 
 
 def clusters(folder: Path) -> tuple[str | None, str | None]:
@@ -47,7 +47,7 @@ def clusters(folder: Path) -> tuple[str | None, str | None]:
     [
         ("prod", "prod"),
         ("prod/eu west", "prod%2Feu%20west"),
-        ("..", ".."),
+        ("..", ".%2E"),
         ("a=b\0\n", "a%3Db%00%0A"),
         ("日本", "%E6%97%A5%E6%9C%AC"),
         ("", "__other__"),
@@ -105,7 +105,11 @@ def test_no_text_in_csv_is_a_formula_and_each_can_be_had_back(tmp_path: Path) ->
     for kind in ("csv", "exact.csv", "jsonl"):
         export([message], str(tmp_path / kind), ["operations"], kind=kind)
         (path,) = (tmp_path / kind).rglob(f"*.{kind}")
-        found[kind] = path.read_text("utf-8") if kind == "jsonl" else list(csv.DictReader(path.open(newline="")))
+        found[kind] = (
+            path.read_text("utf-8")
+            if kind == "jsonl"
+            else list(csv.DictReader(path.open(newline="", encoding="utf-8")))
+        )
     exact, escaped = found["exact.csv"], found["csv"]
     assert [row["value"] for row in exact[1:]] == values
     assert [row["value"] for row in escaped[1:]] == [*(f"'{each}" for each in FORMULAS), *HARMLESS]

@@ -25,6 +25,7 @@ from scapy_chitchat.fuzz.variation import readdress
 from scapy_chitchat.records.identity import ChitchatId
 from tests.fuzz.commands import CONTEXT, run
 from tests.support.peers import free_port
+from tests.support.systems import needs_spawn
 from tests.support.tools import want
 
 SOURCE = """\
@@ -161,6 +162,7 @@ def test_a_campaign_keeps_what_reaches_new_code(program: Path, port: int, tmp_pa
     assert [len(messages) for messages in read_corpus(folder)] == [1] * len(kept)
 
 
+@needs_spawn
 def test_a_program_without_counters_is_told_of(tmp_path: Path, port: int) -> None:
     echo = tmp_path / "echo.py"
     echo.write_text(

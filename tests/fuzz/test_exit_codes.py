@@ -18,6 +18,7 @@ from scapy_chitchat.fuzz.target import Target
 from scapy_chitchat.net.addresses import join_address
 from tests.cli.test_choosing import run
 from tests.fuzz.commands import CONTEXT
+from tests.support.systems import needs_linux
 
 
 @pytest.fixture
@@ -82,6 +83,7 @@ def test_files_that_cannot_be_read_or_written_are_wrong_usage(tmp_path: Path, si
         assert (done.returncode, done.stderr.count("\n")) == (2, 1), done.stderr
 
 
+@needs_linux("/dev/full")
 def test_when_a_report_cannot_be_written_the_result_is_still_printed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, silent: Any
 ) -> None:

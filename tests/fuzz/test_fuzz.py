@@ -30,6 +30,7 @@ from scapy_chitchat.records.classes import Ack, BadCluster
 from scapy_chitchat.records.identity import ChitchatId
 from tests.fuzz.commands import COMMAND, CONTEXT, run
 from tests.support.peers import PATIENCE, free_port
+from tests.support.systems import needs_spawn
 
 # --- what is found ---
 
@@ -190,6 +191,7 @@ def test_a_target_that_also_ends_without_a_case_is_not_reproduced(tmp_path: Path
     assert not finding.reproduced
 
 
+@needs_spawn
 def test_only_what_is_tried_again_brings_a_backtrace(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A real node takes a tenth of a second for one."""
     monkeypatch.setenv("RUST_BACKTRACE", "1")
@@ -214,6 +216,7 @@ def test_only_what_is_tried_again_brings_a_backtrace(tmp_path: Path, monkeypatch
     assert [stderr.split()[-1] for stderr in (seen[0], finding.stderr)] == ["0", "1"]
 
 
+@needs_spawn
 def test_a_panic_counts_only_if_a_case_may_have_made_it(tmp_path: Path) -> None:
     """A node may write of an earlier crash when it starts."""
     fake = tmp_path / "fake.py"
@@ -303,6 +306,10 @@ def test_nobody_there_is_said() -> None:
     with pytest.raises(TargetDownError, match="nothing answers"):
         target.start()
     target.close()
+
+
+@needs_spawn
+def test_a_node_that_cannot_start_is_said() -> None:
     failing = Target(("127.0.0.1", free_port()), f"{sys.executable} -c 'raise SystemExit(\"not today\")'")
     with pytest.raises(TargetDownError, match="ended before it answered, with exit code 1: not today"):
         failing.start()

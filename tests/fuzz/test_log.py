@@ -9,6 +9,7 @@ import pytest
 from scapy_chitchat.fuzz import Known
 from scapy_chitchat.fuzz.crate import is_of_crate
 from scapy_chitchat.fuzz.log import CHUNK, NodeLog, crash_reason, find_panic, last_words
+from tests.support.systems import needs_spawn
 
 TRACING = {"message": "A panic occurred", "panic.payload": 'bad "port"', "panic.location": "src/a.rs:27:9"}
 
@@ -36,6 +37,7 @@ def test_other_lines_are_no_panic(log):
 
 
 @pytest.mark.parametrize("before", [0, CHUNK - 20, 3 * CHUNK])
+@needs_spawn
 def test_a_panic_is_found_in_a_large_coloured_log(before):
     log = NodeLog()
     with closing(log.file):

@@ -18,6 +18,7 @@ from tests.fuzz.test_campaign import QuietTarget
 from tests.fuzz.test_fuzz import some_finding
 from tests.fuzz.test_starts import linux_only
 from tests.support.peers import eventually, free_port, running
+from tests.support.systems import needs_spawn
 
 
 @pytest.fixture
@@ -29,6 +30,7 @@ def target_of(command, **more):
     return closing(Target(("127.0.0.1", free_port()), command, **more))
 
 
+@needs_spawn
 def test_a_slow_start_names_its_limit_and_the_log():
     with target_of("sh -c 'echo Compiling app; exec sleep 100'") as target:
         target.start_timeout = 1.0

@@ -29,6 +29,7 @@ from tests.cli.test_choosing import run
 from tests.fuzz.test_campaign import QuietTarget
 from tests.fuzz.test_fuzz import some_finding
 from tests.support.peers import free_port
+from tests.support.systems import needs_spawn
 
 linux_only = pytest.mark.skipif(sys.platform != "linux", reason="needs /proc")
 
@@ -128,6 +129,7 @@ def test_a_wrapper_restarts_a_node_that_is_not_its_child(tmp_path: Path, node: s
 
 
 @pytest.mark.parametrize("command", ["A=b node", "~/node", "true && node", "true; node", "node 2>log", "node | cat"])
+@needs_spawn
 def test_shell_syntax_is_refused_with_the_form_that_works(command: str) -> None:
     with listener("127.0.0.1") as own, closing(Target(own.getsockname(), command)) as target:
         with pytest.raises(TargetDownError, match="not run by a shell") as raised:
@@ -138,6 +140,7 @@ def test_shell_syntax_is_refused_with_the_form_that_works(command: str) -> None:
 
 
 @pytest.mark.parametrize("command", ["env A=b node", "node --key a=b;c", 'node "a && b"', r"node \; --url a?b&c"])
+@needs_spawn
 def test_other_commands_are_no_shell_syntax(command: str) -> None:
     require_startable(command)
 
@@ -145,6 +148,7 @@ def test_other_commands_are_no_shell_syntax(command: str) -> None:
 # --- nothing sent ---
 
 
+@needs_spawn
 def test_a_test_without_cases_does_not_pass(node: str) -> None:
     with NodeUnderTest(node, cluster_id="c") as tested:
         for cases in (0, []):
@@ -152,6 +156,7 @@ def test_a_test_without_cases_does_not_pass(node: str) -> None:
                 tested.assert_survives(cases)
 
 
+@needs_spawn
 def test_a_case_that_is_kept_back_is_not_called_harmless(
     tmp_path: Path, node: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

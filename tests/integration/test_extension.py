@@ -56,7 +56,8 @@ CHECKS = {
         assert len(bodies) == 4, bodies
     """,
     "packets of its ports are dissected": """
-        frame = bytes(Ether()/IP()/UDP(dport=7280)/Chitchat()/ChitchatSyn(cluster_id="c"))
+        ether = Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02")
+        frame = bytes(ether/IP()/UDP(dport=7280)/Chitchat()/ChitchatSyn(cluster_id="c"))
         assert Ether(frame)[ChitchatSyn].cluster_id == "c"
     """,
     "packets can be pickled": """

@@ -54,7 +54,11 @@ def test_a_session_gives_the_messages_that_the_reader_of_captures_gives(name: st
 
 
 def test_what_is_no_message_does_not_come_out() -> None:
-    other = [in_ipv4(b"hello", dport=53), Ether() / IP() / ICMP(), Ether(type=0x88CC) / Raw(b"x" * 60)]
+    other = [
+        in_ipv4(b"hello", dport=53),
+        Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02") / IP() / ICMP(),
+        Ether(type=0x88CC) / Raw(b"x" * 60),
+    ]
     assert [bytes(packet[Chitchat]) for packet in through([*other, in_ipv4(SMALL)])] == [SMALL]
 
 

@@ -81,9 +81,10 @@ def test_dumpcap_is_found_where_wireshark_installs_it(system: str, folder: str, 
     monkeypatch.setattr("shutil.which", lambda name, path=None: searched.append(path))
     monkeypatch.setattr(sys, "platform", system)
     monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("USERPROFILE", str(tmp_path))
     monkeypatch.setenv("PROGRAMFILES", str(tmp_path))
     assert find_program("dumpcap") is None
-    assert str(tmp_path / folder) in searched[-1].split(os.pathsep)
+    assert tmp_path / folder in map(Path, searched[-1].split(os.pathsep))
 
 
 def test_read_prints_when_its_input_pauses() -> None:
@@ -92,6 +93,14 @@ def test_read_prints_when_its_input_pauses() -> None:
         process.stdin.flush()
         assert b"Syn" in process.stdout.readline()
         process.kill()
+
+
+@pytest.mark.long
+@needs("dumpcap")
+def test_the_interface_that_dumpcap_has_taken_is_named(lab: Lab) -> None:
+    running = lab.start("sniff", "-i loo --capture-with dumpcap")
+    running.end()
+    assert "listening on Loopback: lo through dumpcap" in running.said
 
 
 @pytest.mark.long

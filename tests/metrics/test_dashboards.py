@@ -56,6 +56,14 @@ def test_what_is_asked_for_is_told(name: str, expression: str) -> None:
     assert not unknown_in(expression)
 
 
+def test_counters_of_several_exporters_are_not_added_up() -> None:
+    sums = [
+        found for _, each in expressions() for found in re.findall(r"sum (?:by \((.*?)\) )?\((?:rate|increase)", each)
+    ]
+    assert len(sums) > 15
+    assert all("instance" in labels for labels in sums)
+
+
 def test_the_test_sees_what_is_not_told() -> None:
     assert unknown_in('rate(chitchat_nothing_total{type="Syn"}[5m])') == {"chitchat_nothing_total"}
     assert unknown_in('chitchat_members{status="dead",cluster=~"a"}') == {"status"}

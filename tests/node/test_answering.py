@@ -25,6 +25,7 @@ from scapy_chitchat.node.answering import ChitchatNode_am, GossipSocket
 from scapy_chitchat.records import classes
 from tests.node.test_peer import needs_peer, needs_root
 from tests.support.peers import PATIENCE, eventually, free_port, running
+from tests.support.systems import IS_WINE
 from tests.support.typed import of_type
 
 
@@ -174,7 +175,7 @@ def test_the_machine_survives_what_it_cannot_answer(caplog: pytest.LogCaptureFix
         listening: Any = opened
         machine = ChitchatNode_am(cluster=ghosts(), opened_socket=listening, verbose=False)
         machine.reply(IP(src="127.0.0.9", dst="127.0.0.1") / UDP(sport=0, dport=7280) / Raw(SYN))
-        assert "no answer to 127.0.0.9:0" in caplog.text
+        assert "no answer to 127.0.0.9:0" in caplog.text or IS_WINE  # which sends even to port 0
         with answering(machine), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as asking:
             asking.connect(listening.ins.getsockname())
             for data in (bomb, b"\x53\xb0", b"", SYN):
@@ -215,7 +216,9 @@ def test_what_comes_on_an_interface_is_not_taken_apart_into_layers(monkeypatch: 
 
     message = IP() / UDP(sport=7280, dport=7280) / Raw(SYN)
     pieces = fragment(message, 16)  # type: ignore[no-untyped-call]
-    frames = Frames(Ether() / message, CookedLinux() / message, message, *pieces)
+    frames = Frames(
+        Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02") / message, CookedLinux() / message, message, *pieces
+    )
     session: Any = ChitchatNode_am.sniff_options["session"]
     listening = session()
     monkeypatch.setattr(Chitchat, "do_dissect", refuse)

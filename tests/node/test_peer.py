@@ -31,7 +31,7 @@ from scapy_chitchat.node.probe import BadClusterError, NoAnswerError, NotChitcha
 from scapy_chitchat.records import classes
 from tests.support.commands import run as command
 from tests.support.peers import PATIENCE, RunningNodes, eventually, free_port, running, why_no_peer
-from tests.support.systems import IS_ROOT
+from tests.support.systems import IS_ROOT, IS_WINE
 from tests.support.typed import decoded
 
 NO_PEER = why_no_peer()
@@ -123,6 +123,7 @@ def test_a_version_that_a_node_does_not_know_gets_no_answer(nodes: RunningNodes)
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
+@pytest.mark.skipif(IS_WINE, reason="Wine does not pass ICMP errors on; tests/test_systems.py imitates them")
 def test_nobody_there_is_said_at_once(host: str) -> None:
     target = f"[{host}]:{free_port(host)}" if ":" in host else f"{host}:{free_port(host)}"
     started = time.monotonic()

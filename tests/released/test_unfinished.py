@@ -115,7 +115,7 @@ def test_the_command_says_that_an_export_is_started_over_or_refused(
     notes = copied / "unfinished" / "_parts" / "work"
     files = [str(Path(each).absolute()) for each in unfinished.CAPTURES]
     before = f"0.1.0 Work(captures=Captures(files={tuple(files)!r}, begins=()))"
-    notes.write_text(f"{Format(plan.FORMAT.name, plan.FORMAT.version + 1)}\n{before}")
+    notes.write_bytes(f"{Format(plan.FORMAT.name, plan.FORMAT.version + 1)}\n{before}".encode())
     with pytest.raises(CommandFailed, match=rf"unfinished: {plan.FORMAT.name} .* {NEWER}, choose another folder, or"):
         exported()
     assert exported("--force") == ""

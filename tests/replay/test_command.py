@@ -20,7 +20,7 @@ from scapy_chitchat.net.packets import Endpoints, ip_packets
 from tests.replay.targets import CLUSTER, HERE, REPLAY, THREE, Sink, run
 from tests.support.namespaces import NoNamespaces, check_namespaces
 from tests.support.peers import PATIENCE
-from tests.support.systems import IS_ROOT
+from tests.support.systems import IS_ROOT, needs_unix
 
 # --- into a file, and onto an interface ---
 
@@ -148,6 +148,7 @@ def test_nobody_there_is_said(sink: Sink) -> None:
 
 
 @pytest.mark.parametrize("stop", [signal.SIGINT, signal.SIGTERM])
+@needs_unix("SIGINT for one process; tests/windows/walk.py presses Ctrl-C")
 def test_a_stopped_replay_says_what_it_sent(sink: Sink, stop: signal.Signals) -> None:
     command = [sys.executable, "-c", "from scapy_chitchat.cli import main; main()", "replay"]
     options = ["--to", sink.text, "--type", "Syn", "--loop", "0", "--rate", "500", str(THREE)]

@@ -31,6 +31,7 @@ from scapy_chitchat.replay.reach import named_nodes
 from scapy_chitchat.replay.rewrite import LoopbackAddresses, Rewriting
 from tests.replay.targets import CLUSTER, HERE, REPLAY, THREE, Sink, mock_node, run
 from tests.support.peers import PATIENCE, eventually
+from tests.support.systems import needs_linux
 
 
 def sent_to(sink: Sink, messages: Messages, tally: Tally | None = None) -> list[bytes]:
@@ -183,6 +184,7 @@ def test_a_rate_begins_at_once_and_is_exact(tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(not Path("/proc/net/udp").exists(), reason="there is no /proc/net/udp, which tells of drops")
+@needs_linux("/proc/net/udp")
 def test_what_a_node_dropped_before_is_not_counted(tmp_path: Path) -> None:
     with (
         socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as full,

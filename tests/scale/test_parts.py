@@ -82,6 +82,6 @@ def test_what_is_wrong_with_a_file_is_told_and_the_next_one_read(tmp_path: Path)
     messages, sizes, end = in_parts([cut, tmp_path / "missing.pcap", MIXED])
     assert end.troubles == [
         f"{cut}: the capture is cut off after frame {sizes[0]}",
-        f"{tmp_path}/missing.pcap: No such file or directory",
+        f"{tmp_path / 'missing.pcap'}: No such file or directory",
     ]
     assert messages[sizes[0] :] == in_one_go([MIXED])[0]

@@ -68,6 +68,17 @@ def in_bucket(s3, folder):
     return tables_in(folder)
 
 
+def test_the_object_of_a_folder_and_subfolders_are_no_files(s3):
+    """S3's console makes an empty object with the folder's name."""
+    for bucket, key in (("captures", "in/"), ("tables", "new/")):
+        s3.call_s3("put_object", Bucket=bucket, Key=key)
+    for key in ("in/a.pcap", "in/old/a.pcap"):
+        s3.put_file(str(PCAPS / "v0-three-nodes.pcap"), f"captures/{key}")
+    done = subprocess.run([*EXPORT, "s3://captures/in/", "-o", "s3://tables/new"], capture_output=True, text=True)
+    assert (done.returncode, done.stderr) == (0, "")
+    assert " 564 " in done.stdout
+
+
 def parts_done(s3):
     return len(s3.glob("tables/monday/_parts/rows-*"))
 

@@ -21,7 +21,7 @@ from unittest.mock import patch
 from scapy_chitchat.cli import main
 from scapy_chitchat.jobs import workers
 
-ENDING = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP") if hasattr(signal, name)]
+ENDING = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP", "SIGBREAK") if hasattr(signal, name)]
 
 
 class Done(NamedTuple):

@@ -3,13 +3,17 @@
 
 from __future__ import annotations
 
+import ctypes
 import os
 import sys
+from contextlib import suppress
+from pathlib import Path
 from types import ModuleType
 
 import pytest
 
 IS_WINDOWS = sys.platform == "win32"
+IS_WINE = IS_WINDOWS and hasattr(ctypes.CDLL("ntdll"), "wine_get_version")
 IS_ROOT = not IS_WINDOWS and os.geteuid() == 0
 
 ON_THIS_SYSTEM = "this system has no"
@@ -29,3 +33,13 @@ def needs_linux(what: str) -> pytest.MarkDecorator:
 def unix_module(name: str) -> ModuleType:
     """Return a module such as pty, or skip the test that runs."""
     return pytest.importorskip(name, reason=f"{ON_THIS_SYSTEM} module {name}")
+
+
+needs_spawn = needs_unix("--spawn, which needs process groups")
+
+
+def make_link(link: Path, target: Path | str) -> bool:
+    """Make a symbolic link, and return whether that worked. Windows wants a privilege for it, and Wine has none."""
+    with suppress(OSError if IS_WINDOWS else ()):
+        link.symlink_to(target)
+    return link.is_symlink()

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.systems import needs_unix
 from tests.support.tools import want, why_not
 
 
@@ -15,6 +16,7 @@ def installed(folder: Path, name: str, text: str) -> None:
     (folder / name).chmod(0o755)
 
 
+@needs_unix("shell scripts")
 def test_a_program_is_run_before_a_test_relies_on_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
     installed(tmp_path, "works-here", "exit 0")

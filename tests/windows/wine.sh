@@ -20,7 +20,7 @@ shift
 python=$folder/opt/python
 
 set_up() {
-    "$project/tests/wireshark/get_tshark.sh" sid "$folder" wine wine64 >/dev/null
+    "$project/tests/wireshark/get_tshark.sh" sid "$folder" wine wine64 bsdutils >/dev/null
     if [ ! -e "$python/python.exe" ]; then
         micromamba create -q -y -p "$python" --platform win-64 -c conda-forge python=3.12 >/dev/null 2>&1
         rm "$python/DLLs/_wmi.pyd" # with it, platform.platform() hangs under Wine
@@ -69,5 +69,10 @@ windows_python -m pip install -q --no-index --no-deps --no-build-isolation -e . 
 if [ $# -gt 0 ]; then
     windows_python "$@"
 else
-    windows_python -m pytest -q -n auto --dist worksteal tests tests/windows/walk.py </dev/null
+    # The walk presses Ctrl-C, so it needs a console of its own. Wine makes one of a terminal, and script makes that.
+    in_folder script -qec 'wine /opt/python/python.exe -m pytest -q tests/windows/walk.py >/walk.out 2>&1' /dev/null \
+        </dev/null >/dev/null && walk=0 || walk=$?
+    cat "$folder/walk.out"
+    windows_python -m pytest -q -n auto --dist worksteal </dev/null
+    exit $walk
 fi

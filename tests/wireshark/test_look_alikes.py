@@ -26,13 +26,15 @@ def test_only_copies_of_the_dissector_are_removed() -> None:
     for layer, name in (("scapy.layers.vxlan:VXLAN", "tunnel"), ("scapy_chitchat:Chitchat", "second")):
         assert not run("wireshark", "generate", "--layer", layer, "--name", name, "-o", f"plugins/{name}.lua")[0]
     Path("plugins/notes.lua").write_text("-- see `scapy-chitchat wireshark generate`\n")
-    Path("plugins/fork.lua").write_text(ours.replace('Proto(PROTOCOL_NAME, "Chitchat Gossip")', 'Proto("A", "B")'))
+    Path("plugins/fork.lua").write_bytes(
+        ours.replace('Proto(PROTOCOL_NAME, "Chitchat Gossip")', 'Proto("A", "B")').encode()
+    )
     Path("own/profiles/chitchat").mkdir(parents=True)
     Path("own/profiles/chitchat/recent").write_text("a profile of the user's\n")
     Path("own/chitchat.colorfilters").write_text("@mine@udp@[0,0,0][0,0,0]\n")
     before = files()
     for command in ("install", "uninstall"):
-        Path("plugins/early.lua").write_text(ours.replace("Proto(PROTOCOL_NAME,", 'Proto("Chitchat",'))
+        Path("plugins/early.lua").write_bytes(ours.replace("Proto(PROTOCOL_NAME,", 'Proto("Chitchat",').encode())
         done = run("wireshark", command)
         assert (done.returncode, "early.lua removed" in done.stdout) == (0, True), done
     assert files() == before

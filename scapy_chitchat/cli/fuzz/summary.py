@@ -94,7 +94,7 @@ def _about_finding(number: int, finding: CampaignFinding) -> Iterable[str]:
     yield f"     {size}; {finding.repetitions}; seen {counted(finding.seen, 'time')}"
     yield f"     found by {first}; {one_line(finding.folder)}"
     if finding.next_step:
-        yield f"     {printable(finding.next_step)}"
+        yield f"     {one_line(finding.next_step)}"
 
 
 def lines_reached(explorer: Explorer) -> Iterable[str]:

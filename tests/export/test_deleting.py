@@ -1,0 +1,68 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""What an export deletes, and what it says if it fails afterwards."""
+
+from __future__ import annotations
+
+import errno
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+
+from scapy_chitchat.capture.sources import expand
+from scapy_chitchat.export import formats
+from scapy_chitchat.scale import dask
+from tests.support import PCAPS
+from tests.support.commands import run
+
+THREE = PCAPS / "v0-three-nodes.pcap"
+OLD = "messages/cluster=old/hour=2020-01-01T00/part-000007.parquet"
+GONE = "the tables of the earlier export are gone"
+
+both_ways = pytest.mark.parametrize("scheme", ["", "file://"], ids=["path", "URL"])
+
+
+def with_old_table(folder: Path) -> Path:
+    (folder / OLD).parent.mkdir(parents=True)
+    (folder / OLD).write_text("old")
+    return folder
+
+
+@both_ways
+def test_the_name_of_the_folder_is_no_pattern(scheme, tmp_path):
+    named, other = with_old_table(tmp_path / "run[1]"), with_old_table(tmp_path / "run1")
+    done = run("export", THREE, "-o", f"{scheme}{named}", "--force")
+    assert (done.returncode, GONE in done.stderr) == (0, False)
+    assert ((named / OLD).exists(), (other / OLD).exists()) == (False, True)
+
+
+def test_a_folder_of_inputs_that_exists_is_no_pattern_and_has_only_files(tmp_path):
+    for folder in ("run[1]", "run1", "run[1]/old.pcap"):
+        (tmp_path / folder).mkdir()
+        (tmp_path / folder / "a.pcap").touch()
+    for name in ("run[1]/*.pcap", "run[1]/"):
+        assert expand([f"file://{tmp_path.as_posix()}/{name}"]) == [f"file://{tmp_path.as_posix()}/run[1]/a.pcap"]
+
+
+@both_ways
+@pytest.mark.parametrize("has_tables", [True, False])
+def test_a_failure_says_its_cause_and_whether_tables_are_gone(scheme, has_tables, tmp_path, monkeypatch):
+    unlink = Path.unlink
+
+    def locked(path, **options):
+        if path.name.endswith(".unfinished"):
+            raise PermissionError(errno.EACCES, "Sharing violation", str(path))
+        unlink(path, **options)
+
+    monkeypatch.setattr(formats._ExactCsv, "write", Mock(side_effect=OSError(errno.ENOSPC, "full")))
+    monkeypatch.setattr(Path, "unlink", locked)
+    folder = with_old_table(tmp_path) if has_tables else tmp_path
+    done = run("export", THREE, "-o", f"{scheme}{folder}", "--force", "--csv", "--exact")
+    assert (done.returncode, GONE in done.stderr) == (1, has_tables)
+    assert done.stderr.endswith("No space left on device\n")
+
+
+def test_nothing_is_deleted_if_the_scheduler_cannot_be_reached(tmp_path, monkeypatch):
+    monkeypatch.setattr(dask, "dask", Mock(side_effect=dask.NoCluster("no scheduler")))
+    done = run("export", THREE, "-o", with_old_table(tmp_path), "--force", "--scheduler", "local")
+    assert (done.stderr, (tmp_path / OLD).exists()) == ("scapy-chitchat: no scheduler\n", True)

@@ -1,0 +1,226 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""A walk through the installed commands on Windows, in a console and beside two real nodes. wine.sh starts all that."""
+
+from __future__ import annotations
+
+import asyncio
+import ctypes
+import io
+import json
+import msvcrt
+import os
+import re
+import shutil
+import signal
+import subprocess
+import time
+from pathlib import Path
+
+import pytest
+from pip._vendor.distlib.scripts import ScriptMaker
+
+from scapy_chitchat import encode, read_messages
+from scapy_chitchat.capture.writing import CaptureWriter
+from scapy_chitchat.net.packets import Endpoints
+from scapy_chitchat.records.classes import NodeDigest, Syn
+from tests.support import PCAPS
+from tests.support.peers import PATIENCE, eventually
+from tools.watch_pictures import stand_at, table, watching
+
+NODE = "127.0.0.1:17280"
+
+
+@pytest.fixture(autouse=True)
+def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A working folder whose names have a space."""
+    monkeypatch.chdir(tmp_path)
+    Path("my files").mkdir()
+    shutil.copy(PCAPS / "quickwit-metastore-killed.pcap.gz", "my files/killed.pcap.gz")
+    shutil.copy(PCAPS / "v0-three-nodes.pcap", "three.pcap")
+
+
+def typed(line: str, code: int = 0) -> str:
+    """Return what a line prints in cmd.exe."""
+    done = subprocess.run(line, shell=True, capture_output=True, encoding="utf-8", timeout=120)
+    assert (done.returncode, "Traceback" in done.stderr) == (code, False), done
+    return done.stdout + done.stderr
+
+
+def started(line: str, **streams: object) -> subprocess.Popen[bytes]:
+    return subprocess.Popen(f"scapy-chitchat {line}", **{"stdout": -1, "stderr": -1, **streams})
+
+
+def press_ctrl_c(process: subprocess.Popen[bytes]) -> str:
+    """Press Ctrl-C, which all processes of the console get. Return what the process then says."""
+    before = signal.signal(signal.SIGINT, lambda *_: None)
+    try:
+        os.kill(0, signal.CTRL_C_EVENT)
+        said = b"".join(filter(None, process.communicate(timeout=PATIENCE))).decode()
+    finally:
+        process.kill()
+        signal.signal(signal.SIGINT, before)
+    assert "Traceback" not in said, said
+    return said
+
+
+def test_probe_replay_and_fuzz_talk_to_a_real_node() -> None:
+    members = json.loads(typed(f"scapy-chitchat probe {NODE} --cluster demo --json"))["members"]
+    assert {each["node_id"] for each in members} >= {"node-0", "node-1"}
+    assert "is not in cluster" in typed(f"scapy-chitchat probe {NODE} --cluster other", 1)
+    options = "--cluster-id demo --to-loopback --fill-gaps --speed 30 --verify"
+    typed(f'scapy-chitchat replay --to {NODE} {options} "my files\\killed.pcap.gz"')
+    assert "quickwit-indexer-0" in typed(f"scapy-chitchat probe {NODE} --cluster demo")
+    assert "200 cases" in typed(f"scapy-chitchat fuzz run --to {NODE} --cluster demo --strategy truncation -c 200")
+
+
+def test_what_the_fuzzer_prints_for_a_finding_can_be_typed() -> None:
+    said = typed(
+        'scapy-chitchat fuzz run --to 127.0.0.1:17281 --cluster demo --seed 1 --seconds 60 -o "my files\\found"', 1
+    )
+    assert "my files\\found\\" in said
+    assert "\\\\" not in said
+    readme = next(Path("my files/found").glob("*/01-*/README.txt")).read_text("utf-8")
+    command = re.search(r"scapy-chitchat fuzz reproduce .*", readme)[0]
+    assert "nothing answers" in typed(command, 3)  # it has read the folder, and the node is dead
+
+
+def test_what_is_for_other_systems_says_so() -> None:
+    assert "for Linux only" in typed("scapy-chitchat replay --as-captured -i lo three.pcap", 1)
+    assert "Linux and macOS only" in typed("scapy-chitchat fuzz run --to 127.0.0.1:17290 --spawn node", 3)
+    assert "install Wireshark" in typed("scapy-chitchat sniff -i Ethernet", 1)
+
+
+def test_the_commands_that_diagnose_prints_can_be_typed() -> None:
+    said = typed('scapy-chitchat diagnose "my files\\killed.pcap.gz"', 3)
+    commands = re.findall(r"^ +(scapy-chitchat .*)", said, re.MULTILINE)
+    assert commands
+    for command in commands:
+        assert "quickwit-" in typed(command)
+
+
+def test_redirected_output_is_utf8_with_the_line_ends_of_other_systems() -> None:
+    with CaptureWriter("names.pcapng") as writer:
+        syn = Syn(cluster_id="日本", digest=(NodeDigest("é", 1, "10.0.0.1:7280", 1, 0, 0),))
+        writer.datagram(Endpoints("10.0.0.1", 7280, "10.0.0.2", 7280), encode(syn), 10**18)
+    for command in ("read", "read --json", "read --jobs 2", "state", "state --json", "timeline"):
+        typed(f"scapy-chitchat {command} names.pcapng > out.txt")
+        written = Path("out.txt").read_bytes()
+        assert ("日本".encode() in written or "é".encode() in written, b"\r" in written) == (True, False), command
+
+
+@pytest.mark.parametrize("command", ["read", "read -w -", "read --jobs 2", "timeline --json"])
+def test_a_reader_that_has_seen_enough_is_no_error(command: str) -> None:
+    with started(f'{command} "my files\\killed.pcap.gz"') as process:
+        process.stdout.read(10)
+        process.stdout.close()
+        assert (b"scapy-chitchat: Inv" in process.stderr.read(), process.wait()) == (False, 0)
+
+
+def test_tables_and_pages_replace_earlier_ones() -> None:
+    for form in ("--csv", "--csv --force", "--force --jobs 2"):
+        typed(f"scapy-chitchat export three.pcap -o tables {form}")
+    assert {path.suffix for path in Path("tables").rglob("*.*")} == {".parquet"}
+    with open(next(Path("tables/messages").rglob("*.parquet")), "rb"):  # as in another program
+        assert "earlier export are gone" in typed("scapy-chitchat export three.pcap -o tables --force", 1)
+    typed("scapy-chitchat report three.pcap -o page.html")
+    with open("page.html", "rb"):
+        typed('scapy-chitchat report "my files\\killed.pcap.gz" -o page.html')
+    assert "metastore" in Path("page.html").read_text("utf-8")
+
+
+@pytest.mark.parametrize("command", ["diagnose -", "export - -o tables --jobs 2", "report - -o page.html"])
+def test_ctrl_c_keeps_what_was_read(command: str) -> None:
+    process = started(command, stdin=-1)
+    process.stdin.write(Path("three.pcap").read_bytes())  # more than the pipe holds, so the command is reading
+    process.stdin.flush()
+    time.sleep(1)
+    assert ("interrupted" in press_ctrl_c(process), process.returncode) == (True, 130)
+
+
+def test_ctrl_c_ends_a_replay_with_its_counts() -> None:
+    process = started(f"replay --to {NODE} --cluster-id demo --to-loopback --type Syn --loop 0 --json three.pcap")
+    process.stdout.readline()
+    assert ("sent " in press_ctrl_c(process), process.returncode) == (True, 130)
+
+
+DUMPCAP = '''
+import pathlib, sys, time
+
+def main():
+    """Does what dumpcap.c does: it takes the start of a description. Wine sends no Ctrl-Break, so it is killed."""
+    if "-D" in sys.argv:
+        sys.stdout.buffer.write("1. \\\\Device\\\\NPF_{1} (Conexión de área local)\\n".encode())
+        return
+    pathlib.Path("arguments.txt").write_text("\\n".join(sys.argv))
+    print("Capturing on 'Local Area Connection* 1'", file=sys.stderr, flush=True)
+    sys.stdout.buffer.write(pathlib.Path("three.pcap").read_bytes())
+    sys.stdout.buffer.flush()
+    time.sleep(300)
+'''
+
+
+@pytest.fixture
+def dumpcap(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A stand-in for dumpcap.exe, where Wireshark's installer puts it."""
+    Path("Wireshark").mkdir()
+    Path("Wireshark/stand_in.py").write_text(DUMPCAP, "utf-8")
+    ScriptMaker(None, "Wireshark").make("dumpcap = stand_in:main")
+    for name in ("PROGRAMFILES", "PROGRAMW6432"):  # a new process gets the first from the second
+        monkeypatch.setenv(name, os.getcwd())
+    monkeypatch.setenv("PYTHONPATH", os.path.abspath("Wireshark"))
+
+
+def test_sniff_captures_through_dumpcap(dumpcap: None) -> None:
+    assert "Conexión de área local" in typed("scapy-chitchat sniff -D")
+    process = started("sniff -i lo -w saved.pcapng")
+    for _ in range(564):
+        assert process.stdout.readline()
+    said = press_ctrl_c(process)
+    assert "listening on Local Area Connection* 1 through dumpcap" in said
+    assert len(list(read_messages("saved.pcapng"))) == 564
+    assert "udp" in Path("arguments.txt").read_text("utf-8")
+    assert "No problem" in typed("scapy-chitchat diagnose -i 1 --seconds 2")
+
+
+def console(name: str) -> io.FileIO:
+    return io.FileIO(os.open(name, os.O_RDWR), "r+")
+
+
+def test_watch_draws_in_the_console_and_ends_on_a_key() -> None:
+    kernel = ctypes.WinDLL("kernel32")
+    with console("CONIN$") as keyboard, console("CONOUT$") as screen:
+
+        def shown() -> str:
+            text, count = ctypes.create_unicode_buffer(2000), ctypes.c_ulong()
+            kernel.ReadConsoleOutputCharacterW(
+                msvcrt.get_osfhandle(screen.fileno()), text, 1999, 0, ctypes.byref(count)
+            )
+            return text.value
+
+        process = started("watch three.pcap", stdin=keyboard, stdout=screen)
+        try:
+            # Wine's console shows escape sequences as text, so the next test looks at the contents
+            assert eventually(lambda: "48;5;" in shown() or process.poll() is not None)
+            assert process.poll() is None, process.stderr.read().decode()
+            key_down = b"\1\0\0\0" b"\1\0\0\0" b"\1\0" b"Q\0" b"\0\0" b"q\0" b"\0\0\0\0"  # an INPUT_RECORD  # fmt: skip
+            kernel.WriteConsoleInputW(
+                msvcrt.get_osfhandle(keyboard.fileno()), key_down, 1, ctypes.byref(ctypes.c_ulong())
+            )
+            assert process.wait(PATIENCE) == 0
+        finally:
+            process.kill()
+
+
+def test_watch_shows_the_members() -> None:
+    async def members() -> list[str]:
+        async with watching(Path("three.pcap"), (110, 36)) as pilot:
+            await stand_at(pilot, 5)
+            return [row.plain[0] for row in table(pilot, "members").shown]
+
+    assert asyncio.run(members()) == ["node-0", "node-1", "node-2"]
+
+
+def test_the_dissector_is_installed_for_this_user() -> None:
+    typed("scapy-chitchat wireshark install --profile")
+    assert Path(os.environ["APPDATA"], "Wireshark/plugins/chitchat.lua").exists()
+    typed("scapy-chitchat wireshark uninstall")
