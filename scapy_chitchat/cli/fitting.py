@@ -1,0 +1,188 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Fits tables and lines into the width of a terminal. Output to a file or a pipe is never changed."""
+
+from __future__ import annotations
+
+import re
+import sys
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from itertools import groupby
+from typing import TYPE_CHECKING, TypeAlias
+
+from scapy_chitchat.cli.common import console, counted
+
+if TYPE_CHECKING:
+    from rich.console import Console
+    from rich.table import Table
+
+Row: TypeAlias = dict[str, str]
+"""The cells of a row, by the titles of their columns."""
+
+SHORTEST_TEXT = 16
+"""The width below which a column of long texts is not cut."""
+
+AMPLE_TEXT = 40
+"""The width below which a column of long texts is cut only if no optional column is left to hide."""
+
+PAGER = "| more" if sys.platform == "win32" else "| less -S"
+"""The end of a command line that shows the output in its full width."""
+
+PIPE = "| more" if sys.platform == "win32" else "| cat"
+"""The same for the output of a command that Ctrl-C ends, which a pager would hold back."""
+
+_COLOUR = re.compile(r"\x1b\[\d+m")
+
+
+@dataclass(frozen=True)
+class Fit:
+    """What a table gives up in a narrow terminal. Columns that are not named here are always shown whole."""
+
+    optional: Sequence[str] = ()
+    """The titles of the columns that may be hidden, the most important first."""
+    cut_end: Sequence[str] = ()
+    """The titles of the columns whose texts may lose their end."""
+    cut_middle: Sequence[str] = ()
+    """The titles of the columns whose texts may lose their middle, because they often differ only at the end."""
+    if_hidden: Mapping[str, Callable[[Row], Row]] = field(default_factory=dict)
+    """For optional columns without which a row could mislead, a function that returns cells that say it instead."""
+
+
+def print_fitted(out: Console, table: Table, fit: Fit = Fit()) -> None:
+    """Print a table. In a terminal that is too narrow for it, each row keeps one line and gives up what ``fit`` allows.
+
+    If that is not enough, the first column becomes a heading above its rows. If even that is not enough, the lines are
+    longer than the terminal, which wraps them.
+    """
+    if out.file.isatty() and full_width(table, out) > out.width:
+        _NarrowTable(out, table, fit).print()
+    else:
+        out.print(table)
+
+
+def full_width(table: Table, out: Console) -> int:
+    """Return the width that a table needs on ``out`` to have one line for each row."""
+    return table.__rich_measure__(out, out.options.update(max_width=sys.maxsize)).maximum
+
+
+class _NarrowTable:
+    """A table with the columns and widths that fit a terminal."""
+
+    def __init__(self, out: Console, table: Table, fit: Fit) -> None:
+        self.out, self.table, self.fit = out, table, fit
+        self.columns = {str(each.header).replace("_\n", "_").replace("\n", " "): each for each in table.columns}
+        """The columns by their titles in one line."""
+        cells = zip(*(map(str, column.cells) for column in table.columns), strict=True)
+        self.rows = [dict(zip(self.columns, row, strict=True)) for row in cells]
+        self.long = [title for title in self.columns if title in (*fit.cut_end, *fit.cut_middle)]
+        self.hidden = [title for title in fit.optional if title in self.columns]
+        self.heading = ""
+        """The title of the column whose cells are headings; empty if it is an ordinary column."""
+        first = next(iter(self.columns))
+        if self._room(self._widths(SHORTEST_TEXT)) < 0 and len(self.columns) - len(self.hidden) > 1:
+            self.heading = first
+        for title in self.hidden.copy():
+            self.hidden.remove(title)
+            if self._room(self._widths(AMPLE_TEXT)) < 0:
+                self.hidden.append(title)
+
+    def _shown_rows(self) -> list[Row]:
+        """Return the rows, with the cells that speak for hidden columns."""
+        rows = self.rows
+        for title, replace in self.fit.if_hidden.items():
+            if title in self.hidden:
+                rows = [row | replace(row) for row in rows]
+        return rows
+
+    def _header(self, title: str) -> list[str]:
+        return str(self.columns[title].header).split("\n")
+
+    def _widths(self, longest: int) -> dict[str, int]:
+        """Return the width of each column that is shown, if long texts are cut at ``longest``."""
+        rows = self._shown_rows()
+        widths = {
+            title: max(map(_columns, [*self._header(title), *(row[title] for row in rows)]))
+            for title in self.columns
+            if title not in (*self.hidden, self.heading)
+        }
+        return {title: min(width, longest) if title in self.long else width for title, width in widths.items()}
+
+    def _room(self, widths: Mapping[str, int]) -> int:
+        """Return what is left of a line with one blank before each column; a negative number if it is too long."""
+        return self.out.width - sum(widths.values()) - len(widths) - 2 * bool(self.heading)
+
+    def _line(self, row: Row, widths: Mapping[str, int]) -> str:
+        cells = []
+        for title, width in widths.items():
+            cell = cut(row[title], width, keep_end=title in self.fit.cut_middle)
+            blanks = " " * (width - _columns(cell))
+            cells.append(blanks + cell if self.columns[title].justify == "right" else cell + blanks)
+        gap = "  " if self._room(widths) >= len(widths) else " "
+        return f"{'   ' if self.heading else ' '}{gap.join(cells)}"
+
+    def print(self) -> None:
+        """Print the table, and below it what was given up."""
+        whole, widths = self._widths(sys.maxsize), self._widths(max(self.out.width, SHORTEST_TEXT))
+        while self._room(widths) < 0 and (wide := [each for each in self.long if widths.get(each, 0) > SHORTEST_TEXT]):
+            widths[max(wide, key=widths.__getitem__)] -= 1
+        self.out.print(self.table.title, style="italic", end="\n\n")
+        if self.heading:
+            self.out.print(f" {self.heading}", style="bold")
+        height = max(len(self._header(title)) for title in widths)
+        for number in range(-height, 0):
+            line = self._line({title: ([""] * height + self._header(title))[number] for title in widths}, widths)
+            self.out.print(line.rstrip(), style="bold", soft_wrap=True)
+        lines = [" " + ("-" if self.out.options.ascii_only else "─") * (min(len(line), self.out.width) - 1)]
+        for heading, rows in groupby(self._shown_rows(), lambda row: row.get(self.heading)):
+            lines += [f" {heading}"] if self.heading else []
+            lines += [self._line(row, widths).rstrip() for row in rows]
+        self.out.print("\n".join(lines), end="\n\n", soft_wrap=True)
+        hidden = f"{counted(len(self.hidden), 'column is', 'columns are')} hidden" if self.hidden else ""
+        losses = " and ".join(filter(None, [hidden, "text is cut" * (widths != whole)]))
+        if losses or self._room(widths) < 0:
+            what, redirection = (losses or "rows are wrapped").capitalize(), "2>&1 " * self.out.stderr
+            self.out.print(f"{what}. For the full table, add {redirection}{PAGER}", style="dim", end="\n\n")
+
+
+def _columns(text: str) -> int:
+    """Return the columns that a text takes in a terminal. Many Asian characters take two."""
+    if text.isascii():
+        return len(text)
+    from rich.cells import cell_len
+
+    return cell_len(text)
+
+
+def cut(text: str, width: int, *, keep_end: bool = False) -> str:
+    """Return a text that fits ``width`` columns. "…" replaces its end, or with ``keep_end`` its middle."""
+    if _columns(text) <= width:
+        return text
+    from rich.cells import set_cell_size
+
+    mark = "…" if (sys.stdout.encoding or "").lower().startswith("utf") else "..."
+    end = width // 3 if keep_end else 0
+    return f"{set_cell_size(text, width - end - len(mark))}{mark}{set_cell_size(text[::-1], end)[::-1]}"
+
+
+def terminal_width() -> int:
+    """Return the columns of the terminal that standard output goes to; 0 for a file or a pipe."""
+    return console().width if sys.stdout.isatty() else 0
+
+
+def wrapped(line: str, width: int, indent: int) -> str:
+    """Return a line broken at blanks to fit ``width`` columns, and with ``indent`` blanks after each break.
+
+    Words stay whole, and the codes of colours take no room. With a ``width`` of 0 the line is not broken.
+    """
+    if not width or (len(line) <= width and line.isascii()):
+        return line
+    parts, used = [], 0
+    for blanks, word in re.findall(r"( *)([^ ]+|$)", line):
+        size = _columns(_COLOUR.sub("", word))
+        if word and used > indent and used + len(blanks) + size > width:
+            parts.append(f"\n{' ' * indent}{word}")
+            used = indent + size
+        elif word:
+            parts.append(blanks + word)
+            used += len(blanks) + size
+    return "".join(parts)
