@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import pickle
 from typing import Any
+from unittest import mock
 
 import pytest
 from hypothesis import HealthCheck, given, settings
@@ -18,7 +19,7 @@ from scapy_chitchat import *
 from scapy_chitchat.net.addresses import address_bytes
 from scapy_chitchat.wire.conditions import inner
 from scapy_chitchat.wire.fields import measured_by
-from scapy_chitchat.wire.lists import BlocksField, ItemsField
+from scapy_chitchat.wire.lists import READERS, BlocksField, ItemsField
 from tests.support.packets import NAMES
 
 settings.register_profile(  # the same examples in every run: none fails by chance
@@ -153,9 +154,6 @@ def test_a_stream_is_kept_with_the_bytes_of_its_items(data: bytes) -> None:
             assert body.as_read[field.name][1] == field.measure(body)
 
 
-LISTS = [layer().fieldtype[name] for layer, name in ((ChitchatSyn, "digest"), (ChitchatAck, "delta"))]
-
-
 def read_whole(data: bytes) -> Any:
     """All that a message shows, and what a node refuses of it."""
     message = Chitchat(data)
@@ -166,14 +164,9 @@ def read_whole(data: bytes) -> Any:
 @given(ANY)
 def test_lists_read_at_one_go_are_as_those_read_field_by_field(data: bytes) -> None:
     at_one_go = read_whole(data)
-    readers = [field.reader for field in LISTS]
-    try:
-        for field in LISTS:
-            field.reader = None
+    assert READERS
+    with mock.patch.dict(READERS, clear=True):
         assert read_whole(data) == at_one_go
-    finally:
-        for field, reader in zip(LISTS, readers, strict=True):
-            field.reader = reader
 
 
 @pytest.mark.long
