@@ -51,8 +51,8 @@ class Fit:
 def print_fitted(out: Console, table: Table, fit: Fit = Fit()) -> None:
     """Print a table. In a terminal that is too narrow for it, each row keeps one line and gives up what ``fit`` allows.
 
-    If that is not enough, the first column becomes a heading above its rows. If even that is not enough, the lines are
-    longer than the terminal, which wraps them.
+    If that is not enough, the first columns become a heading above their rows. A name is never cut: the terminal wraps
+    a line that is still too long.
     """
     if out.file.isatty() and full_width(table, out) > out.width:
         _NarrowTable(out, table, fit).print()
@@ -76,11 +76,12 @@ class _NarrowTable:
         self.rows = [dict(zip(self.columns, row, strict=True)) for row in cells]
         self.long = [title for title in self.columns if title in (*fit.cut_end, *fit.cut_middle)]
         self.hidden = [title for title in fit.optional if title in self.columns]
-        self.heading = ""
-        """The title of the column whose cells are headings; empty if it is an ordinary column."""
-        first = next(iter(self.columns))
-        if self._room(self._widths(SHORTEST_TEXT)) < 0 and len(self.columns) - len(self.hidden) > 1:
-            self.heading = first
+        self.heading: list[str] = []
+        """The titles of the first columns, if their cells are a heading above the rows that share them."""
+        for title in [title for title in self.columns if title not in self.hidden][:-1]:
+            if title in self.long or self._room(self._widths(SHORTEST_TEXT)) >= 0:
+                break
+            self.heading.append(title)
         for title in self.hidden.copy():
             self.hidden.remove(title)
             if self._room(self._widths(AMPLE_TEXT)) < 0:
@@ -103,7 +104,7 @@ class _NarrowTable:
         widths = {
             title: max(map(_columns, [*self._header(title), *(row[title] for row in rows)]))
             for title in self.columns
-            if title not in (*self.hidden, self.heading)
+            if title not in (*self.hidden, *self.heading)
         }
         return {title: min(width, longest) if title in self.long else width for title, width in widths.items()}
 
@@ -127,19 +128,19 @@ class _NarrowTable:
             widths[max(wide, key=widths.__getitem__)] -= 1
         self.out.print(self.table.title, style="italic", end="\n\n")
         if self.heading:
-            self.out.print(f" {self.heading}", style="bold")
+            self.out.print(f" {', '.join(self.heading)}", style="bold")
         height = max(len(self._header(title)) for title in widths)
         for number in range(-height, 0):
             line = self._line({title: ([""] * height + self._header(title))[number] for title in widths}, widths)
             self.out.print(line.rstrip(), style="bold", soft_wrap=True)
         lines = [" " + ("-" if self.out.options.ascii_only else "─") * (min(len(line), self.out.width) - 1)]
-        for heading, rows in groupby(self._shown_rows(), lambda row: row.get(self.heading)):
+        for heading, rows in groupby(self._shown_rows(), lambda row: "  ".join(row[each] for each in self.heading)):
             lines += [f" {heading}"] if self.heading else []
             lines += [self._line(row, widths).rstrip() for row in rows]
         self.out.print("\n".join(lines), end="\n\n", soft_wrap=True)
         hidden = f"{counted(len(self.hidden), 'column is', 'columns are')} hidden" if self.hidden else ""
         losses = " and ".join(filter(None, [hidden, "text is cut" * (widths != whole)]))
-        if losses or self._room(widths) < 0:
+        if losses or max(map(_columns, lines)) > self.out.width:
             what, redirection = (losses or "rows are wrapped").capitalize(), "2>&1 " * self.out.stderr
             self.out.print(f"{what}. For the full table, add {redirection}{PAGER}", style="dim", end="\n\n")
 

@@ -11,16 +11,18 @@ from typing import Annotated, ClassVar
 from scapy_chitchat.cli.clusters import DetectorOptions, EngineReader, Times
 from scapy_chitchat.cli.common import complain, console, counted
 from scapy_chitchat.cli.declaring import Argument, Command, Option
+from scapy_chitchat.cli.fitting import PAGER, SHORTEST_TEXT, cut, terminal_width, wrapped
 from scapy_chitchat.cli.options import FILTERS, OUTPUT, ClusterId, FileOptions, Files, Json, Node
 from scapy_chitchat.cluster import Step
 from scapy_chitchat.diagnosis.views import WHY_BEHIND
 from scapy_chitchat.formatting.events import quoted
 from scapy_chitchat.formatting.moments import SECOND, Clock
-from scapy_chitchat.formatting.nodes import gaps, start_text
+from scapy_chitchat.formatting.nodes import EARLIER, gaps, start_text
 from scapy_chitchat.net.text import literal, matches, printable
 from scapy_chitchat.records.identity import ChitchatId
 
-_LONGEST_BAR = 40
+_SHORTEST_BAR, _LONGEST_BAR = 4, 40
+_BESIDE_NAME = 16  # the delay, and the blanks in a row
 
 Key = Annotated[str, Argument("KEY", "The key to follow; * and ? are wildcards.")]
 
@@ -47,11 +49,14 @@ def follow(key: Key, files: Files, options: FollowOptions) -> int:
     except KeyboardInterrupt:
         complain("interrupted: this is the state at the last message that was read")
     steps = [step for step in reader.cluster.followed() if not options.cluster or step.cluster_id in options.cluster]
+    is_shortened = False
     for step in steps[-options.last :]:
         if options.json:
             sys.stdout.buffer.write(step.as_json() + b"\n")
         else:
-            print_step(step, reader.clock(options.zone))
+            is_shortened |= print_step(step, reader.clock(options.zone))
+    if is_shortened:
+        console().print(f"Some rows are shortened. For the full rows, add {PAGER}", style="dim")
     sys.stdout.flush()
     if len(steps) > options.last:
         complain(f"only the last {counted(options.last, 'version')}; --last shows more")
@@ -62,27 +67,34 @@ def follow(key: Key, files: Files, options: FollowOptions) -> int:
     return code
 
 
-def print_step(step: Step, clock: Clock) -> None:
-    """Print ``step``, a version of a key, and for each observer how long after the owner it had this version."""
-    out = console()
+def print_step(step: Step, clock: Clock) -> bool:
+    """Print ``step``, a version of a key, and for each observer how long after the owner it had this version.
+
+    Return True if rows were shortened to fit the terminal.
+    """
+    out, columns = console(), terminal_width()
     status = "" if step.status == "Set" else f" ({step.status})"
-    out.print(
+    heading = (
         f"{_full_name(step.subject)}: {printable(step.key)} = {quoted(step.value)}{status}, version {step.version}, "
-        f"first seen at {clock.text(step.owner_time)}",
-        style="bold",
-        soft_wrap=True,
+        f"first seen at {clock.text(step.owner_time)}"
     )
-    names = _observer_names(step)
+    out.print(wrapped(heading, columns, 4), style="bold", soft_wrap=True)
+    names = full_names = _observer_names(step)
+    reason = max((len(WHY_BEHIND[rung.why]) for rung in step.rungs if rung.time is None), default=0)
+    if 0 < columns < max(map(len, names), default=0) + _BESIDE_NAME + max(reason, SHORTEST_TEXT):
+        names = _brief_observer_names(step)
     width = max(map(len, names), default=0)
+    room = max(columns - width - _BESIDE_NAME, _SHORTEST_BAR) if columns else sys.maxsize
+    bar = min(room, _LONGEST_BAR)
     delays = [rung.time - step.owner_time for rung in step.rungs if rung.time is not None]
     longest = max(delays, default=0)
     for name, rung in zip(names, step.rungs, strict=True):
         if rung.time is None:
-            delay, explanation, style = "behind", WHY_BEHIND[rung.why], "red"
+            delay, explanation, style = "behind", cut(WHY_BEHIND[rung.why], room), "red"
         else:
             nanoseconds = rung.time - step.owner_time
             delay, style = f"{nanoseconds / SECOND:+.3f} s", "green"
-            explanation = "━" * max(1, round(_LONGEST_BAR * max(nanoseconds, 0) / longest)) if longest > 0 else "━"
+            explanation = "━" * max(1, round(bar * max(nanoseconds, 0) / longest)) if longest > 0 else "━"
         out.print(f"  {name:<{width}}  {delay:>10}  {explanation}", style=style, soft_wrap=True)
     behind = len(step.rungs) - len(delays)
     if not step.rungs:
@@ -92,6 +104,7 @@ def print_step(step: Step, clock: Clock) -> None:
     else:
         total = f"{counted(len(delays), 'observer')}, all had it after {longest / SECOND:.3f} s"
     out.print(f"  {total}\n")
+    return names != full_names or reason > room
 
 
 def _observer_names(step: Step) -> list[str]:
@@ -99,6 +112,13 @@ def _observer_names(step: Step) -> list[str]:
     observers = [rung.observer for rung in step.rungs]
     counts = Counter(generation.node_id for generation in (step.subject, *observers))
     return [_full_name(each) if counts[each.node_id] > 1 else printable(each.node_id) for each in observers]
+
+
+def _brief_observer_names(step: Step) -> list[str]:
+    """Return the node_id of each observer in ``step``, with a remark if the node has a later generation."""
+    observers = [rung.observer for rung in step.rungs]
+    latest = dict(sorted((each.node_id, each.generation_id) for each in (step.subject, *observers)))
+    return [printable(each.node_id) + EARLIER * (each.generation_id < latest[each.node_id]) for each in observers]
 
 
 def _full_name(generation: ChitchatId) -> str:

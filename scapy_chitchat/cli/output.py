@@ -20,8 +20,9 @@ from scapy_chitchat.capture import (
     read_datagrams,
 )
 from scapy_chitchat.capture.oversized import without_oversized
-from scapy_chitchat.cli.common import complain
+from scapy_chitchat.cli.common import complain, console
 from scapy_chitchat.cli.filters import Selection
+from scapy_chitchat.cli.fitting import PIPE
 from scapy_chitchat.cli.options import MessageOptions, ReadingOptions
 from scapy_chitchat.cli.printers import Printer, printer_for
 from scapy_chitchat.cli.tables import Summary, print_stats
@@ -89,6 +90,9 @@ class Output:
     def print_tables(self, dropped: int | None = None) -> None:
         """Print the tables that the options ask for. ``dropped`` is the number of frames that the kernel dropped."""
         stderr, totals = self.options.prints_messages, self.totals
+        if (hidden := self._printer.hidden) and totals.unmatched.passed:
+            parts = f"{', '.join(hidden[:-1])} and {hidden[-1]}".capitalize()
+            console().print(f"{parts} are hidden. To see them, add {PIPE}", style="dim")
         if totals.summary:
             totals.summary.print(stderr=stderr)
         if self.options.stats:

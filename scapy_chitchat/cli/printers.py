@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import json
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from datetime import datetime, timezone
 from functools import lru_cache
 from types import SimpleNamespace
@@ -16,6 +16,7 @@ from msgspec import structs, to_builtins
 from scapy_chitchat.capture.decode_cache import MOST_RECENT
 from scapy_chitchat.cli.common import is_coloured
 from scapy_chitchat.cli.filters import selected_entries, selected_key_values
+from scapy_chitchat.cli.fitting import terminal_width, wrapped
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.text import printable
 from scapy_chitchat.wire.protocol import MessageType
@@ -35,9 +36,18 @@ _TYPE_COLOURS = {
 _SEVERITY_COLOURS = {"error": "red", "warning": "yellow", "note": None}  # None: the terminal's usual colour
 _COLOUR_CODES = {"red": 31, "green": 32, "yellow": 33, "blue": 34, "magenta": 35, "cyan": 36}
 
+_COLUMNS_FOR = {"date": 130, "version": 130, "size": 110, "frame": 100, "digest": 100}
+"""The parts that a message's line lacks in a narrow terminal, and the columns that the line needs with each of them.
+
+The choice depends on the terminal alone, so that all lines have the same columns.
+"""
+
 
 class Printer:
     """The base class of the printers of messages. It prints nothing; each subclass has a format."""
+
+    hidden: Sequence[str] = ()
+    """The parts of a message that are left out because the terminal is narrow."""
 
     def show(self, captured: CapturedMessage) -> None:
         """Print a message in the format of the subclass."""
@@ -161,6 +171,9 @@ class LinePrinter(Printer):
         self.options = options
         self._selects_key_values = options.selects_key_values
         self.colour = is_coloured(sys.stdout)
+        self.width = terminal_width()
+        if self.width and not options.verbose:
+            self.hidden = [part for part, needed in _COLUMNS_FOR.items() if self.width < needed]
         self._write = sys.stdout.write  # a third of what print costs
         self._known: dict[tuple[bytes, bool], str] = {}
         """The texts of the latest datagrams by their bytes, and by whether they were cut: half of them come again."""
@@ -172,20 +185,24 @@ class LinePrinter(Printer):
 
     def show(self, captured: CapturedMessage) -> None:
         """Print the line of a message, and the details below it."""
-        self._write(f"{self.line(captured)}\n")
+        line = self.line(captured)
+        self._write(f"{wrapped(line, self.width, 8) if self.width else line}\n")
         if self._selects_key_values:
             for key_value in selected_key_values(self.options, captured.values()):
-                print(f"        {_key_value_line(key_value)}")
+                self._print_detail(_key_value_line(key_value))
         if self.options.findings:
             for finding in captured.findings:
                 severity = self._paint(finding.severity, _SEVERITY_COLOURS[finding.severity])
                 place = f"{finding.stream} byte {finding.offset}".lstrip()
                 detail = f" Here: {finding.detail}." if finding.detail else ""
-                print(f"        {severity} {finding.code} ({place}): {printable(finding.text + detail)}")
+                self._print_detail(f"{severity} {finding.code} ({place}): {printable(finding.text + detail)}")
         if self.options.verbose:
             for tunnel in captured.tunnel:
                 print(f"        in {tunnel}")
             self._show_tree(captured)
+
+    def _print_detail(self, text: str) -> None:
+        print(wrapped(f"        {text}", self.width, 10))
 
     def _show_tree(self, captured: CapturedMessage) -> None:
         """Print all fields of a message, unless it has too many items: to print 250,000 takes many seconds."""
@@ -210,19 +227,23 @@ class LinePrinter(Printer):
         digits = str(time)
         date = _iso_second(digits[:-decimals]) if 0 < decimals < len(digits) and time > 0 else None
         when = f"{date}.{digits[-decimals:]}Z" if date else _iso(captured)
-        return f"{number!s:>6}  {when}  {_ends(source, source_port, destination, destination_port)}  {text}"
+        if date and "date" in self.hidden:
+            when = f"{date.partition('T')[2]}.{digits[-decimals:][:3]}Z"
+        frame = "" if "frame" in self.hidden else f"{number!s:>6}  "
+        return f"{frame}{when}  {_ends(source, source_port, destination, destination_port)}  {text}"
 
     def _describe(self, captured: CapturedMessage) -> str:
         """Return type, version, size and contents of a message, and codes for what is wrong in it: ``[bad-utf8]``."""
         message = captured.message or SimpleNamespace(**captured.values())
         kind = getattr(message, "type", "?")
         version = getattr(message, "version", None)
-        words = [
-            self._paint(f"{kind:<10}", _TYPE_COLOURS.get(kind)),
-            "-" if version is None else f"V{version}",
-            f"{len(captured.data)!s:>5} B",
-            *_contents(message),
-        ]
+        parts = {
+            "type": self._paint(kind.ljust(6 if self.hidden else 10), _TYPE_COLOURS.get(kind)),
+            "version": "-" if version is None else f"V{version}",
+            "size": f"{len(captured.data)!s:>5} B",
+            **_contents(message),
+        }
+        words = [text for part, text in parts.items() if part not in self.hidden]
         if findings := captured.findings:
             for severity, colour in _SEVERITY_COLOURS.items():
                 codes = dict.fromkeys(each.code for each in findings if each.severity == severity)
@@ -265,15 +286,15 @@ def _iso_second(seconds: str) -> str | None:
         return None
 
 
-def _contents(message: Message | SimpleNamespace) -> list[str]:
-    """Return what a message contains, as far as it could be read: ``["cluster=prod", "digest=3"]``."""
-    words = []
+def _contents(message: Message | SimpleNamespace) -> dict[str, str]:
+    """Return what a message contains, as far as it could be read: ``{"digest": "digest=3"}``."""
+    words = {}
     if (cluster_id := getattr(message, "cluster_id", None)) is not None:
-        words.append(f"cluster={printable(cluster_id)}")
+        words["cluster"] = f"cluster={printable(cluster_id)}"
     if (digest := getattr(message, "digest", None)) is not None:
-        words.append(f"digest={len(digest)}")
+        words["digest"] = f"digest={len(digest)}"
     if (delta := getattr(message, "delta", None)) is not None:
         # most deltas are empty
         ops = delta and [op["op"] if isinstance(op, dict) else op.__struct_config__.tag for op in delta]
-        words.append(f"delta={ops.count('Node')} nodes/{ops.count('KeyValue')} keys")
+        words["delta"] = f"delta={ops.count('Node')} nodes/{ops.count('KeyValue')} keys"
     return words

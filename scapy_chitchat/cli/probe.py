@@ -5,16 +5,18 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Annotated
 
 import msgspec
 
 from scapy_chitchat.cli.common import BAD_INPUT, MOST, CommandFailed, WrongUsage, complain, console, counted
 from scapy_chitchat.cli.declaring import Argument, Command, Option
+from scapy_chitchat.cli.fitting import Fit, Row
 from scapy_chitchat.cli.options import CLUSTER_ID, AllowRemote, Json, Key, Node
-from scapy_chitchat.cli.tables import print_table
+from scapy_chitchat.cli.tables import KEYS_FIT, print_table
 from scapy_chitchat.deprecated import untold
+from scapy_chitchat.formatting.nodes import EARLIER
 from scapy_chitchat.net.targets import TargetError
 from scapy_chitchat.net.text import harmless_json, matches, printable
 from scapy_chitchat.node.answers import ToldMember
@@ -149,6 +151,16 @@ def _print_json(answer: Answer, members: Sequence[ToldMember]) -> None:
 
 # --- tables ---
 
+_OPTIONAL_COLUMNS = (
+    "gossip_advertise_addr",
+    "keys",
+    "max_version",
+    "heartbeat",
+    "generation_id",
+    "told_up_to",
+    "last_gc_version",
+)
+
 
 def _print_tables(answer: Answer, members: Sequence[ToldMember], limit: int) -> None:
     out = console()
@@ -163,14 +175,23 @@ def _print_tables(answer: Answer, members: Sequence[ToldMember], limit: int) -> 
     numbers = ["generation_id", "heartbeat", "last_gc_version", "max_version", "told_up_to", "keys"]
     if answer.watched:
         words.append(f"in {answer.watched:.1f} s")
-    print_table(out, "Members", words, numbers, [_member_row(member) for member in members[:most]])
+    if_hidden = {"generation_id": _marker_of_earlier(answer.members)}
+    fit = Fit(_OPTIONAL_COLUMNS, if_hidden=if_hidden)
+    print_table(out, "Members", words, numbers, [_member_row(member) for member in members[:most]], fit)
     _print_omitted(out.print, len(members) - most, "member")
     if keys:
         rows: list[list[str]] = []
         for member in members:
             rows += [_key_row(member, key_value, cut=bool(limit)) for key_value in member.keys[: most - len(rows)]]
-        print_table(out, "Keys", ["node_id", "key", "value", "status"], ["generation_id", "version"], rows)
+        fit = replace(KEYS_FIT, if_hidden={**KEYS_FIT.if_hidden, **if_hidden})
+        print_table(out, "Keys", ["node_id", "key", "value", "status"], ["generation_id", "version"], rows, fit)
         _print_omitted(out.print, keys - most, "key")
+
+
+def _marker_of_earlier(members: Sequence[ToldMember]) -> Callable[[Row], Row]:
+    """Return a function that marks the node_id in a row if ``members`` has a later generation of that node."""
+    latest = dict(sorted((printable(member.node_id), member.generation_id) for member in members))
+    return lambda row: {"node_id": row["node_id"] + EARLIER * (int(row["generation_id"]) < latest[row["node_id"]])}
 
 
 def _member_row(member: ToldMember) -> list[str]:

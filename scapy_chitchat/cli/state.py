@@ -13,9 +13,10 @@ from msgspec.structs import replace
 from scapy_chitchat.cli.clusters import DetectorOptions, EngineReader, Times
 from scapy_chitchat.cli.common import complain, console, counted
 from scapy_chitchat.cli.declaring import Command, Option
+from scapy_chitchat.cli.fitting import Fit, Row
 from scapy_chitchat.cli.options import OUTPUT, FileOptions, Files, Json, Observer, Subjects, check_moment
 from scapy_chitchat.cli.problems import capture_words, print_worst
-from scapy_chitchat.cli.tables import print_lines, print_table
+from scapy_chitchat.cli.tables import KEYS_FIT, print_lines, print_table
 from scapy_chitchat.cluster import ClusterState, Estimates, KeyValueState, NodeState, ObserverState, ReplicaState
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.formatting.moments import Clock, TimeRange
@@ -150,6 +151,29 @@ def _selected(generations: list[_Generation], options: StateOptions) -> list[_Ge
 # --- tables ---
 
 
+def _mark_earlier(row: Row) -> Row:
+    """Return the name of the node in a row, with the remark of its generation if that is an earlier one."""
+    return {"node": row["node"] + EARLIER * row["generation"].endswith(EARLIER)}
+
+
+_FIT = Fit(("versions behind", "phi", "address", "keys", "max_version", "heartbeats behind"))
+_WIDE_FIT = Fit(
+    # first the columns that only --wide has, or that say more with it
+    (
+        "considered dead by",
+        "named",
+        "versions behind",
+        "generation",
+        "heartbeat",
+        "last_gc_version",
+        "per second",
+        *_FIT.optional[1:],
+    ),
+    if_hidden={"generation": _mark_earlier},
+)
+_DIFFERENCES_FIT = Fit(("max_version", "phi", "generation"), if_hidden={"generation": _mark_earlier})
+
+
 class StateTables:
     """Prints the tables of one cluster."""
 
@@ -191,8 +215,8 @@ class StateTables:
 
         ``words``: the titles of the columns with text. ``numbers``: those of the columns with numbers.
         """
-        print_rows = print_table if self.options.wide else print_lines
-        print_rows(self.out, title, words, numbers, [[row[name] for name in (*words, *numbers)] for row in rows])
+        print_rows, fit = (print_table, _WIDE_FIT) if self.options.wide else (print_lines, _FIT)
+        print_rows(self.out, title, words, numbers, [[row[name] for name in (*words, *numbers)] for row in rows], fit)
 
     def _generation_cells(self, generation: NodeState | ReplicaState) -> dict[str, str]:
         """Return the cells that the tables of nodes and of replicas have in common, by the title of the column."""
@@ -264,7 +288,7 @@ class StateTables:
             self.out.print(f"{title}: none")
             return
         rows = [[self._owner_name(each), printable(key), *self._value_cells(value)] for each, key, value in key_values]
-        print_table(self.out, title, ["node", "key", "value", "status"], ["version", "since"], rows)
+        print_table(self.out, title, ["node", "key", "value", "status"], ["version", "since"], rows, KEYS_FIT)
         if not all(value.certain for _, _, value in key_values):
             self.out.print("?: may have been replaced by a version that is not in the capture")
 
@@ -304,7 +328,7 @@ class StateTables:
             return
         title = f"What observers of cluster {self.cluster} disagree on at {self.time}"
         titles, numbers = ["node", "generation", "observer", "verdict"], ["max_version", "versions behind", "phi"]
-        print_table(self.out, title, titles, numbers, sorted(rows))
+        print_table(self.out, title, titles, numbers, sorted(rows), _DIFFERENCES_FIT)
 
     def _print_notes(self) -> None:
         """Print how many digest entries were predicted correctly, the estimated settings, and what is uncertain."""

@@ -3,12 +3,12 @@
 
 from __future__ import annotations
 
-import sys
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from scapy_chitchat.cli.common import console
+from scapy_chitchat.cli.fitting import Fit, Row, full_width, print_fitted
 from scapy_chitchat.export.tables import TABLES
 from scapy_chitchat.net.text import one_line, printable, short_names
 from scapy_chitchat.records.checks import CODES
@@ -22,6 +22,22 @@ if TYPE_CHECKING:
 
 MOST_ROWS = 20
 """The rows in a table of clusters, pairs or receivers, before one that sums up the rest."""
+
+_SIZES_FIT = Fit(optional=("bytes", "largest", "mean"))
+
+
+def _status_in_value(row: Row) -> Row:
+    """Return the value of a key with its status before it, unless that is the usual one."""
+    return {} if row["status"] == "Set" else {"value": f"({row['status']}) {row['value']}"}
+
+
+KEYS_FIT = Fit(
+    optional=("status", "version", "since", "generation_id"),
+    cut_end=("value",),
+    cut_middle=("key",),
+    if_hidden={"status": _status_in_value},
+)
+"""What a table of keys and values gives up in a narrow terminal."""
 
 
 class _Sizes:
@@ -84,17 +100,18 @@ class Summary:
             return
         types = sorted(self.types.items(), key=lambda item: -item[1].count)
         rows = [[*kind, *sizes.cells()] for kind, sizes in types]
-        out.print(table("Messages", ["type", "version"], _Sizes.TITLES, rows))
+        print_fitted(out, table("Messages", ["type", "version"], _Sizes.TITLES, rows), _SIZES_FIT)
         if self.clusters:
             clusters = [((printable(name),), count) for name, count in self.clusters.most_common()]
-            out.print(table("Clusters", ["cluster_id"], ["Syn messages"], _rows(clusters, "clusters")))
+            print_fitted(out, table("Clusters", ["cluster_id"], ["Syn messages"], _rows(clusters, "clusters")))
         pairs = sorted(self.pairs.items(), key=lambda item: -item[1].count)
         rows = [[*ends, *sizes.cells()] for ends, sizes in pairs[:MOST_ROWS]]
         rows += _rows([(ends, sizes.count) for ends, sizes in pairs], "pairs")[MOST_ROWS:]  # one for all others
-        out.print(table("Node pairs", ["from", "to"], _Sizes.TITLES, rows))
+        print_fitted(out, table("Node pairs", ["from", "to"], _Sizes.TITLES, rows), _SIZES_FIT)
         if self.codes:
             rows = [[CODES[code].severity, code, CODES[code].text, f"{n:,}"] for code, n in self.codes.most_common()]
-            out.print(table("Findings", ["severity", "code", "meaning"], ["messages"], rows))
+            findings = table("Findings", ["severity", "code", "meaning"], ["messages"], rows)
+            print_fitted(out, findings, Fit(cut_end=("meaning",)))
             received: Counter[tuple[str, ...]] = Counter()
             for (code, _, destination), count in self.findings.items():
                 received[code, destination] += count
@@ -103,7 +120,7 @@ class Summary:
                 ("receivers", ["code", "receiver"], received),
             ):
                 ordered = sorted(counts.items(), key=lambda item: (-item[1], item[0]))
-                out.print(table(f"Findings by {plural[:-1]}", words, ["messages"], _rows(ordered, plural)))
+                print_fitted(out, table(f"Findings by {plural[:-1]}", words, ["messages"], _rows(ordered, plural)))
 
 
 def _rows(counts: Sequence[tuple[tuple[str, ...], int]], plural: str) -> list[list[str]]:
@@ -122,14 +139,17 @@ WIDEST = 1000
 """The longest line of a table that does not go to a terminal."""
 
 SHORTEST_NAME = 12
-"""The length below which names are not shortened to make a table fit."""
+"""The length below which names are not shortened to keep the lines of a table within WIDEST."""
 
 
-def print_table(out: Console, title: str, words: list[str], numbers: list[str], rows: list[list[str]]) -> None:
+def print_table(
+    out: Console, title: str, words: list[str], numbers: list[str], rows: list[list[str]], fit: Fit = Fit()
+) -> None:
     """Print a table. ``words``: the titles of the columns with text. ``numbers``: those of the columns with numbers.
 
-    If the terminal is too narrow, the first column shows all texts of a row, one below the other. Columns with text
-    that are empty in all rows are left out.
+    ``fit``: what the table gives up in a narrow terminal. If lines in a file or a pipe would be longer than WIDEST, the
+    first column shows all texts of a row, one below the other. Columns with text that are empty in all rows are left
+    out.
     """
     used = [column for column in range(len(words)) if not column or any(row[column] for row in rows)]
     rows = [[*(row[column] for column in used), *row[len(words) :]] for row in rows]
@@ -143,13 +163,15 @@ def print_table(out: Console, title: str, words: list[str], numbers: list[str], 
             lines = [row[0], *(f"  {name}: {cell}" for name, cell in others if cell)]
             stacked.append(["\n".join(lines), *row[len(words) :]])
         shown = table(title, words[:1], numbers, stacked, pad=0)
-    out.print(shown)
+    print_fitted(out, shown, fit)
 
 
-def print_lines(out: Console, title: str, words: list[str], numbers: list[str], rows: list[list[str]]) -> None:
-    """Print a table with one line for each row. If the lines are too long, names in the first column are shortened.
+def print_lines(
+    out: Console, title: str, words: list[str], numbers: list[str], rows: list[list[str]], fit: Fit = Fit()
+) -> None:
+    """Print a table with one line for each row. The arguments are those of ``print_table``.
 
-    ``words``: the titles of the columns with text. ``numbers``: those of the columns with numbers.
+    If lines in a file or a pipe would be longer than WIDEST, names in the first column are shortened.
     """
     numbers = _in_lines(numbers)
     shown = table(title, words, numbers, rows)
@@ -158,7 +180,7 @@ def print_lines(out: Console, title: str, words: list[str], numbers: list[str], 
         longest = max((len(row[0]) for row in rows), default=0)
         names = short_names([row[0] for row in rows], max(SHORTEST_NAME, longest - missing))
         shown = table(title, words, numbers, [[names[row[0]], *row[1:]] for row in rows], pad=0)
-    out.print(shown)
+    print_fitted(out, shown, fit)
 
 
 def _in_lines(titles: list[str]) -> list[str]:
@@ -167,11 +189,13 @@ def _in_lines(titles: list[str]) -> list[str]:
 
 
 def _missing_width(shown: Table, out: Console) -> int:
-    """Return how many characters the table ``shown`` is too wide for ``out``; 0 if it fits.
+    """Return how many characters the table ``shown`` is too wide for a file or a pipe; 0 if ``out`` is a terminal.
 
-    If ``out`` is a file or a pipe, first raise its width so that the table fits, but at most to WIDEST.
+    First raise the width of ``out`` so that the table fits, but at most to WIDEST.
     """
-    width = shown.__rich_measure__(out, out.options.update(max_width=sys.maxsize)).maximum
+    if out.file.isatty():
+        return 0
+    width = full_width(shown, out)
     if not out.is_terminal:
         out.width = max(out.width, min(width, WIDEST))
     return max(0, width - out.width)
@@ -219,11 +243,11 @@ def print_stats(
     ]
     if dropped is not None:
         rows.append(["lost: frames that the kernel dropped", f"{dropped:,}"])
-    console(stderr=stderr).print(table("Reading", ["what"], ["count"], rows))
+    print_fitted(console(stderr=stderr), table("Reading", ["what"], ["count"], rows))
 
 
 def show_tables(files: Mapping[str, int], rows: Mapping[str, int], folder: str) -> None:
     """Print how many ``files`` and ``rows`` of each table an export has written to ``folder``."""
     cells = [[name, f"{rows.get(name, 0):,}", f"{files[name]:,}"] for name in TABLES if files.get(name)]
     if cells:
-        console().print(table(f"Tables in {one_line(folder)}", ["table"], ["rows", "files"], cells))
+        print_fitted(console(), table(f"Tables in {one_line(folder)}", ["table"], ["rows", "files"], cells))

@@ -49,22 +49,6 @@ def on_terminal(columns: int, *arguments: object, **environment: str) -> str:
     return seen.decode()
 
 
-@pytest.mark.long
-@pytest.mark.parametrize(
-    "command", [["state", "--wide"], ["state", "--observer", "node-1", "--wide"], ["state", "--keys"]]
-)
-def test_a_narrow_terminal_has_all_of_a_table(command: list[str]) -> None:
-    shown = on_terminal(80, *command, THREE, NO_COLOR="1")
-    tables = shown.split("digest entries")[0]
-    lines = tables.splitlines()[:-1]
-    assert max(map(len, lines)) <= 80
-    assert "…" not in tables
-    for text in (
-        ("node-0", "node-1", "node-2", "127.0.0.3:7280") if command == ["state", "--wide"] else ("node-0", "node-2")
-    ):
-        assert text in tables
-
-
 @pytest.mark.parametrize("command", [["state"], ["state", "--observer", "indexer-1"]])
 def test_a_node_is_one_line_of_a_narrow_terminal(command: list[str]) -> None:
     shown = on_terminal(80, *command, "--cluster", "prod", PCAPS / "story.pcap.gz", NO_COLOR="1")

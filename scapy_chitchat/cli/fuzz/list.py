@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 from scapy_chitchat.cli.declaring import Command
+from scapy_chitchat.cli.fitting import terminal_width, wrapped
 from scapy_chitchat.fuzz import STRATEGIES
 
 
@@ -11,7 +12,8 @@ def print_strategies() -> None:
     """Print each strategy with its share of the cases and its description."""
     shares = sum(strategy.share for strategy in STRATEGIES.values())
     for strategy in STRATEGIES.values():
-        print(f"{strategy.name:<11} {strategy.share / shares:4.0%}  {strategy.text}")
+        start = f"{strategy.name:<11} {strategy.share / shares:4.0%}  "
+        print(wrapped(start + strategy.text, terminal_width(), len(start)))
 
 
 COMMAND = Command(
