@@ -59,7 +59,7 @@ def printer_for(options: MessageOptions) -> Printer:
         return JsonPrinter()
     if options.fields:
         return ColumnPrinter(options)
-    return LinePrinter(options) if options.prints_messages else Printer()
+    return LinePrinter(options, may_hide=not options.verbose) if options.prints_messages else Printer()
 
 
 class JsonPrinter(Printer):
@@ -167,12 +167,13 @@ def _quoted(cell: str) -> str:
 class LinePrinter(Printer):
     """Prints each message as a line, and details below that line if options such as ``-v`` ask for them."""
 
-    def __init__(self, options: MessageOptions) -> None:
+    def __init__(self, options: MessageOptions, *, may_hide: bool = False) -> None:
+        """Prepare the printer. ``may_hide``: leave out parts in a narrow terminal; the caller reports ``hidden``."""
         self.options = options
         self._selects_key_values = options.selects_key_values
         self.colour = is_coloured(sys.stdout)
         self.width = terminal_width()
-        if self.width and not options.verbose:
+        if self.width and may_hide:
             self.hidden = [part for part, needed in _COLUMNS_FOR.items() if self.width < needed]
         self._write = sys.stdout.write  # a third of what print costs
         self._known: dict[tuple[bytes, bool], str] = {}

@@ -22,6 +22,7 @@ from scapy_chitchat.cli.application import run
 from scapy_chitchat.cli.common import console
 from scapy_chitchat.cli.fitting import PAGER, PIPE, Fit, wrapped
 from scapy_chitchat.cli.probe import _print_tables
+from scapy_chitchat.cli.replay import AnswerOptions
 from scapy_chitchat.cli.state import StateOptions, StateTables, narrowed
 from scapy_chitchat.cli.tables import print_table
 from scapy_chitchat.cluster import ClusterState
@@ -202,6 +203,16 @@ def test_a_message_is_one_line(columns: int, hidden: str) -> None:
     core = re.compile(r"(\d\d:\d\d:\d\d\.\d{3})\d*Z  (\S+ > \S+  \w+).*  (cluster=\S+|delta=.*)")
     assert [core.findall(line)[0] for line in lines] == [core.findall(line)[0] for line in piped]
     assert hint == f"{hidden} are hidden. To see them, add {PIPE}"
+
+
+def test_the_answers_to_a_replay_are_whole() -> None:
+    def show() -> None:
+        printer = AnswerOptions(verbose=True).printer()
+        assert printer
+        printer(next(iter(read_messages(QUICKWIT))))
+
+    assert widest(shown(80, show)) <= 80 < widest(shown(0, show))
+    assert shown(80, show).split() == shown(0, show).split()
 
 
 def test_a_wide_terminal_has_all_of_a_message() -> None:
