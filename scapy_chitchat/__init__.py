@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     )
     from scapy_chitchat.wire.packet import Malformed, NotDissected
 
-__version__ = "0.1.0"
+__version__ = "0.2.0"
 
 _HOMES = {
     "capture": ("CaptureError", "read_messages"),

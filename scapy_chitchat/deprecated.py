@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Python names of earlier versions that still work. Each use gives a DeprecationWarning that names the successor.
 
-A class that had such names inherits them from a class of this module. docs/install.md says how long they stay.
+A class that had such names inherits them from a class of this module. docs/reference/compatibility.md lists them.
 """
 
 from __future__ import annotations

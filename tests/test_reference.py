@@ -39,8 +39,9 @@ def test_a_page_is_up_to_date(name: str, monkeypatch: pytest.MonkeyPatch) -> Non
     assert str(ROOT) not in text
 
 
-def test_the_folder_has_no_other_pages() -> None:
-    assert {page.name for page in reference.FOLDER.iterdir()} == set(reference.PAGES)
+def test_no_other_page_claims_to_be_generated() -> None:
+    pages = [page for page in reference.FOLDER.iterdir() if reference.FIRST_LINE in page.read_text("utf-8")]
+    assert {page.name for page in pages} == set(reference.PAGES)
 
 
 @pytest.mark.parametrize("command", [*json_keys.COMMANDS, "replay"])

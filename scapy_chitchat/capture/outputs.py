@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import errno
 import os
+import re
 import stat
 import sys
 from collections.abc import Iterator, Sequence
@@ -15,6 +16,9 @@ from typing import IO, Any, Literal, NamedTuple, TypeAlias
 from scapy_chitchat.capture.remote import is_remote
 from scapy_chitchat.capture.sources import CaptureError, expand, is_capture
 from scapy_chitchat.net.text import one_line
+
+_LOCAL_URL = re.compile(r"^(file|local)://(/(?=.:))?" if sys.platform == "win32" else r"^(file|local)://")
+"""What precedes the path in the URL of a file on this machine, as in ``file:///C:/a.pcap``."""
 
 Role: TypeAlias = Literal["captures", "input", "module", "output", "result", "folder", "updated"]
 """What a command does with the path in an option or argument.
@@ -90,7 +94,7 @@ def _identity(path: str, stream: IO[Any]) -> Any:
 
 def _paths_read(file: NamedFile) -> Iterator[str]:
     """Yield the paths of the local files that a command reads because of ``file``."""
-    path = file.path.removeprefix("file://")
+    path = _LOCAL_URL.sub("", file.path)
     if file.role == "input":
         yield path
     elif file.role == "module":

@@ -18,6 +18,7 @@ from scapy_chitchat.cli import ending
 from scapy_chitchat.cli.common import MOST, CommandFailed, WrongUsage, complain, counted
 from scapy_chitchat.cli.declaring import Option
 from scapy_chitchat.cli.options import ReadingOptions, Seconds, Write
+from scapy_chitchat.net import shell
 from scapy_chitchat.net.writing import is_stream
 from scapy_chitchat.wire.protocol import UDP_PORTS
 
@@ -25,6 +26,29 @@ _HABITS = "As in tcpdump"
 _WHOLE_PACKET = 65535
 _MOST_FILES = 500
 """Files that the user may not write stay open, and a process often may open no more than 1,024."""
+_EXPRESSION = re.compile(
+    r"[(! ]*(udp|tcp|icmp6?|ip6?|ether|vlan|port(range)?|host|net|src|dst|not|less|greater|len|inbound|outbound)"
+    r"([ (\[]|$)"
+)
+"""The beginning of a filter expression of tcpdump."""
+_ONLY_PORTS = re.compile(r"(udp (and )?)?port \d+( or (udp )?(port )?\d+)*|udp and \(port \d+( or (port )?\d+)*\)")
+
+
+def _instead_of_filter(expression: str, interfaces: Sequence[str], reads_pipe: str) -> str:
+    """Return the advice for a filter expression: the options that select the same, or else a pipe from tcpdump."""
+    if expression == "udp":
+        return "instead of this filter expression, write --any-port"
+    if _ONLY_PORTS.fullmatch(expression):
+        ports = " ".join(f"--port {port}" for port in re.findall(r"\d+", expression))
+        return f"instead of this filter expression, write {ports}, which also keeps the fragments of large messages"
+    lacking = "no option selects the same as this filter expression"
+    if "port" in expression:
+        lacking += " (--any-port takes all ports, and unlike a filter on ports it keeps IP fragments)"
+    interface, quoted = shell.quote(interfaces[0] if len(interfaces) == 1 else "any"), shell.quote(expression)
+    if sys.platform == "win32":  # which has no tcpdump, and whose PowerShell damages binary data in pipes
+        chosen = interface if len(interfaces) == 1 else "INTERFACE"
+        return f"{lacking}; capture with: dumpcap -i {chosen} -f {quoted} -w gossip.pcapng"
+    return f"{lacking}; use tcpdump: sudo tcpdump -i {interface} -U -w - {quoted} | scapy-chitchat {reads_pipe} -"
 
 
 def _check_way(value: str) -> str:
@@ -114,16 +138,17 @@ class LiveOptions:
                 raise CommandFailed(str(error)) from None
         return self.list_interfaces
 
-    def check_arguments(self, words: Sequence[str], *, takes_files: bool) -> None:
-        """Raise WrongUsage unless there are either interfaces or, if the command ``takes_files``, files: ``words``."""
+    def check_arguments(self, words: Sequence[str], *, takes_files: bool, reads_pipe: str = "read") -> None:
+        """Raise WrongUsage unless there are either interfaces or, if the command ``takes_files``, files: ``words``.
+
+        ``reads_pipe``: the command that is advised after tcpdump, if the words are a filter that no option replaces.
+        """
         text = " ".join(words)
-        if (self.interface or not takes_files) and re.match(r"\(?(udp|port|host|src|dst|net|ip6?|not)( |$)", text):
-            ports = [f"--port {port}" for port in re.findall(r"port (\d+)", text)]
-            hosts = [f"--from {host} or --to {host} (sniff)" for host in re.findall(r"host ([^ )]+)", text)]
-            instead = " ".join(ports + hosts) or "--port PORT, or --any-port for all UDP"
-            raise WrongUsage(f"a filter expression is not needed, and would lose fragments: write {instead}")
+        if (self.interface or not takes_files) and _EXPRESSION.match(text):
+            raise WrongUsage(_instead_of_filter(text, self.interface, reads_pipe))
         if not takes_files and words:
-            raise WrongUsage(f"{text}: name an interface with -i, or read files with 'scapy-chitchat read'")
+            what = "leave this out" if self.interface else "name an interface with -i"
+            raise WrongUsage(f"{text}: {what}, or read files with 'scapy-chitchat read'")
         if not takes_files and not self.interface:
             known = interface_names() if hasattr(socket, "AF_PACKET") else "-D lists them"
             raise WrongUsage(f"name an interface with -i: {known}")

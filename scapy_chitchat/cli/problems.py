@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scapy_chitchat.cli.common import console, counted
 from scapy_chitchat.cli.declaring import words_of
+from scapy_chitchat.cli.fitting import terminal_width, wrapped
 from scapy_chitchat.cli.options import FileOptions
 from scapy_chitchat.diagnosis import SEVERITIES, Problem
 from scapy_chitchat.formatting.events import when
@@ -56,14 +57,13 @@ def print_worst(lacking: str, problems: Sequence[Problem], capture: str) -> None
     ``capture``: the arguments of the ``diagnose`` command that the output advises to run: ``--port 7281 a.pcap``.
     """
     if lacking:
-        StyledLine(lacking).print(console())
+        StyledLine(wrapped(lacking, terminal_width(), 0)).print(console())
     lasting = [problem for problem in problems if problem.until is None and problem.severity != "note"]
     if lasting:
         worst = lasting[0]
         more = f" ({len(lasting) - 1} more: scapy-chitchat diagnose {capture})" if len(lasting) > 1 else ""
-        StyledLine(f"{worst.severity}: {worst.text}{more}", PROBLEM_STYLES[worst.severity], len(worst.severity)).print(
-            console()
-        )
+        text = wrapped(f"{worst.severity}: {worst.text}", terminal_width(), 0) + more
+        StyledLine(text, PROBLEM_STYLES[worst.severity], len(worst.severity)).print(console())
 
 
 def problem_lines(

@@ -15,6 +15,7 @@ from msgspec import UNSET
 from scapy_chitchat.cli.clusters import DetectorOptions, EngineReader, Times
 from scapy_chitchat.cli.common import WrongUsage, complain, console, counted
 from scapy_chitchat.cli.declaring import Command, Option
+from scapy_chitchat.cli.fitting import print_fitted, terminal_width, wrapped
 from scapy_chitchat.cli.options import (
     FILTERS,
     OUTPUT,
@@ -28,7 +29,6 @@ from scapy_chitchat.cli.options import (
     Subjects,
     check_names,
     filter_option,
-    moment_of,
 )
 from scapy_chitchat.cli.tables import table
 from scapy_chitchat.cluster import Event
@@ -49,6 +49,22 @@ SHOWN = 3
 """The number of similar events that are printed before the others are counted."""
 
 
+def _check_kinds(values: list[str] | None) -> list[str]:
+    """Return the kinds of events that ``--kind`` names. Raises ValueError for others, such as those of problems."""
+    try:
+        return check_names("kind", KINDS)(values)
+    except ValueError:
+        from scapy_chitchat import diagnosis
+
+        for name in ",".join(values or ()).lower().replace(" ", "").split(","):
+            if name in diagnosis.KINDS and name not in KINDS:
+                raise ValueError(
+                    f"{name!r} is a kind of problem, not of event: 'scapy-chitchat diagnose' finds problems, and "
+                    "prints the command that shows each"
+                ) from None
+        raise
+
+
 @dataclass(frozen=True)
 class TimelineOptions(FileOptions, Subjects, Times, DetectorOptions, Period):
     """The options of the command ``timeline``."""
@@ -58,7 +74,7 @@ class TimelineOptions(FileOptions, Subjects, Times, DetectorOptions, Period):
     until: Annotated[str, replace(UNTIL, former="--to")] = ""
     kinds: Annotated[
         list[str],
-        Option("--kind KIND,...", f"Only these kinds: {', '.join(KINDS)}.", callback=check_names("kind", KINDS)),
+        Option("--kind KIND,...", f"Only these kinds: {', '.join(KINDS)}.", callback=_check_kinds),
     ] = field(default_factory=list)
     observer: Observer = ()
     not_key: Annotated[Sequence[str], filter_option("--not-key KEY", "Hide events about this key")] = ()
@@ -72,9 +88,7 @@ class TimelineOptions(FileOptions, Subjects, Times, DetectorOptions, Period):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        since, until = moment_of(self.since), moment_of(self.until)
-        if since and until and since.counts_from == until.counts_from != "midnight" and since > until:
-            raise WrongUsage(f"--since {self.since} is after --until {self.until}")
+        self.check_order()
         if self.json and self.summary:
             raise WrongUsage("choose one of --json and --summary")
 
@@ -143,7 +157,7 @@ class _CountPrinter(_EventPrinter):
         rows = [(KINDS.index(kind), -count, node) for (kind, node), count in self.counts.items()]
         if rows:
             cells = [[KINDS[kind], node, f"{-count:,}"] for kind, count, node in sorted(rows)]
-            console().print(table("Events", ["kind", "node"], ["events"], cells))
+            print_fitted(console(), table("Events", ["kind", "node"], ["events"], cells))
 
 
 class _LinePrinter(_EventPrinter):
@@ -159,7 +173,7 @@ class _LinePrinter(_EventPrinter):
         self.hidden: dict[int, tuple[Entry, Event]] = {}
         """The entries of the log with events that were not printed, each with its last event, the oldest first."""
         self.clusters: set[str | None] = set()
-        self.out = console()
+        self.out, self.width = console(), terminal_width()
         self.unread: list[Event] = []
         """The events of kind "not-read" that follow from the same message."""
 
@@ -200,7 +214,9 @@ class _LinePrinter(_EventPrinter):
         cluster = f"{printable(event.cluster_id)}: " if len(self.clusters) > 1 else ""
         time = self.reader.clock(self.options.zone).text(event.time)
         frame = f"#{event.frame}" if event.frame is not None else ""
-        line = f"{time:>12}  {frame:>8}  {event.event:<17} {cluster}{text}"
+        start = f"{time:>12}  {frame:>8}  {event.event:<17} "
+        indent = len(start) if self.width >= 3 * len(start) else 16  # a narrow terminal has no room to spare
+        line = wrapped(f"{start}{cluster}{text}", self.width, indent)
         if self.out.color_system:
             self.out.print(line, style=STYLES.get(event.event), soft_wrap=True)
         else:

@@ -49,9 +49,13 @@ class Diagnosis(ProblemsInFigures):
         self._events[event.cluster_id].see(event)
         self._time = max(self._time, event.time)
 
-    def problems(self, now: int | None = None) -> list[Problem]:
-        """Return the problems of all clusters at ``now`` (None: the last event), the worst first."""
-        return sorted(self._problems(max(now or 0, self._time)), key=order)
+    def problems(self, now: int | None = None, *, origin: int | None = None) -> list[Problem]:
+        """Return the problems of all clusters at ``now`` (None: the last event), the worst first.
+
+        ``origin``: when the capture begins, if the engine has got only a later part of it. The times in suggested
+        commands count from there. Both are in nanoseconds since 1970.
+        """
+        return sorted(self._problems(max(now or 0, self._time), origin), key=order)
 
     def forget(self, before: int) -> None:
         """Forget the problems of forgotten generations, and those that ended before this time, in nanoseconds.
@@ -63,7 +67,7 @@ class Diagnosis(ProblemsInFigures):
         for cluster_id, events in self._events.items():
             events.forget(before, generations.get(cluster_id or "", set()))
 
-    def _problems(self, now: int) -> Iterator[Problem]:
+    def _problems(self, now: int, origin: int | None) -> Iterator[Problem]:
         reach = self._cluster.reach()
         moved = {cluster_id: _moved(cluster_id, reach) for cluster_id in reach}
         for cluster_id, cluster_reach in reach.items():
@@ -72,7 +76,7 @@ class Diagnosis(ProblemsInFigures):
                 continue
             for problem in problems(ClusterFacts(now, events, cluster_reach, moved)):
                 if problem.until is None or problem.until >= self._forgotten_before:
-                    later = (problem.since - min(each.began for each in reach.values())) // SECOND - 1
+                    later = (problem.since - (origin or min(each.began for each in reach.values()))) // SECOND - 1
                     since = f" --since +{later}" * (later > 0 and not problem.next.startswith("state"))
                     command = f"scapy-chitchat {problem.next}{since} {self._capture}"
                     check = "" if problem.severity == "note" else f"Check {CHECKS.get(problem.kind, 'the logs')}."

@@ -128,7 +128,7 @@ def _other(event: Event) -> str:
 
 def when(problem: Problem, clock: Clock) -> str:
     """Return the time of a problem as text: ``since +12.345``, ``at +12.345`` or ``before the capture to +20.000``."""
-    since = "before the capture" if problem.from_start else clock.text(problem.since)
+    since = f"before {clock.beginning}" if problem.from_start else clock.text(problem.since)
     if problem.until is None:
         return f"since {since}"
     return f"{since} to {clock.text(problem.until)}" if problem.until > problem.since else f"at {since}"

@@ -10,6 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from math import inf
+from time import time_ns
 from typing import Literal
 
 from scapy_chitchat.net.text import parse_duration
@@ -35,6 +36,8 @@ class Moment:
     counts_from: Literal["epoch", "first message", "midnight"] = "epoch"
     local_zone: str = field(default="", compare=False)
     """The zone that was assumed for a date without one, such as "CET, UTC+0100"; empty if that zone equals UTC."""
+    counts_back: bool = field(default=False, compare=False)
+    """True if the user counted back from now."""
 
     def since_epoch(self, first: int, files: Sequence[str] = ()) -> int:
         """Return the time in nanoseconds since 1970. ``first`` is the time of the first message.
@@ -66,15 +69,21 @@ def parse_moment(text: str) -> Moment:
     """Return the time that a user typed. Raises ValueError if it has none of these forms:
 
     ``2026-11-25T16:30:00Z`` (local time if it has no zone), ``1795624200.5`` (seconds since 1970), ``+12.5`` or
-    ``+10m`` (from the first message) or ``15:04:00`` (time of day in UTC). ``Z`` or ``UTC`` may follow a date or time.
+    ``+10m`` (from the first message), ``-30`` or ``-10m`` (before now), or ``15:04:00`` (time of day in UTC). ``Z`` or
+    ``UTC`` may follow a date or time.
     """
+    if text.startswith("-") and (_SECONDS.fullmatch(text[1:]) or _DURATION.fullmatch(text[1:])):
+        return Moment(time_ns() - round(parse_duration(text[1:]) * SECOND), counts_back=True)
     bare = text.removeprefix("+")
     if found := _SECONDS.fullmatch(bare):
         return Moment(int(found[1]) * SECOND + _fraction(found[2]), "epoch" if bare == text else "first message")
     if _DURATION.fullmatch(bare):
         if bare != text:
             return Moment(round(parse_duration(bare) * SECOND), "first message")
-        raise ValueError(f"{text!r} is a duration, not a time: write +{text} for {text} after the first message")
+        raise ValueError(
+            f"{text!r} is a duration, not a time: write +{text} for {text} after the first message, or -{text} for "
+            f"{text} ago"
+        )
     bare = _UTC.sub("", text)
     if found := _TIME_OF_DAY.fullmatch(bare):
         hours, minutes, seconds, decimals = found.groups("0")
@@ -85,8 +94,8 @@ def parse_moment(text: str) -> Moment:
         return _parse_date(bare, is_utc=bare != text)
     except (ValueError, OverflowError, OSError):
         raise ValueError(
-            f"{text!r} is no time: write 2026-11-25T16:30:00Z, 16:30:00 (UTC), seconds since 1970, or +12.5 or +10m "
-            "for a time after the first message"
+            f"{text!r} is no time: write 2026-11-25T16:30:00Z, 16:30:00 (UTC), seconds since 1970, +12.5 or +10m "
+            "for a time after the first message, or -10m for ten minutes ago"
         ) from None
 
 
@@ -128,7 +137,9 @@ class TimeRange:
         """The ends in nanoseconds since 1970, or infinite if open. They are known after the first call of ``holds``."""
         self.inside = self.outside = 0
         """The number of messages for which ``holds`` has returned True, and False."""
-        self._first = self._latest = 0
+        self.latest = 0
+        """The time of the latest message that ``holds`` has got."""
+        self._first = 0
 
     def __bool__(self) -> bool:
         return bool(self._since or self._until)
@@ -137,8 +148,8 @@ class TimeRange:
         """Return True if a message's time is in the period. Call this for every message: +10 counts from the first."""
         if not (self.inside or self.outside):
             self._begin(nanoseconds)
-        if nanoseconds > self._latest:
-            self._latest = nanoseconds
+        if nanoseconds > self.latest:
+            self.latest = nanoseconds
         if self.start <= nanoseconds <= self.end:
             self.inside += 1
             return True
@@ -162,8 +173,8 @@ class TimeRange:
     def note(self) -> str:
         """Return the line to print at the end if a guessed zone or date may have misled the user; otherwise "".
 
-        That is so if a local date selects all messages or none, if a time of day selects none, and if a time of day was
-        taken to be before a capture that turned out to contain it.
+        That is so if a local date selects all messages or none, if a time of day or one before now selects none, and if
+        a time of day was taken to be before a capture that turned out to contain it.
         """
         is_empty, is_whole = bool(self.outside and not self.inside), bool(self.inside and not self.outside)
         meanings, advice = [], ""
@@ -174,7 +185,9 @@ class TimeRange:
             if moment.local_zone and (is_empty or is_whole):
                 meanings.append(f"{meaning}, because it is local time ({moment.local_zone})")
                 advice = "; add Z for UTC"
-            elif moment.counts_from == "midnight" and (is_empty or end < self._first <= end + _DAY <= self._latest):
+            elif moment.counts_back and is_empty:
+                meanings.append(f"{meaning}, because it counts back from now")
+            elif moment.counts_from == "midnight" and (is_empty or end < self._first <= end + _DAY <= self.latest):
                 meanings.append(meaning)
                 advice = advice or "; write the date for another day"
         if not meanings:
@@ -186,7 +199,7 @@ class TimeRange:
         """Return the time of the first or last message in brackets if the period lies before or after the capture."""
         if self.end < self._first:
             return f" (the first is at {date_text(self._first)})"
-        return f" (the last is at {date_text(self._latest)})" if self._latest < self.start else ""
+        return f" (the last is at {date_text(self.latest)})" if self.latest < self.start else ""
 
 
 Zone = Literal["start", "utc", "local"]
@@ -200,11 +213,14 @@ class Clock:
     """Turns times into text. ``first``: the time of the first message, in nanoseconds since 1970.
 
     ``zone``: "start" for seconds from the first message, "utc" or "local" for dates in UTC or in local time.
+    ``part_began``: the time of the first message that was judged, if ``--since`` has skipped earlier ones.
     """
 
-    def __init__(self, zone: Zone, first: int) -> None:
+    def __init__(self, zone: Zone, first: int, part_began: int = 0) -> None:
         self.zone = zone
         self.first = first
+        self.beginning = self.text(part_began) if part_began > first else "the capture"
+        """The words for the start of what was judged."""
 
     def text(self, nanoseconds: int) -> str:
         """Return a time in nanoseconds since 1970 as text: ``+12.345`` (seconds) or ``2026-11-25 16:30:00.123``."""

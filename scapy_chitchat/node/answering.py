@@ -43,6 +43,8 @@ class GossipSocket(SuperSocket):
     ``listen``: ``HOST:PORT`` on this machine; port 0 takes a free one.
     """
 
+    nonblocking_socket = True  # otherwise Scapy adds a pipe to select(), which on Windows takes only sockets
+
     def __init__(self, listen: str) -> None:
         host, port = split_address(listen)
         self.ins = self.outs = udp_socket(socket.AF_INET6 if ":" in host else socket.AF_INET)
@@ -51,6 +53,11 @@ class GossipSocket(SuperSocket):
         except OSError:
             self.close()
             raise
+
+    @staticmethod
+    def select(sockets: list[SuperSocket], remain: float | None = None) -> list[SuperSocket]:
+        """Return the sockets that have a datagram. Wait at most 50 ms, so that Scapy notices when it is to stop."""
+        return SuperSocket.select(sockets, 0.05 if remain is None else min(remain, 0.05))
 
     def recv(self, x: int = LARGEST_DATAGRAM, **kwargs: object) -> Packet | None:
         """Return the next datagram as a packet: IP, UDP and Raw. ``x``: the largest number of bytes to receive."""

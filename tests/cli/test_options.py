@@ -244,7 +244,7 @@ def test_help_has_examples_that_the_command_takes(words: tuple[str, ...]) -> Non
         given = shlex.split(part.partition("scapy-chitchat")[2])
         assert tuple(given[: len(words)]) == words
         taken = set(re.findall(r"(?<![\w-])--?[a-zA-Z][a-z-]*", help_of(*_command_of(given))))
-        assert {word for word in given if word.startswith("-") and word != "-"} <= taken
+        assert {word for word in given if re.match(r"--?[a-zA-Z]", word)} <= taken
 
 
 def _command_of(words: list[str]) -> list[str]:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""docs/troubleshooting.md explains every kind of problem."""
+"""docs/reference/diagnosis.md explains every kind of problem."""
 
 import re
 
@@ -8,6 +8,6 @@ from tests.support import ROOT
 
 
 def test_the_table_has_every_kind_of_problem() -> None:
-    page = (ROOT / "docs" / "troubleshooting.md").read_text("utf-8")
+    page = (ROOT / "docs" / "reference" / "diagnosis.md").read_text("utf-8")
     table = page.partition("## Kinds of problems")[2].partition("\n## ")[0]
     assert re.findall(r"^\| `([\w-]+)` \|", table, re.MULTILINE) == list(KINDS)

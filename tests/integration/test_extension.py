@@ -57,12 +57,12 @@ CHECKS = {
     """,
     "packets of its ports are dissected": """
         ether = Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02")
-        frame = bytes(ether/IP()/UDP(dport=7280)/Chitchat()/ChitchatSyn(cluster_id="c"))
+        frame = bytes(ether/IP(src="127.0.0.1")/UDP(dport=7280)/Chitchat()/ChitchatSyn(cluster_id="c"))
         assert Ether(frame)[ChitchatSyn].cluster_id == "c"
     """,
     "packets can be pickled": """
         import pickle
-        packet = IP()/UDP()/Chitchat()/ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id="n")])
+        packet = IP(src="127.0.0.1")/UDP()/Chitchat()/ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id="n")])
         assert bytes(pickle.loads(pickle.dumps(packet))) == bytes(packet)
     """,
     "loading it twice changes nothing": """

@@ -138,7 +138,7 @@ def main() -> None:
     prepare_clone()
     try:
         if "--quick" in sys.argv:
-            page = re.sub(r"(timeout |--seconds |seconds=)[26]0\b", r"\g<1>14", page)
+            page = re.sub(r"(timeout |--seconds |seconds=)(2|6|13)0\b", r"\g<1>14", page)
             type_in("examples/cluster.sh start", [])
         names: dict[str, Any] = {}
         for block in blocks(page):

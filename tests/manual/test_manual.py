@@ -53,7 +53,7 @@ def test_the_guide_works_without_rust(tmp_path):
 
 
 @pytest.mark.long
-@needs("tshark", "tcpdump")
+@needs("tshark", "tcpdump", "jq")
 @pytest.mark.usefixtures("namespaces", "peer")
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
 def test_the_examples_of_a_page_work(page, tmp_path):
@@ -78,10 +78,10 @@ def test_a_wrong_example_is_noticed(example, tmp_path):
 
 
 @pytest.mark.long
-def test_the_commands_in_the_tables_of_troubleshooting_run():
+def test_the_commands_for_other_questions_run():
     page = (ROOT / "docs" / "troubleshooting.md").read_text("utf-8")
-    found = re.findall(r"(?m)^\| [^|]+ \| `((?:timeline|state|follow|read) [^`]+)` \|", page)
-    assert len(found) == 12
+    found = re.findall(r"(?m)^\| [^|]+\? \| `([^`]+)` \|", page)
+    assert len(found) == 5
     for words in found:
         command = [sys.executable, "-m", "scapy_chitchat", *shlex.split(words), PCAPS / "story.pcap.gz"]
         done = subprocess.run(command, capture_output=True, text=True)

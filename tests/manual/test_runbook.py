@@ -1,0 +1,87 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Each row of the runbook finds its fault, although the capture begins after it."""
+
+import re
+import shlex
+import socket
+
+import pytest
+
+from scapy_chitchat.records.classes import NodeDigest, Syn
+from scapy_chitchat.records.codec import encode
+from tests.support import PCAPS, ROOT
+from tests.support.commands import run
+from tests.support.peers import eventually, running
+
+PAGE = (ROOT / "docs" / "troubleshooting.md").read_text("utf-8")
+COMMANDS = dict(re.findall(r"(?m)^\| ([^|`]+) \| `([^`]+)` \|", PAGE.partition("## Runbook")[2].partition("\n## ")[0]))
+RECORDED = ROOT / "tests" / "diagnosis" / "captures"
+STORY = PCAPS / "story.pcap.gz"
+
+# the symptom, a capture, a time after the fault began, and what the command must print
+CAPTURED = [
+    ("A node has left the cluster.", PCAPS / "quickwit-metastore-killed.pcap.gz", 46, r"metastore\S+ .* has been gone"),
+    ("A node has left the cluster.", RECORDED / "faults" / "gone-before-the-capture.pcap.xz", 0, r"searcher-1 .* gone"),
+    ("Nodes flap between alive and dead.", STORY, 34, r"silent +searcher-0 sent nothing"),
+    ("Nodes flap between alive and dead.", STORY, 34, r"not-read .* of 127\.0\.0\.5:7280"),
+    (
+        "Nodes disagree about the members.",
+        RECORDED / "split-in-two.pcap.gz",
+        8,
+        r"partitioned .*indexer-0",
+    ),
+    ("A new node does not join.", STORY, 45, r"staging-searcher-0 of cluster staging sent Syns to nodes of"),
+    ("A new node does not join.", RECORDED / "faults" / "alone.pcap.xz", 10, r"searcher-9 is alone: .* never answers"),
+    ("A change does not arrive.", STORY, 45, r"(?s)janitor-0 .* indexer-0 .* janitor-0 fits no datagram"),
+    ("A node keeps restarting.", RECORDED / "nine-restarts.pcap.xz", 71, r"(?s)(indexer-2 \(earlier\).*){9}"),
+]
+NOT_READY, STOPPED = "Quickwit is not ready.", "Gossip has stopped, but the processes run."
+
+
+def test_every_row_is_tried():
+    assert set(COMMANDS) == {row[0] for row in CAPTURED} | {NOT_READY, STOPPED}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("symptom", "capture", "after", "answer"), CAPTURED)
+def test_a_row_finds_its_fault_in_a_later_capture(symptom, capture, after, answer, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    assert run("read", "--stats", "--since", f"+{after}", "-w", "gossip.pcapng", capture).returncode == 0
+    words = shlex.split(COMMANDS[symptom])
+    assert re.search(answer, run(*words).stdout)
+    assert not re.search(answer, run(*words[:-1], PCAPS / "quickwit-healthy.pcap.gz").stdout)
+
+
+def probed(symptom, address):
+    return run(*shlex.split(COMMANDS[symptom].replace("127.0.0.1:7280", address).replace("ID", "test")))
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("peer")
+def test_probe_shows_who_was_not_ready_before_and_that_the_metastore_is_silent():
+    with running({"version": "0.11", "node_id": "searcher", "keys": {"readiness": "NOT_READY"}}) as nodes:
+        address = nodes.address["searcher"]
+        with running({"version": "0.11", "node_id": "metastore", "keys": {"readiness": "READY"}, "seeds": [address]}):
+            eventually(lambda: nodes.known("searcher").get("metastore", {}).get("key_values"))
+        printed = probed(NOT_READY, address).stdout
+    assert re.search(r"searcher +readiness +NOT_READY", printed)
+    assert re.search(r"metastore .* silent", printed)
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("peer")
+def test_probe_shows_that_a_running_process_has_stopped_gossiping(tmp_path):
+    log = tmp_path / "log"
+    node = {"version": "0.13", "node_id": "n", "interval": 3_600_000}
+    with log.open("w") as file, running(node, stderr=file.fileno()) as nodes:
+        address = nodes.address["n"]
+        assert probed(STOPPED, address).returncode == 0
+        with socket.socket(type=socket.SOCK_DGRAM) as udp:
+            udp.bind(("127.0.0.1", 0))
+            ours, (host, port) = f"127.0.0.1:{udp.getsockname()[1]}", address.split(":")
+            for name in "ab":  # together, the two entries are too large
+                entry = NodeDigest(name * 33_000, 1, ours, 1, 0, 0)
+                udp.sendto(encode(Syn(cluster_id="test", digest=[entry])), (host, int(port)))
+            eventually(lambda: "mtu >= 100" in log.read_text())
+        eventually(lambda: "nothing listens" in probed(STOPPED, address).stderr)
+        assert nodes.process.poll() is None
