@@ -67,7 +67,7 @@ def test_forms_of_the_same_time(text: str, same: str) -> None:
     assert parse_moment(text) == parse_moment(same)
 
 
-@pytest.mark.parametrize("text", ["Z", "+10mZ", "-10m", "24:00Z", "+inf", "2026-11-24T02:00+02:00Z", "0001-01-01"])
+@pytest.mark.parametrize("text", ["Z", "+10mZ", "-10x", "24:00Z", "+inf", "2026-11-24T02:00+02:00Z", "0001-01-01"])
 @pytest.mark.usefixtures("tokyo")
 def test_what_is_no_time(text: str) -> None:
     with pytest.raises(ValueError, match="is no time"):

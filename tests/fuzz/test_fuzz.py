@@ -272,6 +272,7 @@ def campaign_against(address: tuple[str, int], folder: Path, cases: int, **more:
     return campaign
 
 
+@pytest.mark.long
 def test_an_echo_server_is_no_finding(serve: Any, tmp_path: Path) -> None:
     address = serve(lambda listening, data, peer: listening.sendto(data, peer))
     campaign = campaign_against(address, tmp_path, 1000)

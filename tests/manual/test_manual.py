@@ -81,7 +81,7 @@ def test_a_wrong_example_is_noticed(example, tmp_path):
 def test_the_commands_for_other_questions_run():
     page = (ROOT / "docs" / "troubleshooting.md").read_text("utf-8")
     found = re.findall(r"(?m)^\| [^|]+\? \| `([^`]+)` \|", page)
-    assert len(found) == 5
+    assert len(found) == 7
     for words in found:
         command = [sys.executable, "-m", "scapy_chitchat", *shlex.split(words), PCAPS / "story.pcap.gz"]
         done = subprocess.run(command, capture_output=True, text=True)

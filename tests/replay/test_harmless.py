@@ -75,6 +75,7 @@ def test_an_ack_alone_needs_the_name_of_the_cluster(tmp_path: Path) -> None:
     assert encode(Ack()) in taken
 
 
+@pytest.mark.long
 def test_a_stalled_node_gets_only_syns(sink: Sink, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(belonging, "TIMEOUT", 0.01)
     done = run("--to", sink.text, "--asap", part(tmp_path / "few.pcapng", 0, 9))

@@ -32,6 +32,7 @@ for use in (c.NodeDigest, lambda: c.Chitchat(bytes.fromhex("53b00003"))):
 """
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("recipe", ["field", "version", "operation", "message-type", "status"])
 def test_layers_that_were_changed_name_the_command_to_run(recipe: str, tmp_path: Path) -> None:
     assert run(package_with(f"{recipe}.diff", tmp_path), "-c", USE).count("python -m tools.regenerate") == 2
