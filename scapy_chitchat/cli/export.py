@@ -163,7 +163,5 @@ The command needs the extra 'export'.
         "scapy-chitchat export gossip-*.pcap.gz -o tables --force",
         "scapy-chitchat export --scheduler tcp://10.0.0.1:8786 's3://captures/*.pcap.gz' -o s3://tables/monday",
         "scapy-chitchat export --tables operations,events --csv capture.pcap -o tables",
-        "scapy-chitchat export capture.pcap -o tables\n"
-        "duckdb -c \"SELECT event, count(*) FROM 'tables/events/**/*.parquet' GROUP BY ALL\"",
     ),
 )

@@ -268,7 +268,7 @@ gossip interval above a second, use a longer --watch.
 """,
     examples=(
         "scapy-chitchat probe 127.0.0.1:7280 --cluster prod",
-        "scapy-chitchat probe [::1]:7280 --cluster prod --json | jq .members",
+        "scapy-chitchat probe '[::1]:7280' --cluster prod --json | jq .members",
         "scapy-chitchat probe indexer-0:7280 --cluster prod --allow-remote --node 'indexer-*' --key readiness",
     ),
 )

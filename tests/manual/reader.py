@@ -83,7 +83,9 @@ def type_in(command: str, shown: list[str]) -> None:
     """Run a command in a shell that has the variables of the earlier ones."""
     print("$", command, flush=True)
     if command.endswith("# until Ctrl-C"):
-        command = f"timeout --preserve-status --signal INT 8 {command}"
+        command = (
+            f"timeout --preserve-status --signal INT {16 if ' -C ' in command else 8} {command}"  # -C: diagnose follows
+        )
     script = f"set -a -o pipefail; . ./variables\n{command}\ncode=$?; export -p >variables; exit $code"
     with Path("printed").open("w+") as output:  # a pipe would be kept open by what runs in the background
         code = subprocess.run(["bash", "-c", script], stdout=output, stderr=output, check=False).returncode

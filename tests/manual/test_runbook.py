@@ -62,7 +62,7 @@ def test_probe_shows_who_was_not_ready_before_and_that_the_metastore_is_silent()
     with running({"version": "0.11", "node_id": "searcher", "keys": {"readiness": "NOT_READY"}}) as nodes:
         address = nodes.address["searcher"]
         with running({"version": "0.11", "node_id": "metastore", "keys": {"readiness": "READY"}, "seeds": [address]}):
-            eventually(lambda: nodes.known("searcher").get("metastore", {}).get("key_values"))
+            assert eventually(lambda: nodes.known("searcher").get("metastore", {}).get("key_values"))
         printed = probed(NOT_READY, address).stdout
     assert re.search(r"searcher +readiness +NOT_READY", printed)
     assert re.search(r"metastore .* silent", printed)
@@ -82,6 +82,6 @@ def test_probe_shows_that_a_running_process_has_stopped_gossiping(tmp_path):
             for name in "ab":  # together, the two entries are too large
                 entry = NodeDigest(name * 33_000, 1, ours, 1, 0, 0)
                 udp.sendto(encode(Syn(cluster_id="test", digest=[entry])), (host, int(port)))
-            eventually(lambda: "mtu >= 100" in log.read_text())
-        eventually(lambda: "nothing listens" in probed(STOPPED, address).stderr)
+            assert eventually(lambda: "mtu >= 100" in log.read_text())
+        assert eventually(lambda: "no program listens" in probed(STOPPED, address).stderr)
         assert nodes.process.poll() is None

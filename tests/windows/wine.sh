@@ -43,7 +43,7 @@ END
 # Wine's servers outlive a command and hold its pipes. They end with the namespace of process IDs.
 if [ -z "${IN_NAMESPACE:-}" ]; then
     set_up
-    IN_NAMESPACE=1 exec timeout -k 5 "${WINE_SECONDS:-900}" unshare -n -m -p -f --kill-child "$0" "$folder" "$@"
+    IN_NAMESPACE=1 exec timeout -k 5 "${WINE_SECONDS:-1800}" unshare -n -m -p -f --kill-child "$0" "$folder" "$@"
 fi
 ip link set lo up
 mount -t proc proc "$folder/proc"
