@@ -70,9 +70,12 @@ def _is_gone(problem: Problem) -> bool:
 
 def _corrected(problems: list[Problem], later: list[Problem]) -> list[Problem]:
     """Return ``problems``, with the ``later`` verdicts in place of those on nodes that did not stay away."""
-    still_gone = {(each.cluster_id, each.since, *each.nodes) for each in later if _is_gone(each)}
+    unchanged = {(each.cluster_id, each.since, *each.nodes) for each in later if _is_gone(each)}
     wrong = [
-        each for each in problems if _is_gone(each) and (each.cluster_id, each.since, *each.nodes) not in still_gone
+        problem
+        for problem in filter(_is_gone, problems)
+        if (problem.cluster_id, problem.since, *problem.nodes) not in unchanged
+        and any(_overlap(each, problem) for each in later)  # without a verdict in its place, it would be an all-clear
     ]
     added = [each for each in later if any(_overlap(each, problem) for problem in wrong)]
     kept = [

@@ -73,7 +73,7 @@ def is_export_file(name: str) -> bool:
 
 
 def clear(folder: str, on_deleting: Callable[[], None] = lambda: None) -> None:
-    """Delete the tables below a folder, including unfinished files, and nothing else. ``on_deleting`` is told first."""
+    """Delete the tables below a folder, including unfinished files, and nothing else. Call ``on_deleting`` first."""
     for table in TABLES:
         for hour in Path(folder, table).glob("cluster=*/hour=*"):
             if not hour.is_dir():

@@ -85,7 +85,7 @@ class Store:
         return {path.rpartition("/")[2] for path in paths - {own}}  # S3's console makes an object for a folder
 
     def clear(self, tables: Iterable[str] = TABLES, on_deleting: Callable[[], None] = lambda: None) -> None:
-        """Delete the files of these tables, including unfinished ones, and nothing else. ``on_deleting`` is told first.
+        """Delete the files of these tables, including unfinished ones, and nothing else. Call ``on_deleting`` first.
 
         It lists folder by folder, because fsspec's ``glob`` would take the shared folder's own name as a pattern.
         """

@@ -96,3 +96,10 @@ def test_a_live_capture_has_no_parts():
     done = run("diagnose", "-i", "lo", "--since", "-1m")
     assert done.returncode == 2
     assert "--seconds" in done.stderr
+
+
+@pytest.mark.parametrize("command", [["diagnose"], ["diagnose", "--json"], ["report", "-o", "-"]])
+def test_a_cluster_that_is_not_there_is_no_all_clear(command):
+    done = run(*command, "--cluster", "typo", "--until", "+15", KILLED)
+    assert (done.returncode, done.stdout) == (1, "")
+    assert "no match for cluster" in done.stderr

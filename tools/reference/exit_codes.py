@@ -56,7 +56,7 @@ OWN: dict[tuple[str, ...], dict[int, str]] = {
     ("fuzz generate",): _FUZZ,
     ("diagnose",): {
         0: "The cluster has no problem. Notes do not count.",
-        1: "No problem was found, but the capture is too short to show one, or cannot be read to its end.",
+        1: "No problem was found, but the capture is too short, cannot be read to its end, or lacks the `--cluster`.",
         3: "The cluster has problems or warnings.",
         130: "Ctrl-C, SIGTERM or SIGHUP came while a file was read. The output describes what was read until then.",
     },
