@@ -16,7 +16,7 @@ from typing import IO, Any, cast
 from scapy_chitchat.capture.frame import Frame, RemarkedFrame
 from scapy_chitchat.capture.pcap import pcap_frames
 from scapy_chitchat.capture.pcapng import pcapng_frames
-from scapy_chitchat.capture.sources import CAPTURE_MAGICS, THROUGH_TERMINAL, CaptureError, Feed, Source, is_pipe
+from scapy_chitchat.capture.sources import CAPTURE_MAGICS, THROUGH_TERMINAL, CaptureError, CutOff, Feed, Source, is_pipe
 
 __all__ = ["CaptureFile", "Source", "in_time"]
 
@@ -79,7 +79,7 @@ def _skip_text(feed: Feed) -> None:
     feed.start = feed.more(feed.start, 4096)
     text = _TEXT_BEFORE.match(feed.start)
     if not text:
-        raise CaptureError(f"{feed.name}: {_why_no_capture(feed)}")
+        raise (CutOff if feed.size == 0 else CaptureError)(f"{feed.name}: {_why_no_capture(feed)}")
     feed.start = feed.start[text.end() :]
 
 

@@ -34,6 +34,10 @@ class CaptureError(Exception):
     """A capture cannot be read, or not to its end. The message is one line with the name of the file."""
 
 
+class CutOff(CaptureError):
+    """A capture is empty, or ends within a frame, as one does that is still being written."""
+
+
 THROUGH_TERMINAL = "this capture went through a terminal, which corrupted it; leave out -t (docker exec, kubectl exec)"
 """The error for a capture in which each LF was replaced by CR LF."""
 
@@ -141,7 +145,9 @@ class Feed:
 
     def error(self, number: int, what: str = "") -> CaptureError:
         """Return the error for a capture that ends after frame ``number``. ``what``: why, such as "is damaged"."""
-        return CaptureError(f"{self.name}: the capture {self.trouble or what or 'is cut off'} after frame {number}")
+        if self.trouble or what:
+            return CaptureError(f"{self.name}: the capture {self.trouble or what} after frame {number}")
+        return CutOff(f"{self.name}: the capture is cut off after frame {number}")
 
     def position(self) -> int:
         """Return how many bytes of the capture file have been read, for a progress bar."""

@@ -3,13 +3,15 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Collection, Iterable, Iterator
-from os import PathLike, fspath
+from os import PathLike, fspath, path
 
 from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.frame import Frame
 from scapy_chitchat.capture.frames import CaptureFile, in_time
-from scapy_chitchat.capture.sources import CaptureError, Source, expand, is_pipe, name_of
+from scapy_chitchat.capture.rotated import is_newest
+from scapy_chitchat.capture.sources import CaptureError, CutOff, Source, expand, is_pipe, name_of
 from scapy_chitchat.net.text import counted, one_line
 
 
@@ -32,6 +34,8 @@ class CaptureSet:
         """
         self.arguments = [fspath(name) for name in names]
         self.files = expand(self.arguments)
+        self._all_files = self.files
+        """All captures, even if a caller leaves some of ``files`` out."""
         self.counters = counters or Counters()
         self.as_given = as_given
         self.report = report
@@ -95,9 +99,15 @@ class CaptureSet:
                         self.show_progress(self._bytes_read)
                 self._bytes_read += (frames.size or 0) - position
         except CaptureError as error:
-            self._fail(error)
+            if not (isinstance(error, CutOff) and self._is_being_written(str(file))):
+                self._fail(error)
         self._ended.add(file)
         self.failed |= has_frames and not is_readable
+
+    def _is_being_written(self, file: str) -> bool:
+        """Return whether a file is the newest of rotated ones, or the first of them and was written just now."""
+        is_first = self._all_files == [file] != self.arguments and path.isfile(file)
+        return time.time() - path.getmtime(file) < 60 if is_first else is_newest(file, self._all_files)
 
     def _fail(self, error: CaptureError) -> None:
         self.failed = True

@@ -123,7 +123,7 @@ PERIOD = Filter(
     ("since", "until"),
     lambda selection, captured: selection.period.holds(captured.datagram.nanoseconds),
     "times",
-    lambda _, captured: [captured.time],
+    lambda _, captured: [captured.datagram.nanoseconds],
 )
 """The filter by time. The hint names its first and last value, and lists the values of all other filters."""
 

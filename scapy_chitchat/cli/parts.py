@@ -1,91 +1,149 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The diagnosis of the part of a capture that ``--since`` and ``--until`` select.
+"""The diagnosis of a capture, or of the part that ``--since`` and ``--until`` select, and its all-clear.
 
-The engine gets only the messages of the part. A node that is missing at its end may merely be stalled or restarting, so
-a copy of the engine reads on, and its verdict on that node counts.
+A part has the episodes that overlap it. The engine also gets the messages before the part, which show how an episode
+began, and those after it until the episodes have ended.
 """
 
 from __future__ import annotations
 
-from copy import deepcopy
+from collections.abc import Callable, Iterator, Sequence
+from math import inf
 
-from msgspec import structs
-
-from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cli.clusters import EngineReader
+from scapy_chitchat.cli.common import counted
 from scapy_chitchat.cli.options import Period
-from scapy_chitchat.cluster import Cluster
-from scapy_chitchat.diagnosis import Diagnosis, Problem
-from scapy_chitchat.diagnosis.problem import order
-from scapy_chitchat.formatting.moments import SECOND, TimeRange
+from scapy_chitchat.cluster import Event
+from scapy_chitchat.cluster.reachability import Reach
+from scapy_chitchat.diagnosis import Diagnosis, Problem, caveats
+from scapy_chitchat.diagnosis.problem import duration, names
+from scapy_chitchat.formatting.moments import DAY, SECOND, Clock, TimeRange, Zone
+from scapy_chitchat.net.text import either
 
+NEAR = 120 * SECOND
+"""Rotated files are read if they have messages within this time of the part."""
 READS_ON = 600 * SECOND
-"""How long after the part a node may come back. Kubernetes replaces a pod within this time."""
+"""How long after the part an episode may end. Kubernetes replaces a pod within this time."""
+_UNTIL_VERDICT = 30 * SECOND
+"""The time after which all that began in the part has a verdict."""
+_TOLERANCE = 10 * SECOND
+"""The time without messages at either end of the part that is not worth a word."""
 
 
 class Part:
     """Diagnoses the messages of ``reader`` in a period, or all of them if the period has no ends."""
 
-    def __init__(self, reader: EngineReader, times: Period, capture: str) -> None:
-        """``capture``: the words that name the captures in the commands that problems suggest."""
+    def __init__(self, reader: EngineReader, times: Period, capture: str, *, is_rotated: bool = False) -> None:
+        """``capture``: the words that name the captures in suggested commands. ``is_rotated``: they lose old files."""
         self.period = TimeRange(times.since, times.until, reader.sources.files)
         self.diagnosis = Diagnosis(reader.cluster, capture)
+        self.at_end: Callable[[], None] = lambda: None
+        """Is called when the engine has got the last message of the part."""
+        self.asked_end = self.period.implied_end()
+        """The time up to which an answer is expected if there is no ``--until``; 0 if there is no such time."""
         self._reader = reader
-        self._copies: tuple[Cluster, Diagnosis] | None = None
-        self._read_until = 0
-        reader.skips_earlier, reader.on_later_message = True, self._read_on
+        self._is_rotated = is_rotated or reader.sources.files != reader.sources.arguments[:1]
+        self._reach: dict[str, Reach] | None = None
+        self._next_check = 0
+        reader.counts_earlier, reader.on_event, reader.reads_on = False, self.diagnosis.see, self._reads_on
+        reader.skip_far_files(self.period, NEAR)
 
-    def _read_on(self, message: CapturedMessage) -> bool:
-        """Take a message from after the part. Return whether further ones are needed."""
-        reader = self._reader
-        if self._copies is None:
-            if not any(absence.until is None for reach in reader.cluster.reach().values() for absence in reach.missing):
-                return False
-            self._copies = deepcopy((reader.cluster, self.diagnosis))
-        cluster, diagnosis = self._copies
-        for event in cluster.feed(message):
-            diagnosis.see(event)
-        self._read_until = message.datagram.nanoseconds
-        return self._read_until < reader.last_time + READS_ON
+    def events(self) -> Iterator[Event]:
+        """Read the captures, and yield the events of the part. Raises KeyboardInterrupt on Ctrl-C."""
+        try:
+            yield from self._reader.events(self.period)
+        finally:
+            self._reach_at_end()
+
+    def _reach_at_end(self) -> dict[str, Reach]:
+        if self._reach is None:
+            self._reach = self._reader.cluster.reach()
+            self.at_end()
+        return self._reach
+
+    def _reads_on(self, time: int) -> bool:
+        """Return whether the engine needs a message that came at this ``time``, after the part."""
+        self._reach_at_end()
+        if time < max(self._next_check, self.period.end + _UNTIL_VERDICT):
+            return True
+        self._next_check = time + 10 * SECOND
+        return time < self.period.end + READS_ON and any(each.until is None for each in self.problems())
 
     def problems(self) -> list[Problem]:
-        """Return the problems of the part, the worst first. Call it after the last event."""
+        """Return the problems that overlap the part, the worst first."""
+        reader, period = self._reader, (self.period.start, self.period.end)
+        if not reader.messages:
+            return []
+        return self.diagnosis.problems(reader.last_time, origin=reader.origin, period=period, dates=self._is_rotated)
+
+    def clock(self, zone: Zone) -> Clock:
+        """Return the clock for times. Seconds become dates if the user typed a date, or if the captures span days."""
         reader = self._reader
-        found = self.diagnosis.problems(reader.last_time, origin=reader.origin if self.period else None)
-        if self._copies:
-            cluster, diagnosis = self._copies
-            for event in cluster.finish():
-                diagnosis.see(event)
-            later = diagnosis.problems(self._read_until, origin=reader.origin)
-            found = _corrected(found, [problem for problem in later if problem.since <= reader.last_time])
-        if not reader.stopped_early:
-            return found
-        at_the_end = f"scapy-chitchat state --at {reader.clock('start').text(reader.last_time)} "
-        return [structs.replace(each, next=each.next.replace("scapy-chitchat state ", at_the_end, 1)) for each in found]
+        is_dated = self.period.is_dated or max(self.period.latest, reader.last_time) - reader.origin > DAY
+        return reader.clock("utc" if zone == "start" and is_dated else zone)
 
+    # --- the all-clear ---
 
-def _is_gone(problem: Problem) -> bool:
-    return problem.kind in ("dead", "unreachable") and problem.until is None
+    def shortfall(self, zone: Zone) -> str:
+        """Return a sentence if the messages cover less than was asked for; otherwise an empty text."""
+        reader, clock = self._reader, self.clock(zone)
+        start, end = self.period.start, self.asked_end or self.period.end
+        if not reader.messages:
+            return ""
+        if -inf < start < reader.first_time - _TOLERANCE or reader.last_time + _TOLERANCE < end < inf:
+            covered = f"{clock.text(reader.first_time)} to {clock.text(reader.last_time)}"
+            return f"The messages cover less than was asked for: only {covered}."
+        return ""
 
+    def why_not_judged(self, cluster_ids: Sequence[str]) -> str:
+        """Return why the captures do not show which nodes are alive; empty if they do.
 
-def _corrected(problems: list[Problem], later: list[Problem]) -> list[Problem]:
-    """Return ``problems``, with the ``later`` verdicts in place of those on nodes that did not stay away."""
-    unchanged = {(each.cluster_id, each.since, *each.nodes) for each in later if _is_gone(each)}
-    wrong = [
-        problem
-        for problem in filter(_is_gone, problems)
-        if (problem.cluster_id, problem.since, *problem.nodes) not in unchanged
-        and any(_overlap(each, problem) for each in later)  # without a verdict in its place, it would be an all-clear
-    ]
-    added = [each for each in later if any(_overlap(each, problem) for problem in wrong)]
-    kept = [
-        problem
-        for problem in problems
-        if problem not in wrong and not any(each.kind == problem.kind and _overlap(each, problem) for each in added)
-    ]
-    return sorted(kept + added, key=order)
+        ``cluster_ids``: the clusters that were asked for; empty for all.
+        """
+        reader, seen = self._reader, self._reach_at_end()
+        if not reader.last_time:
+            return "the packets have no times, so it cannot be known which nodes are alive"
+        if 10 * reader.cluster.refused >= reader.fed:
+            return reader.undecoded()
+        if why := reader.why_no_digests():
+            return why
+        if absent := [name for name in cluster_ids if name not in seen]:
+            known = names(sorted(seen)) or "no known cluster"
+            return f"no match for cluster {either(absent)}: the messages are of {known}"
+        if self._judged(cluster_ids):
+            return ""
+        return f"{self._extent()} do not show which nodes are alive: capture for a minute"
 
+    def all_clear(self, cluster_ids: Sequence[str], zone: Zone, *, has_notes: bool) -> tuple[str, list[str]]:
+        """Return the all-clear for clusters without a problem or a warning, and a sentence for each of its caveats."""
+        reader, clock, final = self._reader, self.clock(zone), self._reader.cluster.reach()
+        judged = self._judged(cluster_ids)
+        doubts = [
+            doubt
+            for reach in judged
+            for doubt in caveats.doubts(final[reach.cluster_id], self.period.start, self.period.end)
+        ]
+        line = (
+            f"No problem found in {self._extent()} ({clock.text(reader.first_time)} to {clock.text(reader.last_time)})"
+        )
+        if not doubts:
+            line += f": {'apart from the notes, ' if has_notes else ''}{caveats.proof(judged)}"
+        asked = [reach for name, reach in self._reach_at_end().items() if name in cluster_ids or not cluster_ids]
+        if unjudged := [reach.cluster_id for reach in asked if reach not in judged and reach.started]:
+            doubts.append(f"Cluster {names(unjudged)} has too few messages for a verdict.")
+        return f"{line}.", [*doubts, *filter(None, [caveats.unknown_readiness(judged)])]
 
-def _overlap(one: Problem, other: Problem) -> bool:
-    """Return whether two problems have a node in common."""
-    return one.cluster_id == other.cluster_id and not set(one.nodes).isdisjoint(other.nodes)
+    def _judged(self, cluster_ids: Sequence[str]) -> list[Reach]:
+        """Return each cluster that was asked for as it was at the end of the part, if its messages allow a verdict."""
+        final = self._reader.cluster.reach()
+        return [
+            reach
+            for name, reach in self._reach_at_end().items()
+            if (name in cluster_ids or not cluster_ids)
+            and reach.ended >= self.period.start
+            and caveats.is_judged(reach._replace(ended=final[name].ended))
+        ]
+
+    def _extent(self) -> str:
+        reader = self._reader
+        return f"{counted(reader.messages, 'message')} of {duration(reader.last_time - reader.first_time)}"

@@ -55,11 +55,11 @@ def state(files: Files, options: StateOptions) -> int:
     reader = EngineReader(files, options, options.settings())
     capture = capture_words(files, options)
     diagnosis = Diagnosis(reader.cluster, capture)
+    reader.on_event = diagnosis.see
     period = TimeRange(until=options.at, files=reader.sources.files, until_option="--at")
     try:
-        for event in reader.events(period):
-            if not options.json:  # the JSON has no problems
-                diagnosis.see(event)
+        for _ in reader.events(period):
+            pass
     except KeyboardInterrupt:
         reader.interrupted = True
         complain("interrupted: this is the state at the last message that was read")
@@ -97,6 +97,10 @@ def _print_clusters(
     estimates = {estimate.cluster_id: estimate for estimate in reader.cluster.estimates()}
     lacking = {coverage.cluster_id: coverage.text for coverage in reader.cluster.coverage()}
     for part, whole in states[:_MOST_CLUSTERS]:
+        if not whole.nodes:
+            stray = f"{counted(whole.messages, 'message')} of cluster {printable(whole.cluster_id)}"
+            console().print(f"No node is named in {stray}.\n", markup=False)
+            continue
         if not (options.observer or options.key or options.node or options.differences):
             own_problems = [problem for problem in problems if problem.cluster_id == part.cluster_id]
             print_worst(lacking.get(part.cluster_id or "", ""), own_problems, capture)

@@ -14,6 +14,7 @@ from scapy_chitchat.cli.common import counted
 from scapy_chitchat.cli.declaring import words_of
 from scapy_chitchat.cli.filters import PERIOD, Filter, filters_of
 from scapy_chitchat.cli.options import MessageOptions
+from scapy_chitchat.formatting.moments import SECOND, date_text
 from scapy_chitchat.net.text import printable
 
 if TYPE_CHECKING:
@@ -82,6 +83,7 @@ class Unmatched:
         if not values:
             return f"there are no {noun} here"
         if of is PERIOD:
-            return f"{noun} here are {values[0]} to {values[-1]}"
+            first, last = values[0], values[-1]
+            return f"{noun} here are {date_text(first)} to {date_text(last)} (+{(last - first) / SECOND:.1f})"
         short = [name if len(name) <= _LONGEST_NAME else f"{name[:_LONGEST_NAME]}…" for name in values[:_MOST_NAMES]]
         return f"{noun} here are {', '.join(map(printable, short))}{' …' if len(values) > _MOST_NAMES else ''}"

@@ -45,6 +45,8 @@ FITS_ALWAYS = 1200
 """The bytes up to which no network drops a message for its size. IPv6 demands 1,280 with the headers."""
 _PROMPT = SECOND // 2
 """The response time up to which an answer is prompt, however far the node is."""
+RECENT = 120 * SECOND
+"""The time after which a loss or a late answer belongs to an earlier incident."""
 LATE_AFTER = 100 * MILLISECOND
 """The delay above which an answer is late, in addition to four times the shortest response time of its link."""
 
@@ -83,7 +85,10 @@ class Outcomes:
     """What became of the requests since the next large one: ``lost`` or ``late`` if large, ``small``, ``prompt``."""
     blocked_during: tuple[int, int] = (0, 0)
     late: int = 0
+    """The number of late answers in the present series. Two minutes without one end a series."""
     late_during: tuple[int, int] = (0, 0)
+    answered_before: int = 0
+    """The number of answers that came long before this series."""
     delayed: int = 0
     """The number of answers in a row that will count as late when a normal one follows."""
     fastest: float = inf
@@ -91,6 +96,7 @@ class Outcomes:
     """The number of Syns that were answered."""
     v1_syns: int = 0
     """The number of Syns of protocol V1 that were answered."""
+    first_answered_at: int = 0
     answered_at: int = 0
     """The time of the last request that was answered."""
     losses: list[Loss] = field(default_factory=list)
@@ -104,6 +110,12 @@ class Outcomes:
             self.since = loss.time
         self.losses.append(loss)
         del self.losses[:-MOST_LOSSES]
+
+    def _begin_late_series(self, time: int) -> None:
+        """Begin to count late answers again. Of the answers before ``time``, about half a minute's count as well."""
+        self.late, self.late_during = 0, (0, 0)
+        before = time - self.first_answered_at
+        self.answered_before = self.answered * max(0, before - RECENT // 4) // max(1, before)
 
     def add(self, request: Delivered) -> bool:
         """Count a request that was answered, or that has waited too long for an answer.
@@ -126,6 +138,7 @@ class Outcomes:
         if not request.read_at:
             return is_large
         self.answered += 1
+        self.first_answered_at = self.first_answered_at or request.time
         self.answered_at = request.time
         if request.kind == "Syn":
             self.syns += 1
@@ -135,6 +148,8 @@ class Outcomes:
                 self.fastest = max(0, response_time)
             if response_time > LATE_AFTER + 4 * self.fastest:
                 self.delayed += 1
+                if not self.late_during[0] or request.time - self.late_during[1] > RECENT:
+                    self._begin_late_series(request.time)
                 self.late_during = self.late_during[0] or request.time, request.time
             elif self.delayed:
                 self.late, self.delayed = self.late + self.delayed, 0

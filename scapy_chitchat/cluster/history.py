@@ -154,6 +154,10 @@ class History:
         """Return the known version numbers of the history above ``after``, up to and including ``up_to``."""
         return self.order[bisect_right(self.order, after) : bisect_right(self.order, up_to)]
 
+    def has_all(self, after: int, up_to: int) -> bool:
+        """Return whether there are versions above ``after``, up to and including ``up_to``, and all are known."""
+        return 0 < len(self._numbers(after, up_to)) == up_to - after
+
     def _cover(self, after: int, up_to: int, sender_version: int) -> None:
         """Record in ``covered`` that a section has shown all versions in (after, up_to] that its sender had."""
         if after >= up_to:

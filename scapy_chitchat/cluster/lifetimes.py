@@ -14,19 +14,20 @@ from __future__ import annotations
 from collections import defaultdict, deque
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from scapy_chitchat.cluster.exchanges import LATEST
 from scapy_chitchat.cluster.inbox import Inbox
 from scapy_chitchat.cluster.liveness import SECOND
+from scapy_chitchat.cluster.lulls import Lulls
 from scapy_chitchat.cluster.replicas import Numbers, Places
 from scapy_chitchat.cluster.troubles import ROUNDS_UNTIL_SILENT, Emit, why_unreachable
 from scapy_chitchat.records.identity import ChitchatId
 
 _LEAST_SILENCE = 5 * SECOND
 """The time for which networks and machines may stand still without a problem, as gossip repeats everything."""
-_ROUNDS_UNTIL_MISSING = 10
-"""The rounds without a higher heartbeat after which a node is missing. A heartbeat reaches all nodes in about three."""
+_ROUNDS_UNTIL_GONE = 10
+"""The rounds without a higher heartbeat after which a node is gone. A heartbeat reaches all nodes in about three."""
 _LEAST_PAUSE = 3 * SECOND
 """The shortest pause of a node that is remembered, if its heartbeat proves that it stood still."""
 _MOST_ABSENCES = 1000
@@ -34,8 +35,8 @@ _MOST_ABSENCES = 1000
 
 
 def longest_silence(interval: int) -> int:
-    """Return for how many nanoseconds a heartbeat may stand still before the node counts as missing."""
-    return max(_LEAST_SILENCE, _ROUNDS_UNTIL_MISSING * interval)
+    """Return for how many nanoseconds a heartbeat may stand still before the node counts as gone."""
+    return max(_LEAST_SILENCE, _ROUNDS_UNTIL_GONE * interval)
 
 
 def longest_pause(interval: int) -> int:
@@ -43,13 +44,17 @@ def longest_pause(interval: int) -> int:
     return max(ROUNDS_UNTIL_SILENT * interval, SECOND)
 
 
+Ending = Literal["came-back", "restarted", "forgotten"]
+"""How an absence ended: the same generation went on, the node started again, or the digests stopped naming it."""
+
+
 class Absence(NamedTuple):
-    """A time in which a node gave no sign of life, or none reached the capture."""
+    """A time in which a node was gone: it gave no sign of life, or none reached the capture."""
 
     node_id: str
     since: int
     until: int | None
-    """None if the node is still missing."""
+    """None if the node is still gone."""
     stood_still: bool = False
     """Whether the next heartbeat proves that the node did nothing in this time. Otherwise it may have been cut off."""
     is_captured: bool = False
@@ -64,6 +69,24 @@ class Absence(NamedTuple):
     is_metastore: bool = False
     fatal: str = ""
     """The finding and the frame of a message that makes nodes panic, if the node got one as it fell silent."""
+    ending: Ending = "came-back"
+    """How the absence ended, if it has."""
+    generation_step: int = 1
+    """After a restart: by how much the generation_id rose."""
+    unwatched: int = 0
+    """The nanoseconds of the absence in which the capture has a gap."""
+
+    def length(self, now: int) -> int:
+        """Return for how many nanoseconds the capture shows that the node was gone, up to the time ``now``."""
+        return (self.until or now) - self.since - self.unwatched
+
+
+class _Pause(NamedTuple):
+    """A time in which a heartbeat did not rise in any digest, and the heartbeat before."""
+
+    since: int
+    until: int
+    heartbeat: int
 
 
 @dataclass(slots=True, eq=False)
@@ -88,6 +111,10 @@ class Life:
     """The time of the first sign of life; 0 if there was none."""
     stood_still: tuple[int, int] = (0, 0)
     """The beginning and the end of the last pause that the heartbeat proves."""
+    pause: _Pause | None = None
+    """The last pause, until the generation's own next digest shows whether it stalled."""
+    dropped_at: int = 0
+    """The last time at which an observer stopped naming the generation."""
     first_statement: tuple[int, int] | None = None
     """The time and the heartbeat of the generation's first digest since its last start."""
     low_statement: tuple[int, int] | None = None
@@ -102,6 +129,10 @@ class Life:
 
     version_since: int = 0
     """The time at which the generation first stated its present max_version."""
+    early_version: int = 0
+    """The highest max_version that any node stated for the generation in its first ten seconds in the capture."""
+    turned_ready: int = 0
+    """When its key ``readiness`` changed to READY from a value that was set before the capture; 0 if it did not."""
     claimed_version: int = 0
     """The highest max_version that other nodes have stated for the generation."""
     claimed_frame: int | None = None
@@ -113,6 +144,11 @@ class Life:
     """Whether others consider the generation dead, and only its next heartbeat can prove that it was silent."""
     reported_silence: int = 0
     """The beginning of the last silence that an event has reported."""
+
+    def note_version(self, version: int, now: int) -> None:
+        """Record that some node has stated this max_version for the generation."""
+        if now - self.first_seen < LATEST:
+            self.early_version = max(self.early_version, version)
 
     def speak(self, now: int, frame: int | None) -> None:
         """Record that the generation itself has sent a digest, in the frame with the number ``frame``."""
@@ -134,9 +170,8 @@ class Owners:
         self._active: set[int] = set()
         """All generations whose heartbeat rose recently, and maybe some others."""
         self.absences: deque[tuple[int, Absence]] = deque(maxlen=_MOST_ABSENCES)
-        """The generations that were missing and came back."""
-        self.resumed = 0
-        """The time at which digests came again after the capture had none for some rounds."""
+        """The absences that have ended, each with the generation that was gone."""
+        self.lulls = Lulls()
 
     def add_generations(self, named: Places, now: int) -> None:
         """Add the generations that no digest has named before. ``named`` are all generations of the last digest."""
@@ -196,12 +231,31 @@ class Owners:
         """Record the heartbeat that a generation states of itself. ``inbox`` has the messages to the generation."""
         life = self.lives[generation]
         life.inbox = inbox
-        if heartbeat <= life.heartbeat:
+        if heartbeat > life.heartbeat:
+            if life.lives_since and now - life.last_rise < SECOND and not (life.replaced_at or life.rivals):
+                life.heartbeat, life.last_rise = heartbeat, now  # as nearly always
+            else:
+                self._raise_heartbeat(generation, life, heartbeat, now, interval, is_own=True)
+        if life.pause:
+            self._judge_pause(generation, life, life.pause, interval)
+
+    def _judge_pause(self, generation: int, life: Life, pause: _Pause, interval: int) -> None:
+        """Decide whether a generation that has just sent a digest stalled in its last ``pause``.
+
+        Only its own digest proves that. What others state of it after an outage may be as old as the outage.
+        """
+        length, was_doubted = pause.until - pause.since, life.is_doubted
+        life.pause, life.is_doubted = None, False
+        if 2 * (life.heartbeat - pause.heartbeat) * interval >= length:
             return
-        if life.lives_since and now - life.last_rise < SECOND and not (life.replaced_at or life.rivals):
-            life.heartbeat, life.last_rise = heartbeat, now  # as nearly always
-        else:
-            self._raise_heartbeat(generation, life, heartbeat, now, interval, is_own=True)
+        life.stood_still = pause.since, pause.until
+        if was_doubted:
+            self._emit_silence(generation, "subject", pause.since, pause.until)
+        if length >= _LEAST_PAUSE:
+            absence = Absence(self._ids[generation].node_id, pause.since, pause.until)
+            if length >= longest_silence(interval) and (generation, absence) in self.absences:
+                self.absences.remove((generation, absence))
+            self.absences.append((generation, absence._replace(stood_still=True)))
 
     def take_claim(self, subject: int, stated: Numbers, frame: int | None, now: int, interval: int) -> None:
         """Record the numbers that another node has ``stated`` for a subject, in the frame with the number ``frame``."""
@@ -209,6 +263,7 @@ class Owners:
         heartbeat, _, version = stated
         if version > life.claimed_version:
             life.claimed_version, life.claimed_frame, life.claimed_at = version, frame, now
+            life.note_version(version, now)
         if heartbeat > life.heartbeat:
             if life.heartbeat:
                 self._raise_heartbeat(subject, life, heartbeat, now, interval, is_own=False)
@@ -219,21 +274,17 @@ class Owners:
         self, generation: int, life: Life, heartbeat: int, now: int, interval: int, *, is_own: bool
     ) -> None:
         """Record a new highest heartbeat, which proves that the generation lives. ``is_own``: it is the sender."""
-        gap, rounds, patience = now - life.last_rise, heartbeat - life.heartbeat, longest_pause(interval)
-        is_captured = self.resumed <= life.last_rise  # it was not the capture that stood still
+        gap, patience = now - life.last_rise, longest_pause(interval)
+        is_captured = self.lulls.resumed <= life.last_rise  # it was not the capture that stood still
         if (gap > patience and is_captured) or not life.lives_since:
             life.active_since = now
-        stood_still = gap > ROUNDS_UNTIL_SILENT * interval > 0 and 2 * rounds * interval < gap and life.lives_since > 0
-        if stood_still:
-            life.stood_still = (life.last_rise, now)
-            if life.is_doubted:
-                self._emit_silence(generation, "subject", life.last_rise, now)
-        is_long = gap >= longest_silence(interval) and interval and is_captured
-        if is_long or (stood_still and gap >= _LEAST_PAUSE):
+        if life.lives_since and gap > ROUNDS_UNTIL_SILENT * interval > 0:
+            life.pause = _Pause(life.last_rise, now, life.heartbeat)
+        elif not life.pause:
+            life.is_doubted = False
+        if interval and gap >= longest_silence(interval):
             node_id = self._ids[generation].node_id
-            absence = Absence(node_id, life.last_rise, now, stood_still, lived=life.lives_since > 0)
-            self.absences.append((generation, absence))
-        life.is_doubted = False
+            self.absences.append((generation, Absence(node_id, life.last_rise, now, lived=life.lives_since > 0)))
         self._active.add(generation)
         life.heartbeat, life.last_rise = heartbeat, now
         if life.replaced_at and not is_own and now - life.replaced_at < patience:
@@ -272,12 +323,14 @@ class Owners:
         """Decide which of several generations with the same node_id or address has it now, if heartbeats prove it.
 
         ``generation`` has just proved that it lives. Another generation is gone if its heartbeat has not risen for
-        ``patience`` nanoseconds, or if ``generation`` itself (``is_own``) speaks from its address.
+        ``patience`` nanoseconds, or if ``generation`` itself (``is_own``) has its node_id and speaks from its address.
         """
         for other in list(life.rivals):
             rival = self.lives.get(other)
             if rival is not None:
-                if (is_own and rival.inbox is life.inbox) or now - max(rival.last_rise, self.resumed) > patience:
+                has_its_name = self._ids[other].node_id == self._ids[generation].node_id
+                is_successor = is_own and has_its_name and rival.inbox is life.inbox
+                if is_successor or now - max(rival.last_rise, self.lulls.resumed) > patience:
                     self._replace(other, rival, generation, life, now)
                 elif min(life.last_rise, rival.last_rise) - max(life.lives_since, rival.lives_since) > patience:
                     is_later = life.first_seen >= rival.first_seen
@@ -300,9 +353,16 @@ class Owners:
             if is_younger:
                 silence = (now - gone_life.last_rise) / SECOND
                 self._emit("restarted", generation, earlier_generation_id=before.generation_id, seconds=silence)
+                self._add_restart(gone, generation, min(gone_life.last_rise, life.first_seen), life.first_seen)
         elif is_younger:
             addresses = [after.gossip_advertise_addr]
             self._emit("address-taken", generation, earlier_node_id=before.node_id, addresses=addresses)
+
+    def _add_restart(self, gone: int, successor: int, since: int, until: int) -> None:
+        """Remember the downtime from the last sign of life of the generation ``gone`` to the first of its successor."""
+        before, after = self._ids[gone], self._ids[successor]
+        absence = Absence(before.node_id, since, until, lived=self.lives[gone].lives_since > 0, ending="restarted")
+        self.absences.append((gone, absence._replace(generation_step=after.generation_id - before.generation_id)))
 
     def _report_both(self, generation: int, earlier: int) -> None:
         """Report that ``generation`` and an ``earlier`` one both live, and have the same node_id or address."""
@@ -312,7 +372,9 @@ class Owners:
             self._emit("same-name", generation, earlier_generation_id=two.generation_id, addresses=addresses)
         else:
             why = f"{two.node_id} advertises it, too"
-            self._emit("odd-address", generation, addresses=[one.gossip_advertise_addr], why=why)
+            self._emit(
+                "odd-address", generation, addresses=[one.gossip_advertise_addr], earlier_node_id=two.node_id, why=why
+            )
 
     # --- the numbers that a generation states of itself ---
 
@@ -335,7 +397,8 @@ class Owners:
                 return False
         life.starts += 1
         life.claimed_version = 0
-        life.low_statement = None
+        life.low_statement = life.pause = None
+        self._add_restart(generation, generation, stated_at, now)
         life.heartbeat, life.last_rise = heartbeat, now
         silence = (now - stated_at) / SECOND
         self._emit("restarted", generation, earlier_generation_id=self._ids[generation].generation_id, seconds=silence)

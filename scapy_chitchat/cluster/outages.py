@@ -55,6 +55,8 @@ class Split(msgspec.Struct):
     """Of two sides, the place of the one whose messages are lost, if those of the other side arrive."""
     joined_by: Sequence[str] = ()
     """The nodes that had just started when strangers became one cluster."""
+    answered_since: int = 0
+    """The time since which requests between the sides are answered again; 0 if they are not."""
 
 
 class Outages:
@@ -153,11 +155,8 @@ class Outages:
                     last_rises[other] = min(time, last_rises.get(other, time))
         # the last heartbeat of a node on the other side arrived there at about the time of the split
         since = max(last_rises.values(), default=0) // 1000 * 1000  # an estimate: JSON has microseconds
-        for source, destination, pair in tracker.peers.pairs():
-            is_between = source in side_of and destination in side_of and side_of[source] != side_of[destination]
-            # a captured answer may be lost on its further way, but not if it has an answer itself
-            if is_between and min(pair.requests.answered_at, pair.back.requests.answered_at) > since + SECOND:
-                return
+        if self._last_answer_between(groups) > since + SECOND:
+            return
         split = Split(
             sides=_sides(groups, tracker),
             since=since or tracker.began,
@@ -171,14 +170,34 @@ class Outages:
         if last_rises:
             self._emit(split)
 
+    def _last_answer_between(self, groups: Iterable[Iterable[int]]) -> int:
+        """Return when two generations of different groups last answered each other; 0 if they never did."""
+        side_of = {generation: number for number, group in enumerate(groups) for generation in group}
+        # a captured answer may be lost on its further way, but not if it has an answer itself
+        answers = (
+            min(pair.requests.answered_at, pair.back.requests.answered_at)
+            for source, destination, pair in self._tracker.peers.pairs()
+            if source in side_of and destination in side_of and side_of[source] != side_of[destination]
+        )
+        return max(answers, default=0)
+
     def _continue_split(self, split: Split, groups: list[set[int]], active: Iterable[int], now: int) -> None:
-        """End a split if one of the present ``groups`` has nodes of several sides, or else add the new sides."""
-        sides = _sides(groups, self._tracker)
+        """End a split if one of the present ``groups`` has nodes of several sides, or else add the new sides.
+
+        Heartbeats prove the end up to 13 rounds late, so the first answers between the sides give its time.
+        """
+        tracker = self._tracker
+        sides = _sides(groups, tracker)
+        by_name = {tracker.ids[generation].node_id: generation for generation in active}
+        answered_at = self._last_answer_between(
+            [by_name[name] for name in side if name in by_name] for side in split.sides
+        )
+        is_answered = answered_at > max(split.since + SECOND, now - longest_silence(tracker.interval))
+        split.answered_since = (split.answered_since or answered_at) if is_answered else 0
         if any(sum(not set(side).isdisjoint(earlier) for earlier in split.sides) > 1 for side in sides):
-            split.until = now
+            split.until = split.answered_since or now
             if split.are_strangers:
-                active_names = {self._tracker.ids[generation].node_id for generation in active}
-                split.joined_by = sorted(active_names.difference(*split.sides))
+                split.joined_by = sorted(set(by_name).difference(*split.sides))
             else:
                 self._emit(split)
         elif len(groups) > len(split.sides):

@@ -5,6 +5,8 @@ The sender of a digest is the entry with the packet's source address. If several
 whose heartbeat rises: a restarted node has the address of its earlier generation, and gossips with itself. Behind
 address translation, no entry has the address. Then it is the only entry whose heartbeat rises with each digest from
 there, and that speaks nowhere else. A digest with one entry is the first one of a node.
+
+A dual-stack node also sends from an address of the other IP version. That address becomes a second name of its peer.
 """
 
 from __future__ import annotations
@@ -53,6 +55,10 @@ class Peer:
     """The time of the last BadCluster to here that answers no message to its sender."""
     cut_at: int = 0
     """The time of the last message from here that the capture has cut short."""
+
+
+def _is_ipv6(peer: Peer) -> bool:
+    return peer.address.startswith("[")
 
 
 class Peers:
@@ -162,10 +168,20 @@ class Peers:
             return None
         if known != sender:
             peer.generation, peer.candidates = sender, None
+            other = self._peer_of.get(sender)
+            if other is not None and other.generation == sender and _is_ipv6(other) != _is_ipv6(peer):
+                peer = self._merge(peer, other, sender)
             self._peer_of[sender] = peer
             self._advertised[self._ids[sender].gossip_advertise_addr, peer.network] = sender
         peer.last_numbers = digest[sender]
         return sender
+
+    def _merge(self, one: Peer, other: Peer, generation: int) -> Peer:
+        """Make the IPv4 and the IPv6 address of a generation one peer, and return it. It has the advertised address."""
+        kept, second = (one, other) if one.address == self._ids[generation].gossip_advertise_addr else (other, one)
+        self._by_address = {key: kept if peer is second else peer for key, peer in self._by_address.items()}
+        self._pairs = {ends: pair for ends, pair in self._pairs.items() if second not in ends}
+        return kept
 
     def _choose_rising(self, peer: Peer, generations: list[int], digest: Digest) -> int:
         """Return which of several generations with the same address speaks there: the one whose heartbeat rises.
@@ -189,13 +205,15 @@ class Peers:
     def _find_translated(self, peer: Peer, digest: Digest) -> int | None:
         """Return the generation that speaks from an address that nobody advertises, as behind address translation.
 
-        It is the only one without a known address whose heartbeat has risen since the last digest from there, or None.
+        It is the only one whose heartbeat has risen since the last digest from there, or None. Generations with a known
+        address of this IP version are left out.
         """
         before = peer.candidates
         found = {
             generation: heartbeat
             for generation, (heartbeat, _, _) in digest.items()
-            if generation not in self._peer_of and (before is None or heartbeat > before.get(generation, heartbeat))
+            if (generation not in self._peer_of or _is_ipv6(self._peer_of[generation]) != _is_ipv6(peer))
+            and (before is None or heartbeat > before.get(generation, heartbeat))
         }
         peer.candidates = found or None
         return next(iter(found)) if len(found) == 1 and before is not None else None

@@ -16,7 +16,7 @@ from scapy_chitchat.cluster.coverage import GenerationPair, PairCoverage, pair_c
 from scapy_chitchat.cluster.exchanges import Loss, Outcomes, Pair
 from scapy_chitchat.cluster.figures import generations_named_by, node_figures, speaking_observers
 from scapy_chitchat.cluster.history import History
-from scapy_chitchat.cluster.lifetimes import Absence, longest_pause, longest_silence
+from scapy_chitchat.cluster.lifetimes import Absence, Life, longest_pause, longest_silence
 from scapy_chitchat.cluster.liveness import SECOND
 from scapy_chitchat.cluster.outages import Split
 
@@ -79,7 +79,7 @@ class Stray(NamedTuple):
 
 
 class Reach(NamedTuple):
-    """Facts for the diagnosis of a cluster: which nodes are missing, do not reach each other, or lack changes."""
+    """Facts for the diagnosis of a cluster: which nodes are gone, do not reach each other, or lack changes."""
 
     cluster_id: str = ""
     interval: int = 0
@@ -91,9 +91,10 @@ class Reach(NamedTuple):
     ended: int = 0
     """The time of the last message."""
     silence: int = 0
-    """The time without a sign of life after which a node counts as missing."""
+    """The time without a sign of life after which a node counts as gone."""
     splits: Sequence[Split] = ()
     missing: Sequence[Absence] = ()
+    """The times in which nodes were gone, also those that have ended."""
     speaking: Sequence[str] = ()
     """The living nodes whose digests are in the capture."""
     links: Sequence[Link] = ()
@@ -128,6 +129,26 @@ class Reach(NamedTuple):
     """Whether a probe has told the keys from before the capture."""
     generations: dict[str, list[int]] = {}
     """The nodes with many generations in the digests, and when each started; 0 if that is unknown."""
+    captured: Sequence[str] = ()
+    """The living nodes whose traffic the capture has."""
+    members: frozenset[tuple[str, int]] = frozenset()
+    """The node_id and generation_id of each current generation that the digests name."""
+    starts: Sequence[tuple[int, str]] = ()
+    """The start and the node_id of each generation that has lived in the capture, if its start is known."""
+    shared: Sequence[Sequence[str]] = ()
+    """The groups of living nodes that advertise the same address."""
+    silent: dict[str, int] = {}
+    """The members whose heartbeat has not risen for five rounds but that are not gone yet, and since when."""
+    starting: frozenset[str] = frozenset()
+    """The nodes in ``not_ready`` for which that is the first value of the key."""
+    turned_ready: Sequence[tuple[str, int, int]] = ()
+    """The nodes that turned READY from a value older than the capture: the node_id, when first seen, and when READY."""
+    metastores: frozenset[str] = frozenset()
+    """The living nodes that run Quickwit's metastore."""
+    is_quickwit: bool | None = None
+    """Whether the nodes are Quickwit's; None if the capture does not show that."""
+    gaps: Sequence[tuple[int, int]] = ()
+    """The start and the end of each time of ten rounds or more that the capture may lack."""
 
 
 def reach(tracker: Tracker, pairs: list[GenerationPair]) -> Reach:
@@ -145,6 +166,10 @@ def reach(tracker: Tracker, pairs: list[GenerationPair]) -> Reach:
         if destination is not None and source != destination and source in living and destination in living
     ]
     links = _links(tracker, living_pairs, living) if tracker.has_losses else []
+    named = generations_named_by(observers) & current
+    absences = [*_ended_absences(tracker), *_present_absences(tracker, current, named, observers, latest)]
+    gone = {absence.node_id for absence in absences if absence.until is None}
+    not_ready = _since(tracker, living, "readiness", "not_ready")
     return Reach(
         cluster_id=tracker.cluster_id,
         interval=tracker.interval,
@@ -153,7 +178,7 @@ def reach(tracker: Tracker, pairs: list[GenerationPair]) -> Reach:
         ended=tracker.time,
         silence=silence,
         splits=tracker.outages.splits,
-        missing=[*_absences(tracker, current, observers, latest)] if tracker.interval else (),
+        missing=absences,
         speaking=[name for name, _ in speaking],
         links=links,
         loners=list(_loners(tracker, pairs, speaking, living)),
@@ -174,7 +199,7 @@ def reach(tracker: Tracker, pairs: list[GenerationPair]) -> Reach:
             for source, destination, pair in living_pairs
             if len(pair.response_times) >= LEAST_ANSWERS
         ],
-        not_ready=_since(tracker, living, "readiness", "not_ready"),
+        not_ready=not_ready,
         failed=_since(tracker, living, "ingester.status", "failed"),
         unknown_readiness=sorted(ids[each].node_id for each in living if not _is_known(tracker, each, "readiness")),
         knows_nobody=frozenset(name for name, observer in speaking if len(observer.last_digest) == 1),
@@ -186,6 +211,34 @@ def reach(tracker: Tracker, pairs: list[GenerationPair]) -> Reach:
             if generation in current
         },
         is_near_limit=not living.isdisjoint(tracker.troubles.near_limit),
+        captured=[name for name, observer in speaking if tracker.has_traffic_of(observer.generation)],
+        members=frozenset(ids[generation][:2] for generation in named),
+        starts=sorted(
+            (start, ids[each].node_id)
+            for each, life in lives.items()
+            if life.lives_since and (start := _start(tracker, each))
+        ),
+        shared=_sharing_an_address(tracker, living),
+        silent={
+            ids[generation].node_id: _last_sign(lives[generation])
+            for generation in named
+            if lives[generation].heartbeat
+            and latest - _last_sign(lives[generation]) > longest_pause(tracker.interval)
+            and ids[generation].node_id not in gone
+        },
+        starting=frozenset(
+            ids[each].node_id for each in living if ids[each].node_id in not_ready and _is_starting(tracker, each)
+        ),
+        turned_ready=[
+            (ids[each].node_id, life.first_seen, life.turned_ready) for each, life in lives.items() if life.turned_ready
+        ],
+        metastores=frozenset(ids[each].node_id for each in living if _is_metastore(tracker, each)),
+        is_quickwit=_is_quickwit(tracker, living),
+        gaps=[
+            (lull.since, lull.until)
+            for lull in tracker.owners.lulls.all
+            if lull.is_gap and lull.until - lull.since >= silence
+        ],
     )
 
 
@@ -210,29 +263,97 @@ def _links(tracker: Tracker, pairs: list[tuple[int, int, Pair]], living: set[int
     return links
 
 
-def _absences(tracker: Tracker, current: set[int], observers: list[Observer], latest: int) -> Iterator[Absence]:
-    """Yield past absences, then those at ``latest`` among ``current`` generations that the ``observers`` name."""
-    ids, lives, owners = tracker.ids, tracker.lives, tracker.owners
-    yield from (absence for generation, absence in owners.absences if generation in lives)
-    for generation in generations_named_by(observers) & current:
-        life = lives[generation]
-        last_sign = max(life.last_rise, life.last_spoke or 0)
+def _ended_absences(tracker: Tracker) -> Iterator[Absence]:
+    """Yield the absences that ended because the node came back or restarted. A gap of the capture is no absence."""
+    for generation, absence in tracker.owners.absences:
+        if generation in tracker.lives:
+            absence = _described(tracker, generation, absence)
+            is_long = absence.length(tracker.time) >= longest_silence(tracker.interval)
+            if is_long or absence.stood_still or absence.ending == "restarted":
+                yield absence
+
+
+def _present_absences(
+    tracker: Tracker, current: set[int], named: set[int], observers: list[Observer], latest: int
+) -> Iterator[Absence]:
+    """Yield the absences of the ``current`` generations that are gone at the time ``latest``.
+
+    An absence lasts while the generation is among those ``named`` by the ``observers``, and ends when they forget it.
+    """
+    if not (tracker.interval and observers):
+        return
+    silence, pause = longest_silence(tracker.interval), longest_pause(tracker.interval)
+    for generation in current:
+        life = tracker.lives[generation]
+        since = _last_sign(life)
         # A starting node of Quickwit fetches the states of long gone nodes, and gossips them with heartbeat 0.
-        if life.heartbeat and latest - max(last_sign, owners.resumed) >= longest_silence(tracker.interval):
-            node_id, _, address = ids[generation]
-            got_at, fatal = tracker.troubles.fatal.get(address, (0, ""))
-            yield Absence(
-                node_id,
-                last_sign,
-                None,
-                is_captured=tracker.has_traffic_of(generation),
-                lived=life.lives_since > 0,
-                address=address,
-                started=_start(tracker, generation),
-                was_told_to_end=_value(tracker, generation, "ingester.status").lower() in _LEAVING,
-                is_metastore="metastore" in (_value(tracker, generation, "enabled_services") or node_id),
-                fatal=fatal if abs(last_sign - got_at) <= longest_pause(tracker.interval) else "",
-            )
+        if not life.heartbeat or latest - since <= pause:
+            continue
+        absence = Absence(tracker.ids[generation].node_id, since, None, lived=life.lives_since > 0)
+        if generation not in named:
+            absence = absence._replace(until=max(life.dropped_at, since + silence), ending="forgotten")
+        absence = _described(tracker, generation, absence)
+        length = min(absence.length(latest), tracker.owners.lulls.watched(since, latest))
+        if length >= silence or (length > pause and absence.lived and _is_dead_for_all(tracker, generation, observers)):
+            yield absence
+
+
+def _last_sign(life: Life) -> int:
+    return max(life.last_rise, life.last_spoke or 0)
+
+
+def _is_dead_for_all(tracker: Tracker, generation: int, observers: list[Observer]) -> bool:
+    """Return whether some of the ``observers`` consider a generation dead, and none considers it alive."""
+    figures = node_figures(tracker, generation, observers, tracker.time)
+    return figures.dead > 0 and not figures.alive
+
+
+def _described(tracker: Tracker, generation: int, absence: Absence) -> Absence:
+    """Return an absence with all that is known of the generation that was gone."""
+    address, until = tracker.ids[generation].gossip_advertise_addr, absence.until or tracker.time
+    got_at, fatal = tracker.troubles.fatal.get(address, (0, ""))
+    watched = tracker.owners.lulls.watched(absence.since, until, of_restart=absence.ending == "restarted")
+    return absence._replace(
+        is_captured=tracker.has_traffic_of(generation),
+        address=address,
+        started=_start(tracker, generation),
+        was_told_to_end=_value(tracker, generation, "ingester.status").lower() in _LEAVING,
+        is_metastore=_is_metastore(tracker, generation),
+        fatal=fatal if abs(absence.since - got_at) <= longest_pause(tracker.interval) else "",
+        unwatched=0 if absence.stood_still else until - absence.since - watched,
+    )
+
+
+def _sharing_an_address(tracker: Tracker, living: set[int]) -> list[list[str]]:
+    by_address: defaultdict[str, list[str]] = defaultdict(list)
+    for generation in living:
+        node_id, _, address = tracker.ids[generation]
+        by_address[address].append(node_id)
+    return [sorted(node_ids) for node_ids in by_address.values() if len(node_ids) > 1]
+
+
+def _is_metastore(tracker: Tracker, generation: int) -> bool:
+    return "metastore" in (_value(tracker, generation, "enabled_services") or tracker.ids[generation].node_id)
+
+
+def _is_starting(tracker: Tracker, generation: int) -> bool:
+    """Return whether the capture proves that a generation's key ``readiness`` still has its first value."""
+    history = tracker.histories[generation]
+    version = history.newest("readiness")
+    return version is not None and not history.before(version) and history.is_current(None, version.version)
+
+
+def _is_quickwit(tracker: Tracker, living: set[int]) -> bool | None:
+    """Return whether the living generations are Quickwit's; None if that is unknown.
+
+    Each node of Quickwit starts with the key ``readiness``, and its generation_id is the time of its start.
+    """
+    ids, lives = tracker.ids, tracker.lives
+    if any(_value(tracker, each, "readiness") for each in living):
+        return True
+    if any(lives[each].claimed_version and _is_known(tracker, each, "readiness") for each in living):
+        return False
+    return None if any(abs(lives[each].first_seen - ids[each].generation_id) < _YEAR for each in living) else False
 
 
 def _value(tracker: Tracker, generation: int, key: str) -> str:

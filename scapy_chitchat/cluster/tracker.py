@@ -121,6 +121,9 @@ class Tracker:
         if observer is None:  # the message is late, and a newer digest of its sender was already taken
             return
         self.owners.take_own_heartbeat(generation, heartbeat, inbox, self.time, self.interval)
+        if observer.last_digest_at < self.owners.lulls.resumed and self.interval and self.has_traffic_of(generation):
+            rounds = (self.time - observer.last_digest_at) // self.interval
+            self.owners.lulls.explain(heartbeat - observer.heartbeat, rounds)
         begins_round = is_syn and heartbeat != observer.round_heartbeat
         if begins_round or not is_syn:
             self.judge(observer, digest)
@@ -245,6 +248,7 @@ class Tracker:
             observer.correct_replica(generation, version_before, stated)
         if version > version_before:
             self.lives[generation].version_since = self.time
+            self.lives[generation].note_version(version, self.time)
         if before is None:
             return
         if version > version_before:
@@ -268,6 +272,8 @@ class Tracker:
             del dropped[subject]
         for subject in observer.replicas.keys() - digest.keys() - dropped.keys():
             dropped[subject] = self.time
+            if subject in self.lives:
+                self.lives[subject].dropped_at = self.time
             self.emit("dropped", subject, observer.generation)
             window = observer.windows.get(subject)
             if window and window.judged_dead:
@@ -331,6 +337,10 @@ class Tracker:
             self.propagation.follow_version(subject, version, since, self.time, self.observers.values())
             if history.newest(version.key) is version:
                 earlier = history.before(version)
+                # a node gives a key a new version only if its value changes
+                is_ready = earlier is None and (version.key, version.value) == ("readiness", "READY")
+                if is_ready and life.early_version and history.has_all(life.early_version, version.version):
+                    life.turned_ready = self.time
                 self.emit(
                     "deleted" if DeletionStatus[version.status].is_deleted else "changed",
                     subject,
@@ -579,12 +589,29 @@ class Tracker:
                 step,
                 rungs=[
                     *step.rungs,
-                    *(Rung(self.ids[each], None, self._why(each, subject)) for each in sorted(lacking)),
+                    *(
+                        Rung(self.ids[each], None, self._why(each, subject))
+                        for each in self._lacking(subject, step, lacking)
+                    ),
                 ],
                 decimals=self.decimals,
             )
             for subject, step, lacking in self.propagation.steps
         ]
+
+    def _lacking(self, subject: int, step: Step, awaited: set[int]) -> list[int]:
+        """Return the observers that lack a followed version: those in ``awaited``, and live ones that joined later."""
+        joined = {
+            generation
+            for generation, observer in self.observers.items()
+            if generation != subject
+            and subject in self.lives
+            and self.lives[generation].first_seen > step.first_time
+            and self.still_speaks(observer, self.time)
+            and not self.lives[subject].replaced_at
+            and observer.replicas.max_version_of(subject) < step.version
+        }
+        return sorted(awaited | joined)
 
     def _why(self, generation: int, subject: int) -> Why:
         """Return why an observer lacks the newest versions of a subject."""

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Find messages between live nodes that are lost or late.
 
-Losses with a larger reason are left out first: a partition, a node that was missing, an address that no node has. The
+Losses with a larger reason are left out first: a partition, a node that was gone, an address that no node has. The
 others are explained by what the lost messages have in common (their version or size), and by the nodes that the links
 have in common.
 """
@@ -10,17 +10,17 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from statistics import median_low
 from typing import NamedTuple
 
+import scapy_chitchat.diagnosis.wording as wording
 from scapy_chitchat.cluster import PairCoverage
-from scapy_chitchat.cluster.exchanges import LATE_AFTER, MOST_LOSSES, Loss
-from scapy_chitchat.cluster.liveness import MILLISECOND, SECOND
+from scapy_chitchat.cluster.exchanges import MOST_LOSSES, RECENT, Loss
+from scapy_chitchat.cluster.liveness import SECOND
 from scapy_chitchat.cluster.reachability import LEAST_ANSWERS, Link
+from scapy_chitchat.diagnosis.episode import Episode
 from scapy_chitchat.diagnosis.facts import ClusterFacts
-from scapy_chitchat.diagnosis.problem import Problem, names, only, short, side
-from scapy_chitchat.net import shell
-from scapy_chitchat.net.text import counted
 
 _LEAST_LOST = 10
 """The number of lost messages that is a problem. A healthy network loses none of thousands."""
@@ -40,7 +40,6 @@ _ALL = 0.95
 """The share of losses that counts as all messages. The first or the last one may have arrived."""
 _LEAST_LARGE = 4
 """The number of lost or late large requests in a row that is a problem, if all small ones are answered promptly."""
-_MTU = ": IP fragments may be dropped, or the MTU is too small."
 _LEAST_LATE, _LEAST_LATE_SHARE, _LEAST_LATE_LENGTH = 10, 0.1, 8 * SECOND
 """The number of late answers, their share and the time from the first to the last that together are a problem."""
 _ALWAYS_LATE = 0.9
@@ -53,43 +52,51 @@ _SLOW_SECONDS = 0.05
 """The shortest response time of a slow link in seconds. A gossip round takes a second."""
 
 
-def lost(facts: ClusterFacts) -> Iterator[Problem]:
-    """Yield a problem for each node or link that loses messages, unless a larger problem explains the losses."""
-    # a few digests that nearly fill a datagram fill a socket's buffer, too
-    explained = {stray.node_id for stray in facts.reach.strays} | facts.events.by_kind["digest-near-limit"].keys()
+def lost(facts: ClusterFacts) -> Iterator[Episode]:
+    """Yield an episode for each node or link that loses messages, unless a larger problem explains the losses."""
+    explained = {stray.node_id for stray in facts.reach.strays}
+    explained.update(node_id for sharing in facts.reach.shared for node_id in sharing)
+    explained.update(facts.events.by_kind["digest-near-limit"])  # a few such digests fill a socket's buffer, too
     if found := _too_large(facts):
         explained.update(found.nodes)
         yield found
-    lossy = [
-        link._replace(losses=losses)
-        for link in facts.reach.links
-        if explained.isdisjoint(link[:2]) and (losses := _unexplained(link, facts))
-    ]
+    lossy = [link for link in lossy_links(facts) if explained.isdisjoint(link.ends)]
     unread = [link for link in lossy if _is_unread_version(link)]
-    if sum(len(link.losses) for link in unread) >= _LEAST_LOST:
-        yield _ignored(unread)
+    counts = [len(link.losses) for link in unread]
+    if sum(counts) >= _LEAST_LOST or max(counts, default=0) >= _LEAST_LOST // 2:
+        yield Episode(
+            kind="ignored",
+            severity="warning",
+            nodes=sorted({link.destination for link in unread}),
+            since=min(link.lost_since for link in unread),
+            words=partial(wording.ignored, _ways(unread)),
+        )
         lossy = [link for link in lossy if link not in unread]
     for group in _grouped(lossy, facts.reach.links):
-        if (problem := _lost(group, facts)) is not None:
-            yield problem
+        if (episode := _lost(group, facts)) is not None:
+            yield episode
 
 
-def _outages(link: Link, facts: ClusterFacts) -> list[tuple[int, int | None]]:
-    """Return the start and end (None if it lasts) of each partition or absence that explains losses on a link."""
-    ends = {link.source, link.destination}
+def lossy_links(facts: ClusterFacts) -> list[Link]:
+    """Return the links with losses in the latest incident, each with only those losses that no outage explains."""
+    lossy = [link._replace(losses=losses) for link in facts.reach.links if (losses := _unexplained(link, facts))]
+    latest = max((link.losses[-1].time for link in lossy), default=0)
+    return [link for link in lossy if link.losses[-1].time >= latest - RECENT]
+
+
+def _outages(link: Link, facts: ClusterFacts, after: int) -> list[tuple[int, int]]:
+    """Return the start and end of each partition or absence that explains losses on a link ``after`` some time."""
+    ends = link.ends
     absences = [(absence.since, absence.until) for absence in facts.reach.missing if absence.node_id in ends]
     splits = [split for split in facts.reach.splits if sum(not ends.isdisjoint(side) for side in split.sides) > 1]
-    return absences + [(split.since, split.until) for split in splits]
+    times = absences + [(split.since, split.until) for split in splits]
+    return [(since - _SLACK, end) for since, until in times if (end := (until or facts.now) + _SLACK) >= after]
 
 
 def _unexplained(link: Link, facts: ClusterFacts) -> list[Loss]:
     """Return the losses on a link that no partition or absence explains."""
-    times = _outages(link, facts)
-    return [
-        loss
-        for loss in link.losses
-        if not any(since - _SLACK <= loss.time and (not until or loss.time <= until + _SLACK) for since, until in times)
-    ]
+    times = _outages(link, facts, link.losses[0].time) if link.losses else []
+    return [loss for loss in link.losses if not any(since <= loss.time <= until for since, until in times)]
 
 
 def _is_unread_version(lossy: Link) -> bool:
@@ -99,21 +106,8 @@ def _is_unread_version(lossy: Link) -> bool:
     return unread >= _NEARLY_ALL * len(lossy.losses) and requests.answered > requests.syns and not requests.v1_syns
 
 
-def _ignored(lossy: Sequence[Link]) -> Problem:
-    """Return the problem of nodes that cannot read protocol V1. ``lossy`` are the links on which they answer no Syn."""
-    old, new = (sorted({getattr(link, end) for link in lossy}) for end in ("destination", "source"))
-    return Problem(
-        kind="ignored",
-        severity="warning",
-        nodes=old,
-        since=min(link.lost_since for link in lossy),
-        text=(
-            f"{names(old)} answer{'s' if len(old) == 1 else ''} no Syn of {names(new)}: these Syns use protocol V1, "
-            "which nodes before chitchat 0.12 cannot read."
-        ),
-        evidence=_evidence(lossy),
-        next=f"read --type Syn --to {shell.quote(old[0])}",
-    )
+def _ways(lossy: Iterable[Link]) -> list[wording.Way]:
+    return [(link.source, link.destination, len(link.losses), link.requests.answered) for link in lossy]
 
 
 # --- which nodes the losses have in common ---
@@ -203,8 +197,8 @@ def _lossiness(links: Sequence[Link], now: int) -> Lossiness:
     return Lossiness(lost, asked, first, last)
 
 
-def _lost(links: LossyGroup, facts: ClusterFacts) -> Problem | None:
-    """Return the problem of a group of lossy links; None if too little is lost, or the losses are not certain."""
+def _lost(links: LossyGroup, facts: ClusterFacts) -> Episode | None:
+    """Return the episode of a group of lossy links; None if too little is lost, or the losses are not certain."""
     nodes, group, is_to_blame = links
     found = _lossiness(group, facts.now)
     total = sum(len(link.losses) for link in group)
@@ -214,28 +208,25 @@ def _lost(links: LossyGroup, facts: ClusterFacts) -> Problem | None:
     since, last = min(link.lost_since for link in group), found.last
     if last - since < _LEAST_LENGTH:
         return None
-    much = "all messages" if found.share >= _ALL else f"{found.share:.0%} of the messages"
-    which, is_unsure = _direction(nodes, group, facts)
-    why = ", or their answers." if is_unsure else "."
+    senders, receivers, is_unsure = _direction(nodes, group, facts)
+    fate: wording.Fate = "lost-or-answers" if is_unsure else "lost"
     accused = nodes if is_to_blame else sorted(frozenset[str]().union(*(link.ends for link in group)))
     if _is_answered_too_large(group, facts):
         # it hears all others and has no key of them, or all others hear it and have no new key of it
         accused = [name for name in accused if name in facts.reach.starved or name in facts.reach.lags]
-        much, why = "large messages", " (heartbeats arrive, keys do not)" + _MTU
+        fate = "large-lost"
+    elif all(_has_arrived(link, facts) for link in group):
+        fate = "unread"
     last = max(link.losses[-1].time for link in group)
     is_over = facts.now - last > max(_OVER_AFTER, 10 * (last - since) // total)
-    fate = f"{'were' if is_over else 'are'} lost{why}"
-    if all(_has_arrived(link, facts) for link in group):
-        fate = "arrived, but were not read." if is_over else "arrive, but are not read."
-    return Problem(
+    share = None if found.share >= _ALL else found.share
+    return Episode(
         kind="lossy",
         severity="warning",
         nodes=accused,
         since=since,
         until=last if is_over else None,
-        text=f"{much[0].upper()}{much[1:]} {which} {fate}",
-        evidence=_evidence(group),
-        next=f"timeline --kind unanswered,not-read --node {shell.quote(nodes[0])}",
+        words=partial(wording.lost, share, fate, (nodes, senders, receivers), _ways(group)),
     )
 
 
@@ -255,8 +246,8 @@ def _is_answered_too_large(links: Sequence[Link], facts: ClusterFacts) -> bool:
     )
 
 
-def _direction(nodes: Sequence[str], links: Sequence[Link], facts: ClusterFacts) -> tuple[str, bool]:
-    """Return in words from where to where messages are lost, and whether the answers to them may be lost instead."""
+def _direction(nodes: Sequence[str], links: Sequence[Link], facts: ClusterFacts) -> tuple[set[str], set[str], bool]:
+    """Return whose messages to these nodes are lost, to whom theirs are, and whether answers may be lost instead."""
     receivers_of: defaultdict[str, set[str]] = defaultdict(set)
     for link in facts.reach.links:
         receivers_of[link.source].add(link.destination)
@@ -272,23 +263,20 @@ def _direction(nodes: Sequence[str], links: Sequence[Link], facts: ClusterFacts)
             elif link.returned == link.losses[0].returned or _is_answered_too_large([link], facts):
                 source, destination = destination, source  # the receiver lives, and nothing or little of it arrives
         (inward if destination in nodes else outward).add(source if destination in nodes else destination)
-    here, there = side(nodes), side(sorted(inward | outward))
-    if inward and outward:
-        return f"between {here} and {there}", is_unsure
-    return f"from {there} to {here}" if inward else f"from {here} to {there}", is_unsure
+    return inward, outward, is_unsure
 
 
-def _too_large(facts: ClusterFacts) -> Problem | None:
-    """Return the problem of nodes whose links lose all large messages, but not small ones; None if there is none.
+def _too_large(facts: ClusterFacts) -> Episode | None:
+    """Return the episode of nodes whose links lose all large messages, but not small ones; None if there is none.
 
-    A single link may lose its few large ones by chance. Links that were broken for a time do not count, because a node
+    A single link may lose its few large ones by chance. Links that were broken since then do not count, because a node
     that hears nothing is sent large messages repeatedly.
     """
     by_end: list[dict[str, list[Link]]] = []
     for end in ("source", "destination"):
         by_node: defaultdict[str, list[Link]] = defaultdict(list)
         for link in facts.reach.links:
-            if link.requests.total_large and not _outages(link, facts):
+            if link.requests.total_large and not _outages(link, facts, link.requests.blocked_during[0]):
                 by_node[getattr(link, end)].append(link)
         by_end.append({node_id: blocked for node_id, links in by_node.items() if (blocked := _blocked(links))})
     from_nodes, to_nodes = by_end
@@ -297,21 +285,14 @@ def _too_large(facts: ClusterFacts) -> Problem | None:
     is_from = bool(from_nodes) and (not to_nodes or len(from_nodes) < len(to_nodes))
     found = from_nodes if is_from else to_nodes
     nodes, links = sorted(found), [link for links in found.values() for link in links]
-    count = _count_blocked(links)
-    fate = "late, while small ones are not." if count["late"] > count["lost"] else f"lost, while small ones pass{_MTU}"
-    return Problem(
-        kind="lossy",
-        severity="warning",
-        nodes=nodes,
-        since=min(link.requests.blocked_during[0] for link in links),
-        text=f"Large messages {'from' if is_from else 'to'} {names(nodes)} are {fate}",
-        evidence=[
-            f"{_way(link)}: of the last large requests, {each['lost']:,} unanswered, {each['late']:,} answered late"
-            for link in links
-            if (each := link.requests.blocked)
-        ],
-        next=f"timeline --kind unanswered,not-read{only(nodes)}",
-    )
+    ways = [
+        (link.source, link.destination, count["lost"], count["late"])
+        for link in links
+        if (count := link.requests.blocked)
+    ]
+    since = min(link.requests.blocked_during[0] for link in links)
+    words = partial(wording.too_large, is_from, ways)
+    return Episode(kind="lossy", severity="warning", nodes=nodes, since=since, words=words)
 
 
 def _count_blocked(links: Iterable[Link]) -> Counter[str]:
@@ -328,53 +309,50 @@ def _blocked(links: Sequence[Link]) -> list[Link]:
     return found if is_lasting and 2 * count["prompt"] > count["small"] else []
 
 
-def _way(link: Link) -> str:
-    return f"{short(link.source)} to {short(link.destination)}"
-
-
-def _evidence(lossy: Iterable[Link]) -> list[str]:
-    """Return a sentence for each lossy link: how many requests have an answer, and how many have none."""
-    return [
-        f"{_way(link)}: {counted(len(link.losses), 'request')} unanswered, {link.requests.answered:,} answered"
-        for link in lossy
-    ]
-
-
 # --- answers that come late ---
 
 
-def late(facts: ClusterFacts) -> Iterator[Problem]:
-    """Yield a problem for each node that answers late in bursts, then for each node or link that is always slow."""
-    busy = {absence.node_id for absence in facts.reach.missing} | {stray.node_id for stray in facts.reach.strays}
-    for problem in _late_in_bursts(facts, busy):
-        busy.update(problem.nodes)
-        yield problem
+def late(facts: ClusterFacts) -> Iterator[Episode]:
+    """Yield an episode for each node that answers late in bursts, then for each node or link that is always slow."""
+    busy = {stray.node_id for stray in facts.reach.strays}
+    busy.update(
+        absence.node_id
+        for absence in facts.reach.missing
+        if absence.until is None or (absence.ending == "came-back" and absence.until >= facts.now - RECENT)
+    )
+    for episode in _late_in_bursts(facts, busy):
+        if episode.until is None or episode.until >= facts.now - RECENT:
+            busy.update(episode.nodes)
+        yield episode
     pairs = [pair for pair in facts.reach.response_times if not busy & {pair.source, pair.destination}]
     for found in slow(pairs):
-        answer = "answers" if len(found.nodes) == 1 else "answer each other"
-        yield Problem(
+        times = [
+            (pair.destination, pair.source, pair.response_time)
+            for pair in pairs
+            if pair.response_time is not None and set(found.nodes) <= {pair.source, pair.destination}
+        ]
+        yield Episode(
             kind="slow",
             severity="warning",
             nodes=list(found.nodes),
             since=facts.reach.began,
-            text=(
-                f"{names(found.nodes)} {answer} slowly: {_milliseconds(found.seconds)}, where other nodes take "
-                f"{_milliseconds(found.usual)}."
-            ),
-            evidence=[
-                f"{short(pair.destination)} to {short(pair.source)}: {_milliseconds(pair.response_time)}"
-                for pair in pairs
-                if pair.response_time is not None and set(found.nodes) <= {pair.source, pair.destination}
-            ],
-            next=f"read --from {shell.quote(found.nodes[0])}",
+            is_start_unknown=True,
+            words=partial(wording.slow, found.seconds, found.usual, times),
         )
 
 
-def _late_in_bursts(facts: ClusterFacts, busy: set[str]) -> Iterator[Problem]:
-    """Yield a problem for each node or link with bursts of late answers. Skip ``busy`` nodes: they have others."""
+def _late_in_bursts(facts: ClusterFacts, busy: set[str]) -> Iterator[Episode]:
+    """Yield an episode for each node or link with bursts of late answers. Skip ``busy`` nodes: they have others."""
     # after a loss, an answer may be matched to the wrong request
     links = [link for link in facts.reach.links if busy.isdisjoint(link.ends) and len(link.losses) < _LEAST_LOST]
-    suspects = [link for link in links if _late_share([link]) > _LEAST_LATE_SHARE / 2]
+    latest = max((link.requests.late_during[1] for link in links), default=0)
+    suspects = [
+        link
+        for link in links
+        if _late_share([link]) > _LEAST_LATE_SHARE / 2
+        and link.requests.late_during[1] >= latest - RECENT
+        and not _outages(link, facts, link.requests.late_during[0])
+    ]
     for nodes, group, is_to_blame in _grouped(suspects, links):
         share, times = _late_share(group), [time for link in group for time in link.requests.late_during]
         # if the other links are late, too, the capturing host may be busy
@@ -384,24 +362,24 @@ def _late_in_bursts(facts: ClusterFacts, busy: set[str]) -> Iterator[Problem]:
             continue
         ends = {name for link in group for name in link.ends}
         cleared = {name for link in links if not link.ends <= ends for name in link.ends}
-        accused = nodes if is_to_blame else sorted(ends - cleared or ends)
-        place = f"{names(accused)} or its network" if len(accused) == 1 else f"The traffic of {names(accused)}"
-        yield Problem(
+        ways = [(link.source, link.destination, link.requests.late, _answers(link)) for link in group]
+        yield Episode(
             kind="slow",
             severity="warning",
-            nodes=accused,
+            nodes=nodes if is_to_blame else sorted(ends - cleared or ends),
             since=min(times),
             until=max(times) if facts.now - max(times) > _LATE_OVER_AFTER else None,
-            text=f"{place} is slow in bursts: {share:.0%} of the answers took over {LATE_AFTER // MILLISECOND} ms.",
-            evidence=[
-                f"{_way(link)}: {link.requests.late:,} of {link.requests.answered:,} answers late" for link in group
-            ],
-            next=f"read --from {shell.quote(accused[0])}",
+            words=partial(wording.late_in_bursts, share, ways),
         )
 
 
+def _answers(link: Link) -> int:
+    """Return the number of answers on a link since shortly before its present series of late ones."""
+    return link.requests.answered - link.requests.answered_before
+
+
 def _late_share(links: Sequence[Link]) -> float:
-    return sum(link.requests.late for link in links) / max(1, sum(link.requests.answered for link in links))
+    return sum(link.requests.late for link in links) / max(1, sum(map(_answers, links)))
 
 
 class Slow(NamedTuple):
@@ -435,7 +413,3 @@ def slow(pairs: Iterable[PairCoverage]) -> Iterator[Slow]:
         found = {ends: seconds for ends, seconds in found.items() if name not in ends}
     for ends, seconds in sorted(found.items()):
         yield Slow(ends, seconds, usual)
-
-
-def _milliseconds(seconds: float) -> str:
-    return f"{seconds * 1000:,.{1 if seconds < 0.01 else 0}f} ms"

@@ -6,7 +6,6 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
 from math import inf
@@ -17,7 +16,7 @@ from scapy_chitchat.net.text import parse_duration
 
 SECOND = 10**9
 """Nanoseconds of a second."""
-_MINUTE, _HOUR, _DAY = 60 * SECOND, 3600 * SECOND, 86_400 * SECOND
+_MINUTE, _HOUR, DAY = 60 * SECOND, 3600 * SECOND, 86_400 * SECOND
 
 _YEAR_2015, _YEAR_2100 = 1_420_070_400, 4_102_444_800
 _DATE = "%Y-%m-%d %H:%M:%S"
@@ -47,22 +46,28 @@ class Moment:
         """
         if self.counts_from != "midnight":
             return first + self.nanoseconds if self.counts_from == "first message" else self.nanoseconds
-        earlier = first - (first - self.nanoseconds) % _DAY
-        later, distance = earlier + _DAY, first - earlier
+        earlier = first - (first - self.nanoseconds) % DAY
+        later, distance = earlier + DAY, first - earlier
         if distance < _MINUTE:  # 16:50 is the start of a capture that begins at 16:50:20, however long it lasts
             return earlier
         return later if later - first <= distance or _has_frame_from(files, later - distance) else earlier
 
 
-def _has_frame_from(files: Sequence[str], time: int) -> bool:
-    """Return True if a capture has a frame at ``time`` or later. Pipes are skipped: they can be read only once."""
-    from scapy_chitchat.capture import CaptureError, CaptureFile  # help and completion do not wait for this import
+def _first_times(files: Sequence[str]) -> dict[str, int]:
+    """Return the time of each capture's first frame, in nanoseconds. Pipes are skipped: they can be read only once."""
+    from scapy_chitchat.capture.frames import first_time  # help and completion do not wait for this import
 
-    for file in filter(os.path.isfile, files):
-        with suppress(CaptureError), CaptureFile(file) as frames:  # the command reports errors when it reads the file
-            if any(frame.time * SECOND >= time * 10**frame.decimals for frame in frames):
-                return True
-    return False
+    times = {file: first_time(file) for file in filter(os.path.isfile, files)}
+    return {file: int(seconds * SECOND) for file, seconds in times.items() if seconds < inf}
+
+
+def _has_frame_from(files: Sequence[str], time: int) -> bool:
+    """Return True if a capture has a frame at ``time`` or later."""
+    from scapy_chitchat.capture.rotated import last_time
+
+    first = _first_times(files)
+    newest_first = sorted(first, key=first.__getitem__, reverse=True)
+    return any(first[file] >= time or last_time(file) * SECOND >= time for file in newest_first)
 
 
 def parse_moment(text: str) -> Moment:
@@ -138,16 +143,17 @@ class TimeRange:
         self.inside = self.outside = 0
         """The number of messages for which ``holds`` has returned True, and False."""
         self.latest = 0
-        """The time of the latest message that ``holds`` has got."""
+        """The time of the latest message that ``holds`` has got, or else the start of a later file."""
         self._first = 0
+        self._has_begun = False
 
     def __bool__(self) -> bool:
         return bool(self._since or self._until)
 
     def holds(self, nanoseconds: int) -> bool:
         """Return True if a message's time is in the period. Call this for every message: +10 counts from the first."""
-        if not (self.inside or self.outside):
-            self._begin(nanoseconds)
+        if not self._has_begun:
+            self.begin(nanoseconds)
         if nanoseconds > self.latest:
             self.latest = nanoseconds
         if self.start <= nanoseconds <= self.end:
@@ -156,8 +162,20 @@ class TimeRange:
         self.outside += 1
         return False
 
-    def _begin(self, first: int) -> None:
-        self._first = first
+    @property
+    def is_dated(self) -> bool:
+        """True if a time was typed that does not count from the first message."""
+        return any(moment and moment.counts_from != "first message" for moment in (self._since, self._until))
+
+    def implied_end(self) -> int:
+        """Return the present time if the period is the last so many minutes; otherwise 0."""
+        return time_ns() if self._since and self._since.counts_back and not self._until else 0
+
+    def begin(self, first: int) -> None:
+        """Calculate the ends from the time of the ``first`` message. Otherwise the first call of ``holds`` does so."""
+        self._first, self._has_begun = first, True
+        if self and len(self._files) > 1:
+            self.latest = max(_first_times(self._files).values(), default=0)
         if self._since:
             self.start = self._since.since_epoch(first, self._files)
         if not self._until:
@@ -165,7 +183,7 @@ class TimeRange:
         if self._since and self._until.counts_from == "midnight":
             # 22:00 to 06:00 is a night, but 16:55 to 16:50 is a slip and no period of nearly a day
             earliest = self.start - _HOUR
-            self.end = earliest + (self._until.nanoseconds - earliest) % _DAY
+            self.end = earliest + (self._until.nanoseconds - earliest) % DAY
             if self.end >= first:
                 return
         self.end = self._until.since_epoch(first, self._files)
@@ -174,7 +192,7 @@ class TimeRange:
         """Return the line to print at the end if a guessed zone or date may have misled the user; otherwise "".
 
         That is so if a local date selects all messages or none, if a time of day or one before now selects none, and if
-        a time of day was taken to be before a capture that turned out to contain it.
+        the capture has a time of day on a later day, too.
         """
         is_empty, is_whole = bool(self.outside and not self.inside), bool(self.inside and not self.outside)
         meanings, advice = [], ""
@@ -187,7 +205,7 @@ class TimeRange:
                 advice = "; add Z for UTC"
             elif moment.counts_back and is_empty:
                 meanings.append(f"{meaning}, because it counts back from now")
-            elif moment.counts_from == "midnight" and (is_empty or end < self._first <= end + _DAY <= self.latest):
+            elif moment.counts_from == "midnight" and (is_empty or end + DAY <= self.latest):
                 meanings.append(meaning)
                 advice = advice or "; write the date for another day"
         if not meanings:
@@ -213,7 +231,7 @@ class Clock:
     """Turns times into text. ``first``: the time of the first message, in nanoseconds since 1970.
 
     ``zone``: "start" for seconds from the first message, "utc" or "local" for dates in UTC or in local time.
-    ``part_began``: the time of the first message that was judged, if ``--since`` has skipped earlier ones.
+    ``part_began``: the time of the first message that was read, if earlier files were skipped.
     """
 
     def __init__(self, zone: Zone, first: int, part_began: int = 0) -> None:

@@ -6,7 +6,6 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Iterator, Sequence
 
 from scapy_chitchat.cluster import ClusterState, Coverage, Estimates, NodeState, ObserverState, ReplicaState
-from scapy_chitchat.cluster.reachability import Reach
 from scapy_chitchat.diagnosis.problem import names
 from scapy_chitchat.diagnosis.views import Views
 from scapy_chitchat.formatting.events import NOT_READ
@@ -147,12 +146,3 @@ def confidence(state: ClusterState, estimates: Estimates | None) -> str:
     entries = counted(estimates.entries, "digest entry", "digest entries")
     text = f"check of this state: {state.predicted:.2%} of {entries} were predicted correctly"
     return text if state.predicted >= 0.99 else f"{text}: messages are missing, or nodes have other settings"
-
-
-def unknown_readiness(clusters: Iterable[Reach]) -> str:
-    """Return the caveat of an all-clear, if the capture does not show whether nodes are ready; otherwise ""."""
-    count = sum(len(cluster.unknown_readiness) for cluster in clusters)
-    return (
-        f"The capture lacks older keys of {counted(count, 'node')}, so Quickwit's readiness is unknown. "
-        "To find out, use diagnose -i or watch -i with --probe HOST:PORT."
-    ) * bool(count)

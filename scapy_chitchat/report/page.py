@@ -40,6 +40,8 @@ class ClusterSection:
     """A sentence about the traffic that the capture lacks; empty if that does not matter."""
     problems: list[Problem]
     estimates: Estimates
+    all_clear: str = ""
+    """What is proven and what is left open, if there is neither a problem nor a warning."""
 
 
 @dataclass
@@ -96,6 +98,7 @@ def _cluster_values(section: ClusterSection, collected: Collected, clock: Clock)
         "nodes": counted(len(names.current), "node"),
         "bytes": f"{traffic.bytes:,}",
         "coverage": section.coverage,
+        "all_clear": section.all_clear,
         "problems": list(texts.problem_items(section.problems, clock)),
         "problems_left_out": max(0, len(section.problems) - texts.MOST_PROBLEMS),
         "messages_with_findings": list(texts.finding_items(traffic)),

@@ -201,6 +201,10 @@ class Overview(TableScreen):
         members = sum(node.run == "current" for node in state.nodes)
         name = printable(state.cluster_id) if state.cluster_id is not None else "of an unknown cluster_id"
         healthy = "" if _current_problems(snapshot, state) else ", no problem"
+        if healthy and any(
+            each.cluster_id == state.cluster_id and each.severity != "note" for each in snapshot.problems
+        ):
+            healthy += " now (p shows past ones)"
         return Text(f"cluster {name}{more}: {members} members, {state.messages:,} messages{healthy}", no_wrap=True)
 
     def _rows_by_table(self, snapshot: Snapshot, state: ClusterState) -> Iterator[tuple[str, list[Row]]]:

@@ -22,7 +22,7 @@ from typing import NamedTuple
 from scapy_chitchat.capture import CapturedMessage, CaptureError, CaptureSet, Counters, Frame, notes
 from scapy_chitchat.cluster import Cluster, ClusterState, Event, Settings, Step
 from scapy_chitchat.diagnosis import Diagnosis, Problem
-from scapy_chitchat.formatting.nodes import unknown_readiness
+from scapy_chitchat.diagnosis.caveats import unknown_readiness
 from scapy_chitchat.sightings import Sightings
 from scapy_chitchat.watch.log import Entry, Log
 

@@ -9,6 +9,7 @@ import pytest
 
 from scapy_chitchat.formatting import moments
 from scapy_chitchat.formatting.moments import SECOND, parse_moment
+from tests.diagnosis import CAPTURES
 from tests.support import PCAPS
 from tests.support.commands import run
 
@@ -29,10 +30,9 @@ def gone(found):
     }
 
 
-def test_a_part_has_only_what_had_happened_by_its_end():
-    (found,) = problems("--since", "+5", "--until", "+25", KILLED)
-    assert "gone for 17.0 s" in found["text"]
-    assert "NOT_READY" not in found["text"]
+def test_a_part_has_the_episodes_that_overlap_it_with_their_start_and_end():
+    assert problems("--since", "+20", "--until", "+25", KILLED)[0]["text"] == problems(KILLED)[0]["text"]
+    assert problems("--until", "+6", KILLED) == []
 
 
 def test_suggested_times_count_from_the_first_message_of_the_capture():
@@ -41,11 +41,11 @@ def test_suggested_times_count_from_the_first_message_of_the_capture():
 
 
 def test_the_suggested_command_shows_the_end_of_the_part():
-    done = run("diagnose", "--since", "+20", "--until", "+35", KILLED)
-    assert "(since before +20." in done.stdout
-    words = shlex.split(done.stdout.splitlines()[-1])
-    assert words[1:3] == ["state", "--at"]
-    assert "at +3" in run(*words[1:-1], KILLED).stdout
+    before = CAPTURES / "faults" / "gone-before-the-capture.pcap.xz"
+    (found,) = problems("--since", "+20", "--until", "+35", before)
+    words = shlex.split(found["next"])
+    assert words[1] == "state"
+    assert "at +35" in run(*words[1:-1], before).stdout
 
 
 @pytest.mark.long

@@ -34,7 +34,7 @@ WAYS = {
     "one of ten missing": (
         lambda place, message: place % 10,
         5,
-        "9% of the messages that nodes read are not in this capture.",
+        "9% of the messages that nodes read are not in this capture, or arrived twice.",
     ),
 }
 

@@ -96,7 +96,7 @@ def test_an_address_that_another_node_has_taken_over() -> None:
     told = Telling(Settings(interval=1.0))
     gossip(told, 5, A, B)
     heir = Who(1, name="heir")
-    gossip(told, 3, heir, B, since=30)
+    gossip(told, 8, heir, B, since=30)
     (taken,) = told.of("address-taken")
     assert (taken.node_id, taken.earlier_node_id, taken.addresses) == ("heir", "n1", [A.address])
     assert told.of("odd-address") == told.of("restarted") == []

@@ -37,7 +37,7 @@ def test_the_answer_is_short_and_the_worst_stands_first() -> None:
     assert done.returncode == 3
     assert len(lines) <= 20
     severities = [line.split()[0] for line in lines if not line.startswith(" ")]
-    assert severities == ["problem", "problem", "warning", "warning", "warning", "note"]
+    assert severities == ["problem", "problem", "warning", "warning", "warning", "and"]
     assert max(len(line) for line in lines if "scapy-chitchat" not in line) <= 100
     picture = "".join(text_in(PICTURE.read_text("utf-8")).split())
     said = "".join(done.stdout.replace(str(STORY), "pcaps/story.pcap.gz").split())
@@ -47,7 +47,7 @@ def test_the_answer_is_short_and_the_worst_stands_first() -> None:
 @pytest.mark.long
 def test_each_problem_has_a_command_that_shows_more() -> None:
     problems = list(map(json.loads, run("diagnose", "--json", STORY).stdout.splitlines()))
-    assert len(problems) == 6
+    assert len(problems) == 7
     for problem in problems:
         program, *arguments = shlex.split(problem["next"])
         assert program == "scapy-chitchat"
@@ -55,7 +55,9 @@ def test_each_problem_has_a_command_that_shows_more() -> None:
             assert run_here(arguments) == 0
         shown.flush()
         first_line = shown.buffer.getvalue().decode().partition("\n")[0]
-        event = {"other-cluster": "bad-cluster", "paused": "dead"}.get(problem["kind"], problem["kind"])
+        event = {"other-cluster": "bad-cluster", "paused": "dead", "not-ready": "changed"}.get(
+            problem["kind"], problem["kind"]
+        )
         assert first_line.split()[2] == event, problem["next"]
 
 
@@ -71,7 +73,9 @@ def test_json_has_the_names_that_others_rely_on() -> None:
 def test_without_a_problem_the_exit_code_is_0() -> None:
     done = run("diagnose", THREE)
     assert (done.returncode, done.stderr) == (0, "")
-    assert done.stdout == "No problem found in 564 messages of 6.0 s.\n"
+    assert done.stdout.startswith(
+        "No problem found in 564 messages of 6.0 s (+0.000 to +6.000): all 3 members were heard"
+    )
     assert run("diagnose", PCAPS / "v1-emptied-nodes.pcap.gz").returncode == 0, "a note is no problem"
 
 

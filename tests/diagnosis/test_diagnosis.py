@@ -54,6 +54,7 @@ def test_the_story_has_its_six_faults_and_no_other() -> None:
         ("split", ["indexer-0"], 33, 50),
         ("paused", ["searcher-0"], 14, 30),
         ("paused", ["searcher-0"], 37, 54),
+        ("not-ready", ["indexer-1"], 21, 27),  # one of its changing keys, and only a note
         ("restarted", ["searcher-1"], 41, 46),
     ]
 
@@ -122,7 +123,7 @@ def test_what_was_over_can_be_forgotten() -> None:
     diagnosis.forget(end - 12 * SECOND)
     assert [each.kind for each in diagnosis.problems()] == ["stuck", "other-cluster", "split", "paused"]
     diagnosis.forget(end + 1)
-    assert not {"split", "other-cluster", "paused"} & {each.kind for each in diagnosis.problems()}
+    assert not {"split", "paused"} & {each.kind for each in diagnosis.problems()}
     assert diagnosis.problems()[0].kind == "stuck", "it lasts"
 
 
@@ -189,7 +190,7 @@ def test_nothing_is_slow_that_a_round_does_not_notice() -> None:
 def test_what_happens_to_a_node_again_and_again_is_one_problem_that_lasts() -> None:
     """In the capture one node stands still three times, and another one is killed and started three times."""
     _, found = diagnosed(CAPTURES / "unsteady.pcap.xz")
-    assert [(each.kind, each.severity, each.nodes, each.until) for each in found] == [
+    assert [(each.kind, each.severity, each.nodes, each.until) for each in found if each.severity != "note"] == [
         ("paused", "warning", ["janitor-0"], None),
         ("restarted", "warning", ["searcher-0"], None),
     ]

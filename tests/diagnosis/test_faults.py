@@ -28,7 +28,10 @@ SAID = {
     "alone": {"warning alone": "searcher-9 is alone: [fd00:77::99]:7280 never answers"},
     "seed-leads-back": {"warning alone": "searcher-1 talks only to itself"},
     "two-clusters-of-one-name": {"warning apart": "do not know each other, although all have the cluster_id prod"},
-    "other-cluster-id": {"warning other-cluster": "searcher-1 have the cluster_id prod-eu now, no longer prod"},
+    "other-cluster-id": {
+        "warning other-cluster": "searcher-1 have the cluster_id prod-eu, no longer prod",
+        "note other-cluster": "of cluster prod-eu sent Syns to nodes of cluster prod",
+    },
     "same-generation": {"warning restarted": "with the generation_id that it had before"},
     # messages between living nodes
     "cut-off-from-two": {"warning lossy": "All messages from 2 nodes (indexer-2 and searcher-0) to indexer-1"},

@@ -15,6 +15,7 @@ from scapy_chitchat.cluster.liveness import MILLISECOND, SECOND
 from scapy_chitchat.cluster.reachability import Link
 from scapy_chitchat.diagnosis import Diagnosis, Problem
 from scapy_chitchat.diagnosis.links import late, lost
+from scapy_chitchat.diagnosis.wording import describe
 from tests.diagnosis import CAPTURES
 from tests.diagnosis.test_parts import facts
 
@@ -89,4 +90,4 @@ def test_large_requests_must_be_late_for_some_time() -> None:
 def test_large_requests_that_passed_before_the_fault_do_not_hide_it() -> None:
     links = [link(ends, [2, *[0.4, 0.4, 800] * 5], large_above=1) for ends in ("ab", "ac")]
     (problem,) = lost(facts(links=links))
-    assert problem.text == "Large messages from a are late, while small ones are not."
+    assert describe(problem).text == "Large messages from a are late, while small ones are not."

@@ -12,12 +12,11 @@ from scapy_chitchat.cluster.exchanges import Loss, Outcomes
 from scapy_chitchat.cluster.lifetimes import Absence
 from scapy_chitchat.cluster.liveness import SECOND
 from scapy_chitchat.cluster.reachability import Link, Reach
-from scapy_chitchat.diagnosis import Problem
+from scapy_chitchat.diagnosis.episode import Episode, goes_on
 from scapy_chitchat.diagnosis.facts import ClusterFacts, EventSeries, KeptEvents
-from scapy_chitchat.diagnosis.finders import behind
+from scapy_chitchat.diagnosis.finders import behind, find
 from scapy_chitchat.diagnosis.links import lost
-from scapy_chitchat.diagnosis.missing import missing
-from scapy_chitchat.diagnosis.problem import goes_on
+from scapy_chitchat.diagnosis.wording import describe
 from tests.cluster.telling import A, B, Telling
 
 
@@ -40,7 +39,8 @@ def away(node_id: str, since: float, until: float | None = None, **more: Any) ->
 
 def found(*absences: Absence, **reach: object) -> list[tuple[str, str, str]]:
     """Severity, kind and nodes of each problem."""
-    problems = missing(facts(missing=absences, **reach))
+    starts = sorted((started, name) for name, started in reach.get("started", {}).items() if started)
+    problems = find(facts(missing=absences, starts=starts, silence=10 * SECOND, **reach))
     return [(each.severity, each.kind, ",".join(each.nodes)) for each in problems]
 
 
@@ -59,9 +59,9 @@ def test_nodes_that_stop_within_three_rounds_are_one_problem(after: float, probl
 
 def test_who_hears_no_other_node_may_be_cut_off_itself() -> None:
     alone = facts(missing=[away(name, 40) for name in "bcd"])
-    (problem,) = missing(alone._replace(reach=alone.reach._replace(speaking=["a"])))
+    (problem,) = find(alone._replace(reach=alone.reach._replace(speaking=["a"])))
     assert (problem.kind, problem.nodes) == ("unreachable", ["a"])
-    assert problem.text == "a has not heard b, c and d for 60.0 s: one side stopped, or was cut off."
+    assert describe(problem).text == "a has not heard b, c and d for 60.0 s: one side stopped, or was cut off."
 
 
 def test_what_happened_three_times_in_half_an_hour_goes_on() -> None:
@@ -139,7 +139,7 @@ def link(source: str, destination: str, lost_at: range, answered: int, version: 
     return Link(source, destination, requests, list(requests.losses), 0, 99)
 
 
-def losses(*ways: Link, **more: object) -> list[Problem]:
+def losses(*ways: Link, **more: object) -> list[Episode]:
     healthy = [link(one, other, range(0), 50) for one in "bcde" for other in "bcde" if one != other]
     return list(lost(facts(links=[*ways, *healthy], **more)))
 
@@ -162,7 +162,7 @@ def test_a_node_that_loses_on_most_links_is_named_and_single_links_by_both_ends(
     (node,) = losses(*lossy, *(link("a", other, range(0), 50) for other in "bcde"))
     assert node.nodes == ["a"]
     (problem,) = losses(link("b", "c", range(70, 95), 0))
-    assert (problem.nodes, problem.text) == (["b", "c"], "All messages from b to c are lost.")
+    assert (problem.nodes, describe(problem).text) == (["b", "c"], "All messages from b to c are lost.")
 
 
 def test_syns_that_only_old_nodes_ignore_are_of_another_version() -> None:
@@ -186,4 +186,4 @@ def test_the_end_whose_keys_do_not_arrive_anywhere_is_named(reach: dict[str, obj
     one, other = ("b", "c") if "lags" in reach else ("c", "b")
     (problem,) = losses(link(one, other, range(70, 95), 0), **reach)
     assert problem.nodes == ["c"]
-    assert problem.text.startswith("Large messages ")
+    assert describe(problem).text.startswith("Large messages ")

@@ -1,0 +1,65 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Say what an all-clear proves, and what it leaves open: whatever falls just short of a verdict, or cannot be known."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from math import inf
+
+from scapy_chitchat.cluster.reachability import Reach
+from scapy_chitchat.diagnosis.facts import ClusterFacts, KeptEvents
+from scapy_chitchat.diagnosis.links import lossy_links
+from scapy_chitchat.diagnosis.problem import duration, names, short
+from scapy_chitchat.net.text import counted
+
+_SOME_LOSSES = 5
+"""The number of lost requests that is worth a word. A healthy network loses none of thousands."""
+
+
+def is_judged(reach: Reach) -> bool:
+    """Return whether the capture of a cluster is long enough to show which nodes are alive."""
+    return bool(reach.started) and reach.ended - reach.began >= reach.silence
+
+
+def proof(clusters: Sequence[Reach]) -> str:
+    """Return what is proven of the members of some clusters, if no episode and no doubt says otherwise."""
+    count = sum(len(reach.started) for reach in clusters)
+    is_ready = all(reach.is_quickwit and not reach.unknown_readiness for reach in clusters)
+    members = "its only member was" if count == 1 else f"all {count:,} members were"
+    return f"{members} heard{' and ready' if is_ready else ''} throughout"
+
+
+def doubts(reach: Reach, start: float = -inf, end: float = inf) -> Iterator[str]:
+    """Yield a sentence for each thing from ``start`` to ``end`` that falls just short of a verdict."""
+    if silent := {node_id: since for node_id, since in reach.silent.items() if since <= end}:
+        yield (
+            f"At the end, {names(sorted(silent))} had been silent for {duration(reach.ended - max(silent.values()))}; "
+            f"a node counts as gone after {duration(reach.silence)}."
+        )
+    if starting := sorted(node_id for node_id in reach.starting if reach.not_ready[node_id] <= end):
+        yield f"At the end, {names(starting)} had started and {'was' if len(starting) == 1 else 'were'} not READY yet."
+    if gaps := [until - since for since, until in reach.gaps if since < end and start < until]:
+        yield f"The capture has no message for {duration(sum(gaps))}: either it has a gap, or all gossip stopped."
+    losses = {
+        (link.source, link.destination): sum(start <= loss.time <= end for loss in link.losses)
+        for link in lossy_links(ClusterFacts(reach.ended, KeptEvents(), reach, {}))
+    }
+    if sum(losses.values()) >= _SOME_LOSSES:
+        source, destination = max(losses, key=losses.__getitem__)
+        yield (
+            f"{sum(losses.values()):,} requests got no answer, {losses[source, destination]:,} of them from "
+            f"{short(source)} to {short(destination)}: too few for a verdict."
+        )
+
+
+def unknown_readiness(clusters: Sequence[Reach]) -> str:
+    """Return a sentence if the capture does not show whether nodes that may be Quickwit's are ready; otherwise ""."""
+    unknown = [reach for reach in clusters if reach.unknown_readiness and reach.is_quickwit is not False]
+    if not unknown:
+        return ""
+    nodes = counted(sum(len(reach.unknown_readiness) for reach in unknown), "node")
+    what = "their readiness" if any(reach.is_quickwit for reach in unknown) else "if they run Quickwit, their readiness"
+    return (
+        f"The messages lack older keys of {nodes}, so {what} is unknown. "
+        "To find out, use diagnose -i or watch -i with --probe HOST:PORT."
+    )

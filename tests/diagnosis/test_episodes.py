@@ -1,0 +1,282 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""What was wrong stays in the result, and an all-clear says what it proves and what it leaves open.
+
+The captures are of real nodes. Those named quickwit-* are of Quickwit itself.
+"""
+
+from __future__ import annotations
+
+import json
+import pickle
+import shlex
+from collections import Counter
+from dataclasses import replace
+
+import pytest
+
+from scapy_chitchat import Cluster, read_messages
+from scapy_chitchat.capture import CaptureFile
+from scapy_chitchat.capture.rotated import within
+from scapy_chitchat.capture.writing import CaptureWriter
+from scapy_chitchat.diagnosis import Diagnosis
+from scapy_chitchat.diagnosis.caveats import unknown_readiness
+from tests.cluster.telling import A, B, C
+from tests.diagnosis import CAPTURES
+from tests.diagnosis.test_diagnosis import SECOND, diagnosed
+from tests.diagnosis.test_quickwit import METASTORE, Gossip
+from tests.support import PCAPS
+from tests.support.commands import run
+
+EPISODES = CAPTURES / "episodes"
+
+OVER = {
+    "quickwit-metastore-away": ("restarted", "quickwit-metastore-0", 29, 154, "Without it, 3 nodes turned NOT_READY"),
+    "quickwit-crash-in-a-long-capture": ("dead", "quickwit-searcher-1", 24, 482, "and then left the digests"),
+    "hung-until-liveness-kill-node": ("restarted", "quickwit-indexer-1", 36, 77, "was gone for 41.1 s"),
+    "own-vm-unplugged-node": ("unreachable", "qw-search-a", 35, 85, "qw-search-a did not hear"),
+    "switch-reboot-node": ("unreachable", "qw-search-a", 35, 75, "qw-search-a did not hear"),
+    "switch-reboot": ("split", "qw-meta", 35, 75, "and healed"),
+    "postgres-failover-node": ("not-ready", "quickwit-searcher-0", 35, 104, "That lasted about 68 s"),
+    "readiness-flaps": ("not-ready", "quickwit-searcher-1", 35, 105, "That happened 4 times"),
+    "duplicate-ip": ("bad-address", "quickwit-searcher-2", 41, 85, "ended with a restart"),
+    "shard-list-too-large": ("stuck", "quickwit-indexer-0", 35, 88, "ended without a restart"),
+    "policy-late-for-new-pod": ("alone", "quickwit-searcher-2", 35, 85, "was alone"),
+}
+"""The only warning of each capture: its kind, one of its nodes, its start and end in seconds, and some words."""
+
+
+@pytest.mark.parametrize("name", OVER)
+def test_an_outage_that_is_over_is_one_warning(name):
+    kind, node, since, until, words = OVER[name]
+    first, problems = diagnosed(EPISODES / f"{name}.pcap.xz")
+    (problem,) = [each for each in problems if each.severity != "note"]
+    assert (problem.severity, problem.kind, node in problem.nodes) == ("warning", kind, True)
+    assert ((problem.since - first) / SECOND, (problem.until - first) / SECOND) == pytest.approx((since, until), abs=3)
+    assert words in problem.text
+
+
+def test_a_calm_rollout_is_a_note_with_its_downtime():
+    _, (problem,) = diagnosed(EPISODES / "quickwit-calm-rolling-restart.pcap.xz")
+    assert (problem.severity, problem.text.endswith("with a downtime of up to 16.8 s.")) == ("note", True)
+
+
+ALL = sorted(path for folder in (CAPTURES, PCAPS) for path in folder.rglob("*.pcap*"))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("path", ALL, ids=lambda path: path.name)
+def test_no_verdict_of_half_a_minute_vanishes_and_asking_changes_nothing(path):
+    cluster, named = Cluster(), Counter()
+    diagnosis = Diagnosis(cluster)
+
+    def messages():
+        due = 0
+        for message in read_messages(path):
+            if message.nanoseconds >= due:
+                due = message.nanoseconds + 5 * SECOND
+                found = diagnosis.problems()
+                named.update({(each.kind, node) for each in found if each.severity != "note" for node in each.nodes})
+            yield message
+
+    for event in cluster.events(messages()):
+        diagnosis.see(event)
+    at_the_end = {node for each in diagnosis.problems() if each.severity != "note" for node in each.nodes}
+    assert {node for (_, node), times in named.items() if times >= 6} <= at_the_end
+    assert diagnosis.problems() == diagnosed(path)[1]
+
+
+class Watched(Gossip):
+    """Nodes whose diagnosis looks on while they gossip."""
+
+    def __init__(self, *nodes):
+        super().__init__(*nodes)
+        self.diagnosis, self.told = Diagnosis(self.cluster), 0
+
+    def run(self, seconds):
+        super().run(seconds, self.tell)
+
+    def tell(self):
+        for event in self.events[self.told :]:
+            self.diagnosis.see(event)
+        self.told = len(self.events)
+
+    def problems(self):
+        return self.diagnosis.problems()
+
+    def unready(self, who, seconds):
+        self.set(who, "readiness", "NOT_READY")
+        self.run(seconds)
+        self.set(who, "readiness", "READY")
+
+    def restart(self, who, downtime):
+        self.live.remove(who)
+        self.run(downtime)
+        again = replace(who, generation=who.generation + 1)
+        self.live.append(again)
+        self.heartbeats[again], self.versions[again] = 1, 0
+        self.run(20)
+        return again
+
+
+@pytest.mark.parametrize(
+    ("times", "severity"), [((10,), "note"), ((10, 10), "note"), ((12, 12, 12), "warning"), ((35,), "warning")]
+)
+def test_short_episodes_add_up(times, severity):
+    gossip = Watched(A, B, C)
+    gossip.run(3)
+    gossip.set(C, "readiness", "READY")
+    for seconds in times:
+        gossip.run(20)
+        gossip.unready(C, seconds)
+    gossip.run(60)
+    (problem,) = gossip.problems()
+    assert (problem.severity, problem.nodes, problem.until is not None) == (severity, ["n3"], True)
+
+
+@pytest.mark.parametrize(
+    ("downtimes", "severity"), [((25,), "note"), ((35,), "warning"), ((15, 15), "note"), ((22, 22), "warning")]
+)
+def test_a_long_downtime_is_a_warning(downtimes, severity):
+    gossip, who = Watched(A, B, C), C
+    gossip.run(20)
+    for downtime in downtimes:
+        who = gossip.restart(who, downtime)
+    assert {(each.severity, each.kind) for each in gossip.problems()} == {(severity, "restarted")}
+
+
+def test_a_node_that_stays_not_ready_after_the_metastore_is_back_has_its_own_entry():
+    gossip = Watched(A, B, METASTORE)
+    gossip.run(20)
+    gossip.live.remove(METASTORE)
+    gossip.run(30)
+    gossip.set(A, "readiness", "NOT_READY")
+    gossip.live.append(METASTORE)
+    gossip.run(90)
+    assert gossip.found() == [("problem", "not-ready", ["n1"]), ("warning", "paused", ["metastore-0"])]
+
+
+def test_turning_ready_proves_an_outage_from_before_the_capture():
+    gossip = Watched(A, B, C)
+    gossip.versions[C] = 6
+    gossip.run(40)
+    gossip.set(C, "readiness", "READY")
+    gossip.run(20)
+    assert gossip.found() == [("warning", "not-ready", ["n3"])]
+
+
+def test_a_gap_of_the_capture_accuses_nobody():
+    gossip = Watched(A, B, C)
+    gossip.run(20)
+    gossip.wait(100_000)
+    for who in gossip.live:
+        gossip.heartbeats[who] += 400
+    gossip.run(20)
+    assert gossip.found() == []
+    assert len(gossip.cluster.reach()["c"].gaps) == 1
+
+
+def test_memory_is_bounded_if_old_episodes_are_forgotten():
+    gossip, sizes = Watched(A, B, C), []
+    for _ in range(12):
+        gossip.run(5)
+        gossip.unready(C, 5)
+        gossip.diagnosis.forget(gossip.events[-1].time - 30 * SECOND)
+        sizes.append(len(pickle.dumps(gossip.diagnosis._logs)))
+    assert max(sizes[6:]) <= max(sizes[:6]) > sizes[0]
+
+
+def said(*arguments):
+    done = run("diagnose", *arguments)
+    return done.returncode, " ".join((done.stdout + done.stderr).split())
+
+
+def cut(capture, tmp_path, *times, name="cut.pcapng"):
+    run("read", "--stats", *times, "-w", tmp_path / name, capture)
+    return tmp_path / name
+
+
+def test_a_node_that_is_silent_at_the_end_is_named_beside_the_all_clear(tmp_path):
+    code, text = said(cut(PCAPS / "guide.pcapng.gz", tmp_path, "--until", "+16"))
+    assert (code, "carol had been silent for" in text, "throughout" in text) == (0, True, False)
+
+
+def test_a_node_that_all_peers_consider_dead_is_gone_however_long_a_round_takes(tmp_path):
+    code, text = said(cut(EPISODES / "dead-for-all-peers-at-slow-rounds.pcap.xz", tmp_path, "--until", "+105"))
+    assert (code, "n4 (127.0.0.1:7284) has been gone" in text) == (3, True)
+
+
+def test_readiness_is_a_caveat_only_where_the_nodes_may_be_quickwit():
+    gossip = Gossip(A, B)
+    gossip.versions[A] = 9
+    gossip.run(15)
+    assert gossip.cluster.reach()["c"].is_quickwit is False
+    assert unknown_readiness(list(gossip.cluster.reach().values())) == ""
+    assert "readiness is unknown" in said(PCAPS / "quickwit-healthy.pcap.gz")[1]
+
+
+def test_a_dual_stack_node_is_one_node():
+    _, text = said(EPISODES / "dual-stack-half-moved-node.pcap.xz")
+    assert text.startswith("This capture shows the traffic of 1 of 6 nodes.")
+
+
+def test_follow_names_a_node_that_joined_too_late_for_a_key():
+    done = run("follow", "--json", "indexer.shard_positions*", EPISODES / "joins-after-the-owner-died.pcap.gz")
+    observers = json.loads(done.stdout.splitlines()[-1])["observers"]
+    assert [each["node_id"] for each in observers if each["time"] is None] == ["qw-control-plane-0"]
+
+
+# --- a part of rotated files ---
+
+AWAY = EPISODES / "quickwit-crash-in-a-long-capture.pcap.xz"
+
+
+@pytest.fixture(scope="module")
+def ring(tmp_path_factory):
+    """The nine minutes of AWAY, in files of a minute. The last one is cut off."""
+    folder, by_minute = tmp_path_factory.mktemp("ring"), {}
+    with CaptureFile(AWAY) as capture:
+        frames = list(capture)
+    for frame in frames:
+        by_minute.setdefault((frame.nanoseconds - frames[0].nanoseconds) // (60 * SECOND), []).append(frame)
+    for minute, some in by_minute.items():
+        with CaptureWriter(folder / f"gossip{minute}.pcapng") as writer:
+            for frame in some:
+                writer.frame(frame)
+    newest = folder / f"gossip{max(by_minute)}.pcapng"
+    newest.write_bytes(newest.read_bytes()[:-7])
+    return folder
+
+
+def test_the_newest_file_may_be_cut_off_and_no_other(ring, tmp_path):
+    assert run("read", "--stats", ring).returncode == 0
+    for path in ring.iterdir():
+        (tmp_path / path.name).write_bytes(path.read_bytes()[: -7 if path.name == "gossip3.pcapng" else None])
+    assert run("read", "--stats", tmp_path).returncode == 1
+
+
+def test_far_files_are_not_read_and_commands_have_dates(ring, tmp_path):
+    for path in ring.iterdir():
+        is_far = path.name in ("gossip0.pcapng", "gossip8.pcapng")
+        (tmp_path / path.name).write_bytes(path.read_bytes()[:20_000] + b"\xff" * 99 if is_far else path.read_bytes())
+    done = run("diagnose", "--json", "--since", "+270", "--until", "+280", tmp_path)
+    (problem,) = map(json.loads, done.stdout.splitlines())
+    assert (problem["nodes"], done.stderr) == (["quickwit-searcher-1"], "")
+    assert "+" not in problem["next"].removesuffix(str(tmp_path))
+    assert run(*shlex.split(problem["next"])[1:-1], ring).stdout
+
+
+def test_captures_of_several_hosts_are_no_rotated_files(tmp_path):
+    whole = cut(AWAY, tmp_path, name="host1.pcapng")
+    short = [cut(AWAY, tmp_path, "--since", f"+{at}", "--until", "+20", name=f"host{at}.pcapng") for at in (2, 3)]
+    start = next(read_messages(AWAY)).nanoseconds / SECOND
+    assert str(whole) in within([str(each) for each in (whole, *short)], start + 300, start + 400)
+
+
+def test_a_part_that_the_capture_does_not_fill_is_said_to_be_shorter():
+    _, text = said("--since", "+2", "--until", "+80", PCAPS / "quickwit-healthy.pcap.gz")
+    assert "cover less than was asked for: only +2.0" in text
+    assert "cover less" not in said("--since", "+2", "--until", "+40", PCAPS / "quickwit-healthy.pcap.gz")[1]
+
+
+def test_an_all_clear_for_a_time_of_day_names_the_date():
+    assert "(2026-12-25 19:19:00." in said("--since", "19:19", PCAPS / "quickwit-healthy.pcap.gz")[1]
