@@ -167,7 +167,10 @@ def reach(tracker: Tracker, pairs: list[GenerationPair]) -> Reach:
     ]
     links = _links(tracker, living_pairs, living) if tracker.has_losses else []
     named = generations_named_by(observers) & current
-    absences = [*_ended_absences(tracker), *_present_absences(tracker, current, named, observers, latest)]
+    live_names = {ids[generation].node_id for generation in living}
+    # of two nodes with one node_id, one has to go
+    suspects = {each for each in current if each in living or ids[each].node_id not in live_names}
+    absences = [*_ended_absences(tracker), *_present_absences(tracker, suspects, named, observers, latest)]
     gone = {absence.node_id for absence in absences if absence.until is None}
     not_ready = _since(tracker, living, "readiness", "not_ready")
     return Reach(
@@ -221,7 +224,7 @@ def reach(tracker: Tracker, pairs: list[GenerationPair]) -> Reach:
         shared=_sharing_an_address(tracker, living),
         silent={
             ids[generation].node_id: _last_sign(lives[generation])
-            for generation in named
+            for generation in named & suspects
             if lives[generation].heartbeat
             and latest - _last_sign(lives[generation]) > longest_pause(tracker.interval)
             and ids[generation].node_id not in gone

@@ -14,12 +14,13 @@ from dataclasses import replace
 
 import pytest
 
-from scapy_chitchat import Cluster, read_messages
+from scapy_chitchat import Cluster, Syn, encode, read_messages
 from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.capture.rotated import within
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.diagnosis.caveats import unknown_readiness
+from scapy_chitchat.net.packets import Endpoints
 from tests.cluster.telling import A, B, C
 from tests.diagnosis import CAPTURES
 from tests.diagnosis.test_diagnosis import SECOND, diagnosed
@@ -280,3 +281,18 @@ def test_a_part_that_the_capture_does_not_fill_is_said_to_be_shorter():
 
 def test_an_all_clear_for_a_time_of_day_names_the_date():
     assert "(2026-12-25 19:19:00." in said("--since", "19:19", PCAPS / "quickwit-healthy.pcap.gz")[1]
+
+
+def test_a_stray_syn_gets_a_line_and_no_table(tmp_path):
+    with CaptureWriter(tmp_path / "stray.pcapng") as writer:
+        writer.datagram(Endpoints("127.0.0.9", 9, "127.0.0.1", 7280), encode(Syn(0, cluster_id="other", digest=())), SECOND)
+    assert run("state", tmp_path / "stray.pcapng").stdout.strip() == "No node is named in 1 message of cluster other."
+
+
+def test_a_twin_that_ends_is_not_a_node_that_is_gone():
+    twin = replace(C, number=4, name=C.node_id, generation=2)
+    gossip = Watched(A, B, C, twin)
+    gossip.run(40)
+    gossip.live.remove(twin)
+    gossip.run(40)
+    assert gossip.found() == [("warning", "same-name", ["n3"])]
