@@ -14,13 +14,14 @@ from dataclasses import replace
 
 import pytest
 
-from scapy_chitchat import Cluster, Syn, encode, read_messages
+from scapy_chitchat import Cluster, encode, read_messages
 from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.capture.rotated import within
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.diagnosis.caveats import unknown_readiness
 from scapy_chitchat.net.packets import Endpoints
+from scapy_chitchat.records.classes import Syn
 from tests.cluster.telling import A, B, C
 from tests.diagnosis import CAPTURES
 from tests.diagnosis.test_diagnosis import SECOND, diagnosed
@@ -285,7 +286,9 @@ def test_an_all_clear_for_a_time_of_day_names_the_date():
 
 def test_a_stray_syn_gets_a_line_and_no_table(tmp_path):
     with CaptureWriter(tmp_path / "stray.pcapng") as writer:
-        writer.datagram(Endpoints("127.0.0.9", 9, "127.0.0.1", 7280), encode(Syn(0, cluster_id="other", digest=())), SECOND)
+        writer.datagram(
+            Endpoints("127.0.0.9", 9, "127.0.0.1", 7280), encode(Syn(0, cluster_id="other", digest=())), SECOND
+        )
     assert run("state", tmp_path / "stray.pcapng").stdout.strip() == "No node is named in 1 message of cluster other."
 
 
