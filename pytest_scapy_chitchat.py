@@ -29,14 +29,19 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--chitchat-start-timeout", metavar="SECONDS", type=float, default=20.0, help="Time for the node to start."
     )
+    check_help = "Command that exits with 0 if the application at {listen} is ready and works."
+    group.addoption("--chitchat-check", metavar="COMMAND", help=check_help)
     parser.addini(NAME, command_help)
+    parser.addini("chitchat_check", check_help)
 
 
 def pytest_configure(config: pytest.Config) -> None:
     """Register the fixture, and the marker of the same name, which has the command that starts a test's node."""
     import pytest
 
-    config.addinivalue_line("markers", f"{NAME}(command): the command that starts the node of the fixture {NAME}")
+    config.addinivalue_line(
+        "markers", f"{NAME}(command, check=None): the commands that start and check the fixture's node"
+    )
 
     class Fixtures:
         @pytest.fixture
@@ -66,7 +71,9 @@ def _running_node(request: pytest.FixtureRequest) -> Iterator[NodeUnderTest]:
         )
     try:
         findings, seconds = Path(config.getoption("--chitchat-findings")), config.getoption("--chitchat-start-timeout")
-        node = NodeUnderTest(command, findings=findings, start_timeout=seconds)
+        check = marker.kwargs.get("check") if marker else None
+        check = check or config.getoption("--chitchat-check") or config.getini("chitchat_check")
+        node = NodeUnderTest(command, findings=findings, start_timeout=seconds, check=check)
     except (TargetDownError, ValueError) as error:
         pytest.fail(str(error).replace("--start-timeout", "--chitchat-start-timeout"), pytrace=False)
     with node:

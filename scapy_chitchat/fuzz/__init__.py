@@ -13,7 +13,7 @@
 - A **probe** is a Syn that asks the target for all that it holds. The answer also shows that the target lives.
 - **patience** is the number of seconds without an answer after which a target counts as dead.
 - An **oracle** finds faults in a target that still answers (oracles/).
-- A **campaign** sends cases in batches, and asks the target after each batch whether it lives (campaign.py).
+- A **campaign** divides a run between the application and chitchat itself (campaign.py).
 - A **group** has all failures of one kind. Its name is the place of a panic, or the symptom if there was no panic.
 - **wanted**, a parameter of oracles, is a function that gets the name of a group. It returns True if the oracle should
   look for failures of this group. For other groups, the oracle can skip slow checks.

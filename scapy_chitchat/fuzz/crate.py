@@ -7,6 +7,12 @@ the crate, is never taken for one of them. ``python -m tools.fuzz_versions`` che
 
 from __future__ import annotations
 
+import re
+from contextlib import suppress
+from pathlib import Path
+
+UNKNOWN_RELEASE = "if this is a vendored chitchat, its release is unknown here: list the finding in --known yourself"
+
 TOO_LARGE = "its answer does not fit into a datagram"
 """Why a node is silent that still answers a Syn of another cluster."""
 
@@ -63,6 +69,20 @@ _OTHERS = {
 }
 
 
-def is_of_crate(group: str) -> bool:
-    """Return True if a group of failures is a known failure of the published crate."""
+def is_of_crate(group: str, release: str = "") -> bool:
+    """Return True if a group of failures is a known failure of the published crate. ``release``: of a vendored copy."""
+    if release:
+        group = group.replace("chitchat/src/", f"chitchat-{release}/src/")
     return group in PANICS or group in _OTHERS
+
+
+def vendored_release(path: str) -> str:
+    """Return the release of chitchat to which a source file from ``cargo vendor`` or Git belongs, or ""."""
+    package, _, _ = path.rpartition("/src/")
+    if re.search(r"(^|/)(vendor|git/checkouts/.+)/chitchat$", package):
+        with suppress(OSError, ValueError):
+            if version := re.search(
+                r'^version *= *"(.+)"', Path(package, "Cargo.toml").read_text("utf-8"), re.MULTILINE
+            ):
+                return version[1]
+    return ""

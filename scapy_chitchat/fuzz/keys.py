@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache
 from itertools import count
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from scapy_chitchat.fuzz.draw import Draw
 from scapy_chitchat.fuzz.messages import entry, section, syn_ack
@@ -34,6 +34,18 @@ ROUND = Pause(1100)
 """The pause of a generated case in which a node with the usual gossip interval finds out who is live."""
 
 
+Life = Literal["", "returns", "restarts", "twin", "node-name", "node-address", "gossip-address", "only-key", "slow"]
+"""What else is unusual about a member. ``slow``: it changes its key only after some seconds."""
+
+_LIVES: dict[Life, str] = {
+    "returns": "a member with the real keys dies and comes back",
+    "restarts": "a member with the real keys dies, and a new generation of it joins",
+    "twin": "two generations of a member with the real keys are live at once",
+    "node-name": "a member joins with the real keys, the node's own node_id and a higher generation_id",
+    "gossip-address": "a member joins with the real keys and the node's own gossip address",
+}
+
+
 class Deviation(NamedTuple):
     """The one thing in which a member differs from a real one. Without any values, it does not differ."""
 
@@ -49,22 +61,48 @@ class Deviation(NamedTuple):
     part: str = ""
     rank: int = 0
     """How unlikely it is to meet a bug: 0 or 1 if it is the first with its fault in the whole or in a part, else 2."""
+    life: Life = ""
 
     def __str__(self) -> str:
         """Return what the member does, as a sentence without its full stop."""
-        key, value = _quoted(self.name or self.key), _quoted(self.value or "")
+        key, value = _quoted(self.name or self.key, 300), _quoted(self.value or "", 60)
+        if self.life in _LIVES:
+            return _LIVES[self.life]
+        if self.life == "node-address":
+            return f"a member joins with the node's own address in the key {key} = {value}"
+        if self.life == "only-key":
+            return f"a member joins with the same keys as a real one, of which {key} = {value} is enough"
         if not self.key:
             return "a member joins with the same keys as a real one"
         if self.value is None:
             return f"a member deletes the key {key}" if self.is_later else f"a member joins without the key {key}"
         if self.is_later:
             return f"a member changes the key {key} to {value}"
-        return f"a member joins with the {'further ' * bool(self.name)}key {key} = {value}"
+        return f"a member joins with the {'further ' if self.name else ''}key {key} = {value}"
+
+    def described(self, *, dies: bool) -> str:
+        """Return what the member does. ``dies``: the node failed only after the member's death."""
+        return f"{self}, and dies" if dies and self.life not in ("returns", "restarts") else str(self)
+
+    @property
+    def subject(self) -> str:
+        """What the deviation is about, in words that are the same at each start of the node."""
+        return f"key {_quoted(kind_of(self.key, '*'), 300)}" if self.key else self.life
 
 
-def _quoted(text: str) -> str:
+PLAIN = Deviation()
+"""No deviation: a member with just the real keys."""
+
+
+def _quoted(text: str, most: int) -> str:
     quote = "'" if '"' in text else '"'
-    return f"{quote}{without_middle(text, 60)}{quote}{f' ({len(text.encode()):,} bytes)' * (len(text) > 60)}"
+    size = f" ({len(text.encode()):,} bytes)" if len(text) > most else ""
+    return f"{quote}{without_middle(text, most)}{quote}{size}"
+
+
+def kind_of(key: str, number: str = "0") -> str:
+    """Return what a key shares with those that differ only in their numbers and ids."""
+    return re.sub(r"[^\W_]*\d[^\W_]*", number, key)
 
 
 class RealKeys:
@@ -74,6 +112,15 @@ class RealKeys:
         self.values: dict[str, str] = {}
         """The latest value of each key, with loopback hosts instead of all others."""
         self._alike: dict[str, list[str]] = {}
+        self._left_out: set[str] = set()
+
+    def leave_out(self, key: str) -> list[str]:
+        """Remove a key and those of its kind for good, and return them."""
+        self._left_out.add(kind_of(key))
+        removed = self._alike.pop(kind_of(key), [])
+        for each in removed:
+            del self.values[each]
+        return removed
 
     def learn(self, ops: Iterable[KeyValueOp]) -> list[Deviation]:
         """Take the keys and values of real members. Return the deviations from the keys of a new kind.
@@ -86,13 +133,15 @@ class RealKeys:
             key, value = to_loopback(op.key, op.value)
             if re.search(f"{HOST_KEY}$", key) and re.fullmatch(r"[A-Za-z][\w.-]*", value):
                 value = "localhost"
-            alike = self._alike.setdefault(re.sub(r"[^\W_]*\d[^\W_]*", "0", key), [])
+            if kind_of(key) in self._left_out:
+                continue
+            alike = self._alike.setdefault(kind_of(key), [])
             size = sum(map(len, self.values.values())) + len(value) - len(self.values.get(key, ""))
             has_room = key in self.values or (len(self.values) < MOST_KEYS and len(alike) < MOST_ALIKE)
             if op.status == "Delete" or not (key and has_room) or size > MOST_BYTES:
                 continue
             if key not in self.values:
-                new += [key] * (not alike)
+                new += [] if alike else [key]
                 alike.append(key)
             self.values[key] = value
             seen.setdefault(key, {})[value] = None
@@ -111,7 +160,7 @@ class RealKeys:
             text = str(draw.number()) if token[0].isdigit() else GARBAGE + draw.text()
             value = value[: token.start()] + text + value[token.end() :]
         value = GARBAGE if has_other_host(key, value) else value
-        return Deviation(key, value, is_later=draw.chance(30), fault="other", rank=2)
+        return Deviation(key, value, is_later=draw.chance(30), fault="other", part="drawn", rank=2)
 
 
 def _deviations(key: str, value: str, real_values: Sequence[str]) -> Iterator[Deviation]:
@@ -167,32 +216,39 @@ def member_ids(real: Sequence[ChitchatId]) -> Iterator[ChitchatId]:
             yield ChitchatId(f"{stem}{number}", 1, f"127.67.{number // 250 % 250}.{number % 250 + 1}:9")
 
 
-class Script(NamedTuple):
-    """The messages of some members, in the three steps of their lives."""
+class Member(NamedTuple):
+    """A member, with its real keys and its one deviation from them."""
 
-    joining: CaseMessages
-    heartbeats: CaseMessages
-    """The second and third heartbeat. After them, the members are live from the node's next round on."""
-    changes: CaseMessages
+    id: ChitchatId
+    keys: Mapping[str, str]
+    deviation: Deviation
 
 
-def script(keys: Mapping[str, str], members: Mapping[ChitchatId, Deviation]) -> Script:
-    """Return the messages of members that have the real ``keys``, apart from one deviation each."""
-    joining, changes = [], []
-    for member, deviation in members.items():
-        values = dict(keys)
-        if deviation.is_later:
-            status = "Delete" if deviation.value is None else "Set"
-            change = KeyValueOp(deviation.key, deviation.value or "", len(keys) + 1, status)
-            changes.append(_Update(member, [change], len(keys)))
-        elif deviation.value is None:
+def _first_keys(member: Member) -> list[KeyValueOp]:
+    """Return the key-values with which a member joins."""
+    values, deviation = dict(member.keys), member.deviation
+    if not deviation.is_later:
+        if deviation.value is None:
             values.pop(deviation.key, None)
         else:
             values[deviation.name or deviation.key] = deviation.value
-        ops = [KeyValueOp(key, value, version, "Set") for version, (key, value) in enumerate(values.items(), 1)]
-        joining.append(_Update(member, ops, 0))
-    digests = ([entry(each.member, heartbeat, 0, len(each.ops)) for each in joining] for heartbeat in (2, 3))
-    return Script(_messages(joining), tuple(encode(syn_ack(digest, ())) for digest in digests), _messages(changes))
+    return [KeyValueOp(key, value, version, "Set") for version, (key, value) in enumerate(values.items(), 1)]
+
+
+def joining_of(members: Iterable[Member]) -> CaseMessages:
+    """Return the messages that name members for the first time, with their keys."""
+    return _messages([_Update(member.id, _first_keys(member), 0) for member in members])
+
+
+def changes_of(members: Iterable[Member]) -> CaseMessages:
+    """Return the messages in which members change a key later, if that is their deviation."""
+    updates = []
+    for identity, keys, deviation in members:
+        if deviation.is_later:
+            status = "Delete" if deviation.value is None else "Set"
+            change = KeyValueOp(deviation.key, deviation.value or "", len(keys) + 1, status)
+            updates.append(_Update(identity, [change], len(keys)))
+    return _messages(updates)
 
 
 class _Update(NamedTuple):
@@ -226,5 +282,8 @@ def keys(draw: Draw, case_number: int) -> CaseMessages:
     real, deviations = _from_capture(draw.context.captured)
     deviation = deviations[case_number] if case_number < len(deviations) else real.drawn(draw)
     like = next(member_ids([draw.context.receiver]))
-    joining, heartbeats, changes = script(real.values, {like._replace(generation_id=case_number + 1): deviation})
-    return (*joining, *heartbeats, *((ROUND, *changes) if changes else ()))
+    member = Member(like._replace(generation_id=case_number + 1), real.values, deviation)
+    version = len(_first_keys(member))
+    heartbeats = (encode(syn_ack([entry(member.id, heartbeat, 0, version)], ())) for heartbeat in (2, 3))
+    changes = changes_of([member])
+    return (*joining_of([member]), *heartbeats, *((ROUND, *changes) if changes else ()))

@@ -6,6 +6,7 @@ from __future__ import annotations
 import os
 import re
 import tempfile
+import time
 from typing import IO, NamedTuple
 
 MOST_LOG = 64 * 1024
@@ -14,20 +15,23 @@ MOST_LOG = 64 * 1024
 CHUNK = 1024 * 1024
 """Bytes of a log that are searched at a time."""
 
-_COLOUR = re.compile(r"\x1b\[[0-9;]*m")
+_COLOUR = re.compile(r"(?:\x1b|\\{1,2}x1b|\\u001b)\[[0-9;]*m")
+"""A colour code, also as tracing-subscriber spells it out, and as JSON does."""
 
-_PLACE = r"(?P<file>[^\s:\"']+):(?P<line>\d+)"
+_PLACE = r"(?P<file>[^\s:\"']+|/[^\n:\"']+?\.rs):(?P<line>\d+)"
+"""A file and a line. Only an absolute path may have spaces: the folders of Cargo are outside the project."""
+_BREAK = r"(?:\n|\\n)"
 _PANICS = (
     # Rust before 1.73, and the crate log-panics
     re.compile(rf"panicked at '(?P<text>(?s:.*?))'[,:] {_PLACE}"),
     # Rust's own hook, also when another hook puts its text into a line of JSON
     re.compile(rf"panicked at {_PLACE}(?::\d+)?:?(?:\n(?P<text>.*)|\\n(?P<quoted>(?:\\.|[^\"\\])*))?"),
     # color-eyre
-    re.compile(rf"panicked \(crashed\)\.\nMessage: +(?P<text>.*)\n(?:.*\n)*?Location: {_PLACE}"),
+    re.compile(rf"panicked \(crashed\)\.{_BREAK}Message: +(?P<text>.*?){_BREAK}(?s:.*?)Location: {_PLACE}"),
     # tracing-panic, and other hooks that log a field named location
     re.compile(
         r"(?i:panic)(?:.*?payload\"?[=:] ?\"(?P<quoted>(?:\\.|[^\"\\])*))?.*?location\"?[=:] ?"
-        r"(?:Some\(|Location \{ file: |\")*(?P<file>[^\s:\"]+\.rs)(?::|\", line: )(?P<line>\d+)"
+        r"(?:Some\(|Location \{ file: |\")*(?P<file>[^\s:\"]+\.rs|/[^\n:\"]+?\.rs)(?::|\", line: )(?P<line>\d+)"
     ),
     re.compile(r"panicked at (?P<text>.*)"),
 )
@@ -63,11 +67,35 @@ def find_panic(log: str) -> Panic | None:
     return Panic(found.get("file", ""), int(found.get("line", 0)), text.strip().partition("\n")[0])
 
 
+_FRAME = re.compile(r"^\s+at (?P<file>.+?\.rs):(?P<line>\d+)", re.MULTILINE)
+
+
+def is_in_rusts_library(path: str) -> bool:
+    """Return True if a source file belongs to Rust's standard library, where many different bugs panic at one line."""
+    return re.search(r"(^|/)library/(std|core|alloc)/src/", path) is not None
+
+
+def caller_in(log: str) -> Panic | None:
+    """Return the first panic with the place from which Rust's library was called, if a backtrace shows it, or None."""
+    if not ((match := _first_panic(log)) and is_in_rusts_library(match.groupdict().get("file") or "")):
+        return None
+    frames = (frame for frame in _FRAME.finditer(log, match.end()) if not is_in_rusts_library(frame["file"]))
+    frame = next((each for each in frames if "/rustc/" not in each["file"]), None)
+    return Panic(frame["file"].removeprefix("./"), int(frame["line"]), "") if frame else None
+
+
 def excerpt(log: str, size: int) -> str:
     """Return ``size`` characters of a log: those around its first panic, or else the last."""
     match = _first_panic(log)
     start = min(match.start() - size // 8 if match else len(log), len(log) - size)
     return log[max(start, 0) :][:size]
+
+
+def last_lines(log: str, most: int = 30) -> list[str]:
+    """Return some lines of a log for a terminal: from just before its first panic on, or else its end."""
+    lines, match = log.strip("\n").splitlines(), _first_panic(log.strip("\n"))
+    first = max(0, match.string.count("\n", 0, match.start()) - 3) if match else -most
+    return [line[:400] for line in lines[first:][:most]]
 
 
 _CRASHES = {
@@ -112,6 +140,12 @@ class NodeLog:
     def _read(self, start: int, size: int) -> str:
         text = os.pread(self.file.fileno(), size, start).decode(errors="replace")
         return _COLOUR.sub("", text)
+
+    def await_quiet(self, seconds: float) -> None:
+        """Wait until the log has stopped growing, but for no more than ``seconds``: a backtrace comes slowly."""
+        until, size = time.monotonic() + seconds, -1
+        while size != (size := self._size()) and time.monotonic() < until:
+            time.sleep(0.15)
 
     def begin_test(self) -> None:
         """Count panics and crashes from now on, and ignore what the process wrote before."""

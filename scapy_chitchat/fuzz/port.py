@@ -61,7 +61,10 @@ class NodePort:
         return False
 
     def _taken_error(self) -> TargetDownError:
-        who = "another process, or a node that outlived its command," if self.is_indirect else "another process"
-        return TargetDownError(
-            f"{who} listens at {join_address(*self._address[:2])}: stop it, or start the node at another address"
-        )
+        address = join_address(*self._address[:2])
+        if self.is_indirect:
+            return TargetDownError(
+                f"another process listens at {address}, maybe a node that outlived its command: stop it. A container "
+                "ends on SIGTERM only if it was started with docker run --init"
+            )
+        return TargetDownError(f"another process listens at {address}: stop it, or start the node at another address")

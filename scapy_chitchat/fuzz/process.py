@@ -15,7 +15,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
-from scapy_chitchat.fuzz.log import NodeLog
+from scapy_chitchat.fuzz.log import NodeLog, last_words
 from scapy_chitchat.net.text import printable
 
 
@@ -47,13 +47,15 @@ _QUOTED = re.compile(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*\"""")
 _SHELL_SYNTAX = re.compile(r"^\s*(?:[A-Za-z_]\w*=|~|cd\s|exec\s)|&&|\|\||[;&|](?:\s|$)|\s[\d&]?[<>]")
 
 
-def require_startable(command: str) -> None:
-    """Raise TargetDownError if the system cannot start nodes, or if only a shell understands the command."""
+def require_startable(command: str, whose: str = "the node's command") -> None:
+    """Raise TargetDownError if the system cannot run commands for nodes, or if only a shell understands this one."""
     if not hasattr(os, "killpg"):
-        raise TargetDownError("nodes can be started on Linux and macOS only: start it yourself, without --spawn")
+        raise TargetDownError(
+            "nodes can be started on Linux and macOS only: start it yourself, without --spawn and --check"
+        )
     if found := _SHELL_SYNTAX.search(_QUOTED.sub("''", command)):  # "rm a && ./node" would remove the node
         raise TargetDownError(
-            f"the node's command is not run by a shell, so {found[0].strip()!r} does not work in it; use this command: "
+            f"{whose} is not run by a shell, so {found[0].strip()!r} does not work in it; use this command: "
             f"sh -c {printable(shlex.quote(command))}"
         )
 
@@ -194,21 +196,47 @@ class Process:
 
         The node itself gets no SIGTERM, because an orderly shutdown would slow every restart.
         """
-        is_wrapper = self.is_wrapper or self.has_children()
+        descendants = _children(self.pid)
+        is_wrapper = self.is_wrapper or bool(descendants)
         try:
             if is_wrapper:
                 self.terminate(seconds)
         finally:
             self._signal_group(signal.SIGKILL)
-            for pid in _marked(self._mark) if is_wrapper else ():
+            marked = _marked(self._mark) if is_wrapper else []
+            for pid in marked:
                 with suppress(ProcessLookupError, PermissionError):
                     os.kill(pid, signal.SIGKILL)
             self._process.wait()
+            self._reap(descendants, marked)
             if self._process.stdin:
                 self._process.stdin.close()
             self.log.file.close()
+
+    def _reap(self, descendants: list[int], killed: list[int]) -> None:
+        """Collect the killed descendants. As the first process of a container, the fuzzer has inherited them."""
+        with suppress(ChildProcessError):
+            while os.waitpid(-self.pid, 0):
+                continue
+        for pid in {*descendants, *killed}:  # some have left the process group
+            with suppress(ChildProcessError):
+                os.waitpid(pid, 0 if pid in killed else os.WNOHANG)
 
     def _signal_group(self, number: int) -> None:
         # macOS answers EPERM if only a zombie is left (xnu, killpg1 in bsd/kern/kern_sig.c)
         with suppress(ProcessLookupError, PermissionError):
             os.killpg(self.pid, number)
+
+
+def run_check(command: str, seconds: float) -> str:
+    """Run a user's check for at most ``seconds``. Return why it has failed, or an empty text if it has passed."""
+    process = Process(command)
+    process.is_wrapper = False
+    try:
+        process.wait(seconds)
+        if process.exit_code is None:
+            return f"it did not end within {seconds:g} s"
+        said = last_words(process.stderr())
+        return f"it ended with {describe_exit(process.exit_code)}: {said}" if process.exit_code else ""
+    finally:
+        process.end()

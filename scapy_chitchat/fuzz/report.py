@@ -11,7 +11,7 @@ import msgspec
 from scapy_chitchat import __version__
 from scapy_chitchat.fuzz.campaign import Campaign
 from scapy_chitchat.fuzz.finding import CampaignFinding, Kind
-from scapy_chitchat.fuzz.log import excerpt
+from scapy_chitchat.fuzz.log import caller_in, excerpt
 
 
 class SourceLine(NamedTuple):
@@ -75,6 +75,8 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
     """True if this is a known failure of the published chitchat crate."""
     path: str = ""
     """The source file of a panic, as the node's log has it."""
+    subject: str = ""
+    """What the cause is about, if several findings have one group."""
 
     @property
     def details(self) -> str:
@@ -85,6 +87,8 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
     def of(cls, finding: CampaignFinding) -> ReportedFinding:
         """Return a finding in the form of the JSON report. For a panic, this includes the line of source code."""
         source = source_of(finding.group) or SourceLine("", "", "", 0)
+        if caller := caller_in(finding.stderr) if finding.kind == "panic" else None:
+            source = source_of(caller.place) or source
         return cls(
             group=finding.group,
             kind=finding.kind,
@@ -111,7 +115,8 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
             title=finding.title,
             cause=finding.cause,
             of_crate=finding.of_crate,
-            path=finding.path,
+            path=caller.path if caller else finding.path,
+            subject=finding.subject,
         )
 
 
@@ -143,11 +148,19 @@ class Report(msgspec.Struct):
     """Known findings that did not occur."""
     trouble: str
     """Why the target could not be tested, or not until the end."""
+    keys: list[str] = []
+    """The application's keys that were tested."""
+    members: int = 0
+    """Number of members that were played with these keys."""
+    live_members: int = 0
+    """Number of them that the node took as live."""
+    untried: list[str] = []
+    """The strategies that got no time."""
 
     @classmethod
     def of(cls, campaign: Campaign, trouble: str = "") -> Report:
         """Return the report of a campaign. ``trouble``: why the target could not be tested until the end, if so."""
-        progress = campaign.progress
+        progress, search = campaign.progress, campaign.keys
         return cls(
             version=__version__,
             to=campaign.target.address_text,
@@ -161,6 +174,12 @@ class Report(msgspec.Struct):
             kept_back=progress.kept_back,
             findings=[ReportedFinding.of(finding) for finding in progress.findings],
             suspicions=progress.suspicions,
-            unmet=campaign.plan.known.unmet(finding.group for finding in progress.findings),
+            unmet=campaign.plan.known.unmet(
+                [finding.group for finding in progress.findings], [finding.symptom for finding in progress.findings]
+            ),
             trouble=trouble,
+            keys=list(search.tested_keys) if search else [],
+            members=search.player.members if search else 0,
+            live_members=search.player.live_members if search else 0,
+            untried=campaign.untried,
         )

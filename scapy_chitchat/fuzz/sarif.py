@@ -14,6 +14,7 @@ from urllib.parse import quote
 import msgspec
 
 from scapy_chitchat.fuzz.report import Report, ReportedFinding
+from scapy_chitchat.fuzz.titles import with_subject
 from scapy_chitchat.net.text import one_line, printable
 from scapy_chitchat.records.base import JsonObject
 
@@ -31,6 +32,7 @@ RULES = {
     "growth": "A message makes a node use much memory.",
     "slow": "A message makes a node use much CPU time.",
     "amplification": "A message is answered with many times its size.",
+    "check": "After some messages, the application no longer works.",
 }
 """A sentence for each kind of finding."""
 
@@ -68,7 +70,7 @@ def _result(finding: ReportedFinding, rule: int, spawn: str) -> JsonObject:
         "level": "note" if finding.by_design else "error",
         "message": {"text": f"{what}. {how}"},
         "locations": [{"physicalLocation": _location(finding, spawn)}],
-        "partialFingerprints": {"group/v1": finding.group},
+        "partialFingerprints": {"group/v1": with_subject(finding.group, finding.subject)},
     }
     if finding.known:
         result["suppressions"] = [{"kind": "external", "justification": "known"}]

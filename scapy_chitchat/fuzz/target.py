@@ -9,6 +9,7 @@ because some nodes answer one only: before 0.12 V0, and a full node of 0.13 that
 
 from __future__ import annotations
 
+import os
 import select
 import socket
 import time
@@ -20,19 +21,27 @@ from itertools import cycle
 from typing import Protocol
 
 from scapy_chitchat.deprecated import TargetLook
-from scapy_chitchat.fuzz.crate import TOO_LARGE
+from scapy_chitchat.fuzz.crate import TOO_LARGE, vendored_release
 from scapy_chitchat.fuzz.draw import DEFAULT_RECEIVER, Context
-from scapy_chitchat.fuzz.finding import RESTART, SILENCE, Kind
-from scapy_chitchat.fuzz.log import crash_reason, find_panic, last_words
+from scapy_chitchat.fuzz.finding import CHECK_FAILS, RESTART, SILENCE, Kind
+from scapy_chitchat.fuzz.log import Panic, crash_reason, find_panic, is_in_rusts_library, last_words
 from scapy_chitchat.fuzz.messages import entry, syn_ack
 from scapy_chitchat.fuzz.pause import Pause
 from scapy_chitchat.fuzz.port import RELEASE_SECONDS, NodePort
-from scapy_chitchat.fuzz.process import Process, TargetDownError, describe_exit, fill_placeholders, require_startable
+from scapy_chitchat.fuzz.process import (
+    Process,
+    TargetDownError,
+    describe_exit,
+    fill_placeholders,
+    require_startable,
+    run_check,
+)
 from scapy_chitchat.fuzz.registry import CaseMessages
+from scapy_chitchat.fuzz.startup import Startup
 from scapy_chitchat.fuzz.titles import with_reason
 from scapy_chitchat.fuzz.view import View
 from scapy_chitchat.net.addresses import join_address
-from scapy_chitchat.net.queues import listens_for_all
+from scapy_chitchat.net.queues import listens_for_all, sockets_at
 from scapy_chitchat.net.targets import stays_here
 from scapy_chitchat.net.udp import Address, Line, connected_to
 from scapy_chitchat.node import asking
@@ -46,6 +55,12 @@ from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MessageType
 
 START_SECONDS = 20.0
 """The longest time that a started node may take to answer, by default."""
+
+PATIENCE = 5.0
+"""Seconds without an answer that are a failure, by default."""
+
+CHECK_AGAIN = 0.25
+"""Seconds between two runs of a check that fails."""
 
 PANIC_SECONDS = 0.02
 """Seconds to wait for the rest of a panic's text, which comes in several writes."""
@@ -88,6 +103,13 @@ class Failure:
     """Messages that make the failure visible after the case, such as a question whose answer is too large."""
     path: str = ""
     """The source file of a panic, as the log has it."""
+    release: str = ""
+    """The release of chitchat, if the panic is in a vendored copy of it."""
+
+    @property
+    def has_own_place(self) -> bool:
+        """True if the group identifies one bug. Otherwise different keys may meet different bugs in one group."""
+        return bool(self.place) and not is_in_rusts_library(self.path)
 
     @property
     def group(self) -> str:
@@ -120,7 +142,7 @@ class Target(TargetLook):
         address: Address,
         command: str = "",
         cluster_id: str | None = None,
-        patience: float = 5.0,
+        patience: float = PATIENCE,
         oracles: Sequence[Oracle] = (),
         neighbours: Sequence[Target] = (),
         name: str = "target",
@@ -145,12 +167,18 @@ class Target(TargetLook):
         """Additional environment variables for the process."""
         self.start_timeout = START_SECONDS
         """The longest time that a started node may take to answer."""
+        self.check = ""
+        """A command that exits with 0 if the application is ready and works; ``{listen}`` stands for its address."""
+        self.startup = Startup()
+        """What a fresh node has to show before ``start_unchecked`` returns."""
+        self.ready_age = 0.0
+        """The node's ``age`` when its start was over."""
         self.while_starting: Callable[[], None] = lambda: None
         """Called again and again while a node starts, to show progress."""
         self.probe_digest: Sequence[NodeDigest] = ()
         """The digest of probes. Answers lack the keys that it claims to have, and so stay small."""
         self.backtraces = True
-        """False to suppress backtraces, even if RUST_BACKTRACE asks for them: each takes a tenth of a second."""
+        """False to suppress the backtraces of panics: each takes a tenth of a second."""
         self.recent: list[bytes] = []
         """The messages that the target got since its oracles were last asked."""
         self.allow_remote = allow_remote
@@ -175,7 +203,7 @@ class Target(TargetLook):
         """Seconds for which the last generation lived before a supervisor restarted it, as far as that was seen."""
         self._is_cluster_given = cluster_id is not None
         self._port = NodePort(address)
-        self._generation_start = 0.0
+        self._generation_start = self._first_answered = time.monotonic()
         self._versions = cycle(asking.VERSIONS)
         self._version = next(self._versions)
         """The protocol version of the next probe."""
@@ -188,6 +216,16 @@ class Target(TargetLook):
         """The address as HOST:PORT."""
         return join_address(*self.address[:2])
 
+    @property
+    def age(self) -> float:
+        """Seconds since the present node first answered."""
+        return time.monotonic() - self._first_answered
+
+    def own_keys(self) -> dict[str, str]:
+        """Return the node's own keys and values, by its last answer to a probe."""
+        ops = self.view.keys(self.context.receiver).values()
+        return {op.key: op.value for op in ops if op.status != "Delete"}
+
     # --- life ---
 
     def start(self) -> None:
@@ -199,16 +237,58 @@ class Target(TargetLook):
             self._start_process(self.address_text)
         if self.neighbours:
             self._start_neighbours()
+        self._await_check()
         self.begin_oracles()
-        self.start_seconds = time.monotonic() - started
+        self.start_seconds, self.ready_age = time.monotonic() - started, self.age
 
     def start_unchecked(self) -> None:
-        """Do the same as ``start``, but give the node no member of an oracle. Do not call ``verdicts`` afterwards."""
+        """Start a node for tests of its application: wait for its ``startup``, and give it no member of an oracle.
+
+        Do not call ``verdicts`` afterwards.
+        """
         oracles, self.oracles = self.oracles, ()
         try:
             self.start()
         finally:
             self.oracles = oracles
+        while self.command and not self.startup.is_over(self.own_keys(), self.age) and not self.has_crashed():
+            self.while_starting()
+            time.sleep(10 * START_ASK)
+            self.ask_all()
+        self.start_seconds, self.ready_age = self.start_seconds + self.age - self.ready_age, self.age
+
+    def _await_check(self) -> None:
+        """Wait until the user's check passes, if there is one. Raises TargetDownError."""
+        if not self.check:
+            return
+        require_startable(self.check, "the check")
+        until = time.monotonic() + self.start_timeout
+        while why := self._run_check(self.start_timeout):
+            self._require_running("its check passed")
+            self.while_starting()
+            if time.monotonic() > until:
+                raise TargetDownError(
+                    f"the check does not pass within {self.start_timeout:g} s: {why}; correct it, or give the node "
+                    "more time with --start-timeout"
+                )
+            time.sleep(CHECK_AGAIN)
+        self.ask_all()
+
+    def _run_check(self, seconds: float) -> str:
+        return run_check(fill_placeholders(self.check, self.address_text, self.name, self.address_text), seconds)
+
+    def check_failure(self) -> Failure | None:
+        """Run the user's check. Return a failure if it fails twice or more, and for as long as the patience."""
+        until, times = time.monotonic() + self.patience, 0
+        while self.check and (why := self._run_check(max(self.patience, self.start_timeout))):
+            times += 1
+            if failure := self.failure():
+                return failure
+            if times > 1 and time.monotonic() >= until:
+                log = self.process.stderr() if self.process else ""
+                return Failure(CHECK_FAILS, "", f"{log}\nthe check failed: {why}\n".lstrip(), "check")
+            time.sleep(CHECK_AGAIN)
+        return None
 
     def begin_oracles(self) -> None:
         """Let the oracles take the node's present state as correct."""
@@ -225,11 +305,11 @@ class Target(TargetLook):
             require_startable(self.command)
             self._port.require_free()
             command = fill_placeholders(self.command, self.address_text, self.name, seed)
-            no_backtrace = {} if self.backtraces else {"RUST_BACKTRACE": "0"}
-            self.process = Process(command, {**no_backtrace, **self.environment})
+            self.process = Process(command, {**self._backtrace_settings(), **self.environment})
         self.starts += 1
         self.is_fresh = True
         answer = self._first_answer()
+        self._first_answered = time.monotonic()
         if self.process:
             self._port.require_owner(self.process)
             self._require_running()
@@ -240,6 +320,14 @@ class Target(TargetLook):
             self._learn_receiver()
         if self.process:
             self.process.log.begin_test()
+
+    def _backtrace_settings(self) -> dict[str, str]:
+        """Return the node's variables for backtraces. RUST_BACKTRACE is always set: human-panic hides panics if not."""
+        if not self.backtraces:
+            return {"RUST_BACKTRACE": "0"}
+        if os.environ.get("RUST_BACKTRACE"):
+            return {}
+        return {"RUST_BACKTRACE": "1", "RUST_LIB_BACKTRACE": "0"}  # errors with backtraces would slow the node down
 
     def _start_neighbours(self) -> None:
         """Start the neighbours, and wait until the target knows them. Raises TargetDownError."""
@@ -283,6 +371,11 @@ class Target(TargetLook):
         return answer
 
     def _why_no_first_answer(self) -> str:
+        if sockets_at(self.address) and self.starts == 1:
+            return (
+                f"a program listens at {self.address_text}, but answers no Syn: it may be stuck, or have a chitchat "
+                "older than 0.8, which cannot be tested"
+            )
         if self.process:
             return (
                 f"nothing answers at {self.address_text} after {self.start_timeout:g} s: check that the node listens "
@@ -292,11 +385,11 @@ class Target(TargetLook):
             return "the node does not answer any more, and the fuzzer cannot restart it: see --spawn"
         return f"nothing answers at {self.address_text}: is a node there, and does it listen at this address?"
 
-    def _require_running(self) -> None:
+    def _require_running(self, before: str = "it answered") -> None:
         """Raise TargetDownError if the process that was just started has ended."""
         if self.process and (code := self.process.exit_code) is not None:
             why = last_words(self.process.stderr())
-            raise TargetDownError(f"the node ended before it answered, with {describe_exit(code)}: {why}")
+            raise TargetDownError(f"the node ended before {before}, with {describe_exit(code)}: {why}")
 
     def _identify(self, answer: bytes) -> None:
         """Set ``is_node``: True if a chitchat node sent this first answer. If so, learn its cluster_id and id."""
@@ -409,7 +502,7 @@ class Target(TargetLook):
             times += 1
             try:
                 wait = min(pause, left)
-                data = asking.ask(self._probe_line, self.question(), wait, self._accept, give_up=self._is_gone)
+                data = asking.ask(self._probe_line, self.question(), wait, self._accept, give_up=self.has_crashed)
             except OSError:  # no program listens, or not yet
                 data = None
                 time.sleep(min(pause, left, asking.LOOK_UP))
@@ -418,7 +511,7 @@ class Target(TargetLook):
                     self._renew_probe_line()
                 self.view = View(data)
                 return data
-            if self._is_gone():
+            if self.has_crashed():
                 return None
             self._version = next(self._versions)
             pause = min(pause * 2, 1.0)
@@ -462,7 +555,7 @@ class Target(TargetLook):
         question = asking.syn(self._version, self.context.cluster_id, digest)
         with suppress(OSError):
             for times in range(1, ANSWER_TRIES + 1):
-                answer = asking.ask(self._probe_line, question, ASK_AGAIN, self._accept, give_up=self._is_gone)
+                answer = asking.ask(self._probe_line, question, ASK_AGAIN, self._accept, give_up=self.has_crashed)
                 if answer is not None:
                     if times > 1:
                         self._renew_probe_line()
@@ -486,7 +579,7 @@ class Target(TargetLook):
             self.begin_oracles()
         return [failure for group, failure in failures.items() if wanted(group)]
 
-    def _is_gone(self) -> bool:
+    def has_crashed(self) -> bool:
         """Return True if the process has ended or panicked, so that waiting for an answer is useless."""
         return self.process is not None and (self.process.exit_code is not None or self.process.log.has_panic())
 
@@ -516,11 +609,13 @@ class Target(TargetLook):
         has_panicked = self.process is not None and self.process.log.has_panic()
         if self.process and has_panicked:
             self.process.wait(PANIC_SECONDS)
+            if self.backtraces and is_in_rusts_library((find_panic(self.process.stderr()) or Panic("", 0, "")).path):
+                self.process.log.await_quiet(2.0)
         log, code = (self.process.stderr(), self.process.exit_code) if self.process else ("", None)
         if panic := find_panic(log) if has_panicked else None:
             placeless = "panicked, and still answers" if answered else "panicked"
             symptom = f"panicked: {panic.text}" if panic.place else placeless
-            return Failure(symptom, panic.place, log, "panic", path=panic.path)
+            return Failure(symptom, panic.place, log, "panic", path=panic.path, release=vendored_release(panic.path))
         if code is not None:
             return Failure(with_reason(f"ended with {describe_exit(code)}", crash_reason(log)), "", log, "exit")
         reads = self.knows_cluster and answer_to(self.address, other_than(self.context.cluster_id), 1, ASK_AGAIN)

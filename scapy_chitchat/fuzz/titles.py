@@ -41,6 +41,8 @@ TITLES = {
         "The node keeps more than 64 MB of memory that its state does not explain"
     ),
     "computes for half a second and more over a few messages": "A few messages cost the node 0.5 s of CPU time or more",
+    "keeps computing after the last message": "The node keeps computing after the last message",
+    "fails its check": "The node's check keeps failing",
     "answers a Syn with 500 times its size and more": "The answer to a Syn is more than 500 times as large as the Syn",
     "answers a SynAck, of whichever cluster, with 500 times its size and more": (
         "The answer to a SynAck of any cluster is more than 500 times as large as the SynAck"
@@ -76,10 +78,15 @@ def without_reason(group: str) -> str:
     return group.partition(": ")[0]
 
 
+def with_subject(title: str, subject: str) -> str:
+    """Return the title of a finding that shares its group with others, and differs in the subject of its cause."""
+    return f"{title} ({subject})" if subject else title
+
+
 def title_of(group: str) -> str:
     """Return the sentence that names a group of failures in reports. For an unknown group, return the group."""
     group, _, reason = group.partition(": ")
-    if re.fullmatch(r"\S+:\d+", group):
+    if re.fullmatch(r"\S+:\d+|.+\.rs:\d+", group):
         group = f"The node panics at {group}"
     elif group.startswith("ended with "):
         group = f"The node ends with {group.removeprefix('ended with ')}"

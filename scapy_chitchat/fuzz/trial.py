@@ -14,9 +14,11 @@ from scapy_chitchat.fuzz.oracles.failures import OF_NEIGHBOURS, OF_WITNESS
 from scapy_chitchat.fuzz.oracles.witness import NODE_ID as WITNESS
 from scapy_chitchat.fuzz.process import TargetDownError
 from scapy_chitchat.fuzz.registry import CaseMessages
+from scapy_chitchat.fuzz.startup import Startup, translator
 from scapy_chitchat.fuzz.target import Failure, Target
 from scapy_chitchat.fuzz.titles import without_reason
-from scapy_chitchat.fuzz.variation import only_members, raise_numbers, readdress
+from scapy_chitchat.fuzz.variation import as_new_generations, only_members, raise_numbers, readdress, with_texts
+from scapy_chitchat.fuzz.waiting import CostWatch, await_failure
 
 FIRM_TRIES = 5
 """The number of tries for a finding. A case is reproducible if it fails in all of them."""
@@ -65,10 +67,17 @@ def narrow_finding(
     except _TimeUpError:
         finding.unfinished = True
         if not finding.tries and trial.last_failing:
-            finding.messages, finding.tries, finding.reproduced = trial.last_failing, 1, 1
+            finding.messages = trial.last_failing
+            if not finding.is_silence:  # a silence while reducing is too short to count
+                finding.tries = finding.reproduced = 1
         elif not finding.tries:  # the last batch alone may not be enough
             finding.messages, finding.tries = history or finding.messages, min(trial.tries, 1)
         finding.stderr = trial.stderr or finding.stderr
+
+
+def confirm_finding(finding: CampaignFinding, target: Target, seconds: float, tell: Callable[[str], None]) -> None:
+    """Try the case of a finding on fresh targets: once, and again for up to ``seconds``. Count how often it fails."""
+    _confirm(Trial(target, finding), [finding.messages], seconds, tell)
 
 
 def _narrow(trial: Trial, history: CaseMessages, seconds: float, tell: Callable[[str], None]) -> None:
@@ -91,7 +100,7 @@ def _narrow(trial: Trial, history: CaseMessages, seconds: float, tell: Callable[
 
     if finding.deviations:
         _drop_members(finding, fails, has_time)
-        _confirm(trial, [finding.messages], patience, max(seconds, CONFIRM_SECONDS), tell)
+        _confirm(trial, [finding.messages], max(seconds, CONFIRM_SECONDS), tell)
         return
     candidates = filter(None, _candidates(finding, history))
     # a busy node changes by itself, so what an oracle found has to occur twice
@@ -110,11 +119,14 @@ def _narrow(trial: Trial, history: CaseMessages, seconds: float, tell: Callable[
         finally:
             finding.messages = narrower.messages
         steps = list(dict.fromkeys(reversed(narrower.steps)))
-    _confirm(trial, steps, patience, max(seconds, CONFIRM_SECONDS), tell)
+    _confirm(trial, steps, max(seconds, CONFIRM_SECONDS), tell)
 
 
 def _drop_members(finding: CampaignFinding, fails: Fails, has_time: Callable[[], bool]) -> None:
-    """Halve the members in a case of the strategy ``keys``. Their keys stay, so that they still look like real ones."""
+    """Halve the members in a case of the strategy ``keys``. Their keys stay, so that they still look like real ones.
+
+    The first member has just the real keys. So another one is left only if a case with the first has passed.
+    """
     while len(names := list(finding.deviations)) > 1 and has_time():
         halves = (names[: len(names) // 2], names[len(names) // 2 :])
         cases = ((half, only_members(finding.messages, set(half))) for half in halves)
@@ -123,9 +135,7 @@ def _drop_members(finding: CampaignFinding, fails: Fails, has_time: Callable[[],
         finding.deviations, finding.messages = {name: finding.deviations[name] for name in smaller[0]}, smaller[1]
 
 
-def _confirm(
-    trial: Trial, cases: Sequence[CaseMessages], patience: float, seconds: float, tell: Callable[[str], None]
-) -> None:
+def _confirm(trial: Trial, cases: Sequence[CaseMessages], seconds: float, tell: Callable[[str], None]) -> None:
     """Try each case several times, until one fails every time. The finding gets this case, or else the last one.
 
     ``seconds``: the time for all tries together. ``tell``: called with a text about what is being done.
@@ -133,20 +143,19 @@ def _confirm(
     finding = trial.finding
     until = time.monotonic() + seconds
     trial.backtraces = True
-    patience = patience if finding.is_silence else trial.target.patience
     for messages in cases:
         finding.messages, finding.tries, finding.reproduced = messages, 0, 0
         for _ in range(FIRM_TRIES):
             if finding.tries and (time.monotonic() > until or not trial.has_time):
                 break  # each try may take seconds, and the time is up
             tell(f"confirming: {finding.title}")
-            finding.reproduced += trial.fails(messages, patience)
+            finding.reproduced += trial.fails(messages, trial.target.patience)
             finding.tries += 1
             if not finding.confirmed and messages is not cases[-1]:
                 break  # a larger case may fail every time
         if finding.confirmed:
             break
-    if finding.confirmed and finding.kind == "exit" and trial.fails_alone(trial.took, FIRM_TRIES):
+    if finding.confirmed and finding.kind == "exit" and not finding.cause and trial.fails_alone(trial.took, FIRM_TRIES):
         finding.reproduced = 0
     if trial.stderr:
         finding.stderr = trial.stderr
@@ -200,11 +209,16 @@ class Trial:
 
     def start(self) -> None:
         """Start a fresh target. Raises TargetDownError."""
-        usual, self.target.backtraces = self.target.backtraces, self.backtraces
+        target, startup = self.target, self.finding.startup
+        usual = target.backtraces, target.startup
+        target.backtraces, target.startup = self.backtraces, Startup(dict(startup.late_keys), startup.least_age)
         try:
-            self.target.start() if self._checks_state else self.target.start_unchecked()
+            if self._checks_state:
+                target.start()
+            else:
+                target.start_unchecked()
         finally:
-            self.target.backtraces = usual
+            target.backtraces, target.startup = usual
 
     def require_check(self) -> None:
         """Raise TargetDownError if the running target could fail like the finding without that being seen."""
@@ -219,7 +233,9 @@ class Trial:
         if not target.knows_cluster and (needs_cluster or target.is_node):
             return "the node's cluster_id is unknown; give it with --cluster-id"
         if finding.kind == "panic" and not target.process:
-            return "the node still answers, but only its log can show a panic; use --spawn"
+            return "the case was sent and the node still answers: look for a panic in its log, or use --spawn"
+        if finding.kind == "check" and not target.check:
+            return "it needs the command of --check"
         if without_reason(finding.group) in OF_NEIGHBOURS and not target.neighbours:
             return "it needs several nodes; use a --spawn with {listen}, {node_id} and {seed}"
         if finding.kind in ("growth", "slow") and not target.shows_costs:
@@ -247,21 +263,35 @@ class Trial:
             raise _TimeUpError
         self.start()
         is_stored_case = messages is self.finding.messages
-        messages = readdress(messages, self.finding, self.target.context)
+        messages = self._for_this_node(messages)
         if not self.target.may_send(messages):
             if is_stored_case and not self.last_failing:
                 raise TargetDownError("the case was not sent, because it names other machines: see --allow-remote")
             return None
         self.tries += 1
         started = time.monotonic()
-        self.target.send(messages, patience)
-        failure = self.target.failure(patience)
+        target, finding = self.target, self.finding
+        costs = CostWatch(target, len(finding.deviations)) if finding.deviations else None
+        target.send(messages, patience)
         sent = time.monotonic()
-        while failure is None and (waited := time.monotonic() - sent) < self.waits:
-            self.waited = waited
-            time.sleep(0.02)
-            failure = self.target.failure(patience)
-        verdicts = [] if failure or not self._checks_state else self.target.verdicts(self.finding.is_like)
-        failure = failure or self.target.seen_panic() or next(iter(verdicts), None)
+        failure = target.failure(patience) or (await_failure(target, self.waits, patience) if self.waits else None)
+        self.waited = time.monotonic() - sent
+        if failure is None and costs and finding.kind in ("growth", "slow"):
+            failure = costs.failure()
+        if failure is None and finding.kind == "check":
+            failure = target.check_failure()
+        verdicts = [] if failure or not self._checks_state else target.verdicts(finding.is_like)
+        failure = failure or target.seen_panic() or next(iter(verdicts), None)
         self.took = time.monotonic() - started
         return failure
+
+    def _for_this_node(self, messages: CaseMessages) -> CaseMessages:
+        """Return messages with the identity of the running node, and with the ids in its present keys."""
+        finding, target = self.finding, self.target
+        messages = readdress(messages, finding, target.context)
+        if finding.node_keys:
+            renewed = translator(finding.node_keys, target.own_keys())
+            messages = with_texts(messages, lambda key, value: (renewed(key), renewed(value)))
+        if finding.deviations and not target.command:
+            messages = as_new_generations(messages, target.view.generations, target.context.receiver)
+        return messages

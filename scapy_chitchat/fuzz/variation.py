@@ -27,6 +27,7 @@ from scapy_chitchat.records.classes import (
 from scapy_chitchat.records.codec import decode, encode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import delta_of, digest_of, joined, sections, with_ids
+from scapy_chitchat.replay.rewrite import LoopbackAddresses
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64, STREAM_LIMIT, ProtocolVersion
 
 Variation = Callable[[Draw, list[bytes]], list[bytes]]
@@ -207,17 +208,45 @@ def only_members(messages: Sequence[bytes], node_ids: Collection[str]) -> CaseMe
 
 def with_loopback_values(messages: Sequence[bytes]) -> CaseMessages:
     """Return the messages with loopback hosts instead of all others in their keys and values."""
+    return with_texts(messages, to_loopback)
 
-    def moved(op: DeltaItem) -> DeltaItem:
+
+def on_loopback(messages: Sequence[bytes], taken: str) -> CaseMessages:
+    """Return the messages with loopback addresses for all nodes, also in their keys. ``taken``: the target's IP."""
+    addresses = LoopbackAddresses([taken])
+
+    def moved(node: ChitchatId) -> ChitchatId:
+        return node._replace(gossip_advertise_addr=addresses.instead_of(node.gossip_advertise_addr))
+
+    return with_loopback_values(_change_records(lambda message: with_ids(message, moved), messages, limit=STREAM_LIMIT))
+
+
+def with_texts(messages: Sequence[bytes], change: Callable[[str, str], tuple[str, str]]) -> CaseMessages:
+    """Return the messages with other keys and values. ``change``: turns a key and its value into the new ones."""
+
+    def changed_op(op: DeltaItem) -> DeltaItem:
         if not isinstance(op, KeyValueOp):
             return op
-        key, value = to_loopback(op.key, op.value)
+        key, value = change(op.key, op.value)
         return structs.replace(op, key=key, value=value)
 
     def changed(message: Message) -> Message:
-        return structs.replace(message, delta=tuple(map(moved, delta))) if (delta := delta_of(message)) else message
+        delta = delta_of(message)
+        return structs.replace(message, delta=tuple(map(changed_op, delta))) if delta else message
 
     return tuple(_change_records(changed, messages, limit=STREAM_LIMIT))
+
+
+def as_new_generations(messages: Sequence[bytes], known: Collection[ChitchatId], own: ChitchatId) -> CaseMessages:
+    """Return the messages with higher generation_ids, if the node ``own`` has ``known`` their members before."""
+    step = max(
+        (each.generation_id for each in known if each.node_id != own.node_id and each.generation_id < 2**20), default=0
+    )
+
+    def raised(node: ChitchatId) -> ChitchatId:
+        return node if node == own else node._replace(generation_id=min(node.generation_id + step, MAX_U64))
+
+    return tuple(_change_records(lambda message: with_ids(message, raised), messages, limit=STREAM_LIMIT))
 
 
 def with_captured(context: Context, captured: Sequence[bytes]) -> Context:

@@ -34,18 +34,20 @@ class NodeUnderTest:
         findings: Path = Path("findings"),
         patience: float = 5.0,
         start_timeout: float = START_SECONDS,
+        check: str = "",
     ) -> None:
         """``cluster_id``: None to learn it from the node. ``patience``: seconds without an answer that are a failure.
 
         ``findings``: the folder for the cases that make the node fail. It is created when it is needed.
-        ``start_timeout``: how many seconds the node may take to start and answer.
+        ``start_timeout``: how many seconds the node may take to start and answer. ``check``: a command that exits
+        with 0 if the application at ``{listen}`` is ready and works.
 
         Raises ValueError for a command without ``{listen}``, and TargetDownError if the node does not start or answer.
         """
         if "{listen}" not in command:
             raise ValueError(f"{command!r} has no {{listen}}: put it where the command has the node's address")
         self._target = Target(free_address(("127.0.0.1", 0)), command, cluster_id, patience)
-        self._target.start_timeout = start_timeout
+        self._target.start_timeout, self._target.check = start_timeout, check
         self._findings = findings
         try:
             self._target.start()

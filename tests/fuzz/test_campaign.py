@@ -13,9 +13,10 @@ from typing import Any
 import pytest
 
 from scapy_chitchat import DecodeError, decode, encode
-from scapy_chitchat.fuzz import STRATEGIES, Context, campaign
-from scapy_chitchat.fuzz.campaign import LEAST_WEIGHT, Campaign, Plan
+from scapy_chitchat.fuzz import STRATEGIES, Context, sender
+from scapy_chitchat.fuzz.campaign import Campaign, Plan
 from scapy_chitchat.fuzz.messages import entry, syn_ack
+from scapy_chitchat.fuzz.sender import LEAST_WEIGHT
 from scapy_chitchat.fuzz.target import Failure, Target
 from scapy_chitchat.fuzz.traps import TRAPS
 from scapy_chitchat.records.identity import ChitchatId
@@ -116,7 +117,7 @@ def test_a_strategy_that_only_makes_a_known_failure_is_taken_seldom_but_goes_on(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """However fast the machine is: batches are counted, and which strategy has the next is drawn from a seed."""
-    monkeypatch.setattr(campaign, "LARGEST_BATCH", 1)
+    monkeypatch.setattr(sender, "LARGEST_BATCH", 1)
     for name in PAIR:
         shares = {strategy: STRATEGIES[strategy].share * 100 for strategy in PAIR}
         total = sum(shares.values())

@@ -7,8 +7,8 @@ from contextlib import closing
 import pytest
 
 from scapy_chitchat.fuzz import Known
-from scapy_chitchat.fuzz.crate import is_of_crate
-from scapy_chitchat.fuzz.log import CHUNK, NodeLog, crash_reason, find_panic, last_words
+from scapy_chitchat.fuzz.crate import PANICS, is_of_crate, vendored_release
+from scapy_chitchat.fuzz.log import CHUNK, NodeLog, caller_in, crash_reason, find_panic, last_words
 from tests.support.systems import needs_spawn
 
 TRACING = {"message": "A panic occurred", "panic.payload": 'bad "port"', "panic.location": "src/a.rs:27:9"}
@@ -24,6 +24,7 @@ TRACING = {"message": "A panic occurred", "panic.payload": 'bad "port"', "panic.
         json.dumps({"level": "ERROR", "fields": TRACING}, separators=(",", ":")),
         json.dumps({"message": 'panicked at src/a.rs:27:9:\nbad "port"'}),
         'The application panicked (crashed).\nMessage:  bad "port"\nLocation: src/a.rs:27\n',
+        'ERROR The application panicked (crashed).\\nMessage:  bad "port"\\nLocation: src/a.rs:27\\n',
     ],
 )
 def test_a_panic_has_its_place_and_text(log):
@@ -87,3 +88,39 @@ def test_nothing_else_is_taken_for_a_failure_of_the_crate(group):
     assert is_of_crate("chitchat-0.13.0/src/state.rs:237")
     assert not is_of_crate(group)
     assert not Known("crate").has(group)
+
+
+def test_a_path_may_have_spaces():
+    found = find_panic("panicked at /home/a b/.cargo/registry/src/x/chitchat-0.13.0/src/state.rs:5:9:\nno")
+    assert found.place == "chitchat-0.13.0/src/state.rs:5"
+
+
+def test_a_panic_in_the_standard_library_has_its_caller():
+    frames = "  3: a\n     at /rustc/f00/library/core/src/panicking.rs:75:14\n  4: b\n     at ./src/plan.rs:12:5\n"
+    assert caller_in(f"panicked at library/alloc/src/raw_vec.rs:24:5:\nx\n{frames}")[:2] == ("src/plan.rs", 12)
+    assert caller_in(f"panicked at src/main.rs:24:5:\nx\n{frames}") is None
+
+
+def test_a_vendored_crate_is_known_by_its_manifest(tmp_path):
+    release, file = min(PANICS).removeprefix("chitchat-").split("/", 1)
+    for folder, expected in (("vendor", release), ("patched", "")):
+        package = tmp_path / folder / "chitchat"
+        package.mkdir(parents=True)
+        (package / "Cargo.toml").write_text(f'[package]\nversion = "{release}"\n')
+        found = vendored_release(f"{package.as_posix()}/{file}")
+        assert (found, is_of_crate(f"chitchat/{file}", found)) == (expected, bool(expected))
+
+
+@pytest.mark.parametrize(
+    ("line", "is_known"),
+    [
+        ("panicked: invalid [address]*", True),
+        ("src/a.rs:* panicked: invalid*", True),
+        ("src/b.rs:* panicked: invalid*", False),
+        ("panicked: invalid port*", False),
+    ],
+)
+def test_a_panic_is_known_by_its_message(line, is_known):
+    group, symptom = "src/a.rs:7", "panicked: invalid [address]: x"
+    assert Known([line]).has(group, symptom) is is_known
+    assert Known([line]).unmet([group], [symptom]) == ([] if is_known else [line])

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from scapy_chitchat import encode
-from scapy_chitchat.fuzz import Campaign, Known, Plan, Target, TargetDownError, campaign
+from scapy_chitchat.fuzz import Campaign, Known, Plan, Target, TargetDownError, sender
 from scapy_chitchat.fuzz.finding import write_finding
 from scapy_chitchat.fuzz.messages import entry, syn_ack
 from scapy_chitchat.fuzz.oracles import failures
@@ -70,7 +70,7 @@ def test_a_silence_of_the_crate_is_told_from_a_hang(command):
 @pytest.mark.parametrize(
     ("failure", "is_spawned", "why"),
     [
-        (None, False, "only its log can show a panic"),
+        (None, False, "look for a panic in its log"),
         (failures.SLOW, False, "CPU time are measured only"),
         (failures.SPREADS_HEARTBEAT, True, "needs several nodes"),
     ],
@@ -98,7 +98,7 @@ def test_reproduce_takes_a_run_and_learns_another_cluster_id(command, tmp_path):
 
 def test_a_count_sends_the_same_cases_however_fast_the_node_is(tmp_path, monkeypatch):
     def sent(quick):
-        monkeypatch.setattr(campaign, "QUICK", quick)
+        monkeypatch.setattr(sender, "QUICK", quick)
         messages = []
         with closing(QuietTarget(lambda batch: messages.extend(batch))) as target:
             Campaign(target, Plan(strategies=("order", "numbers", "lengths"), cases=90, rate=1e9), tmp_path).run()

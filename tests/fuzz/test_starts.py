@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import shlex
 import socket
+import subprocess
 import sys
 import time
 from collections.abc import Iterator
@@ -16,7 +17,7 @@ from typing import Any
 import pytest
 
 from scapy_chitchat.cli.fuzz.summary import summary
-from scapy_chitchat.fuzz import campaign, port, trial
+from scapy_chitchat.fuzz import campaign, collection, plan, port, sender, target, trial
 from scapy_chitchat.fuzz.campaign import Campaign, Plan
 from scapy_chitchat.fuzz.finding import read_finding, write_finding
 from scapy_chitchat.fuzz.known import Known
@@ -125,6 +126,27 @@ def test_a_wrapper_restarts_a_node_that_is_not_its_child(tmp_path: Path, node: s
     target._port.require_free()
 
 
+REAPER = """
+import ctypes, os, sys
+from contextlib import closing
+from scapy_chitchat.fuzz.target import Target
+ctypes.CDLL(None).prctl(36, 1, 0, 0, 0)  # PR_SET_CHILD_SUBREAPER: orphans come here, as to process 1 of a container
+with closing(Target(("127.0.0.1", int(sys.argv[1])), sys.argv[2], "c")) as target:
+    target.start()
+    target.start()
+try:
+    print(os.waitpid(-1, os.WNOHANG))
+except ChildProcessError:
+    print("no children")
+"""
+
+
+@linux_only
+def test_the_children_of_a_wrapper_leave_no_zombies(node: str) -> None:
+    words = [sys.executable, "-c", REAPER, str(free_port()), f"sh -c '{node}; true'"]
+    assert subprocess.check_output(words, text=True) == "no children\n"
+
+
 # --- commands for a shell ---
 
 
@@ -182,7 +204,7 @@ class SlowTarget(QuietTarget):
 
     def start(self) -> None:
         self.now += 2
-        self.starts += 1
+        self.starts, self._first_answered = self.starts + 1, self.now
 
     def _hear(self, messages: tuple[bytes, ...]) -> Failure | None:
         self.now += 0.1
@@ -202,10 +224,10 @@ class SlowTarget(QuietTarget):
 
 @pytest.fixture
 def slow(monkeypatch: pytest.MonkeyPatch) -> Iterator[SlowTarget]:
-    with closing(SlowTarget()) as target:
-        for module in (campaign, trial):
-            monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=lambda: target.now, sleep=lambda _: None))
-        yield target
+    with closing(SlowTarget()) as node:
+        for module in (campaign, collection, plan, sender, target, trial):
+            monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=lambda: node.now, sleep=lambda _: None))
+        yield node
 
 
 def test_the_time_begins_when_the_node_answers(slow: SlowTarget, tmp_path: Path) -> None:
@@ -219,21 +241,18 @@ def test_a_run_without_cases_is_an_error(slow: SlowTarget, tmp_path: Path) -> No
 
 def test_restarts_do_not_outweigh_cases(slow: SlowTarget, tmp_path: Path) -> None:
     progress = slow.run(Plan(strategies=("order", "traps"), seconds=10), tmp_path).progress
-    assert progress.starting <= progress.sending + campaign.FREE_START_SECONDS
+    assert progress.starting <= progress.sending + sender.FREE_START
 
 
 def test_reducing_is_bounded_and_every_finding_is_saved(slow: SlowTarget, tmp_path: Path) -> None:
     slow.fatal = ("order",)
     running = slow.run(Plan(strategies=slow.fatal, seconds=15), tmp_path)
-    assert running.progress.reducing <= 5
+    assert running.progress.seconds < 15 + slow.start_seconds
     saved = [read_finding(folder) for folder in sorted(tmp_path.iterdir())]
-    assert [(each.unfinished, each.reproduced, bool(each.messages)) for each in saved[:3]] == [
-        (True, 1, True),
-        (True, 1, True),
-        (True, 0, True),
-    ]
+    assert len(saved) > 3, "no finding takes all the time"
+    assert all(each.unfinished and each.messages for each in saved)
     text = "\n".join(summary(running))
-    assert "4 s to reduce findings" in text
+    assert "8 s to reduce findings" in text
     for finding in saved:
         assert f"fuzz minimize --trust {finding.folder}" in text
         assert "fuzz minimize" in Path(finding.folder, "README.txt").read_text("utf-8")

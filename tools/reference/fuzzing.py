@@ -88,6 +88,10 @@ MEANINGS = {
         "A few messages keep the node busy for half a second or more. During that time, the node cannot answer its "
         "peers.",
     ),
+    "keeps computing after the last message": (
+        "slow",
+        "Seconds after the members of the strategy `keys` have joined, the application still keeps a core busy.",
+    ),
     "answers a Syn with 500 times its size and more": (
         "amplification, by design",
         "An attacker can forge the source address of a small Syn, so that the large answer goes to a victim.",
@@ -137,11 +141,16 @@ MEANINGS = {
 }
 """Kind and meaning, by group."""
 
-_NOT_OF_CHECKS = {"no longer answers a Syn", "panicked, and still answers", "panicked"}
+_NOT_OF_CHECKS = {"no longer answers a Syn", "panicked, and still answers", "panicked", "fails its check"}
 
 
 OUTCOMES = (
-    ("A finding of your own", "yes", "`01-…`", "The node panicked, ended, or was silent for `--timeout`."),
+    (
+        "A finding of your own",
+        "yes",
+        "`01-…`",
+        "The node panicked, ended, was silent for `--timeout`, or kept failing its `--check`.",
+    ),
     (
         "One that is *unconfirmed*",
         "yes",

@@ -44,7 +44,7 @@ def minimize(
         trial.require_check()
         has_started = True
         narrow_finding(finding, target, (), seconds, show)
-        finding.spawn, finding.to = target.command, target.address_text
+        finding.spawn, finding.check, finding.to = target.command, target.check, target.address_text
     except KeyboardInterrupt:
         code = INTERRUPTED
     finally:

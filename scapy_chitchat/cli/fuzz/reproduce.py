@@ -18,6 +18,7 @@ from scapy_chitchat.cli.fuzz.options import (
     with_own_exit_code,
 )
 from scapy_chitchat.fuzz.finding import CampaignFinding, finding_folders
+from scapy_chitchat.fuzz.log import last_lines
 from scapy_chitchat.fuzz.process import TargetDownError
 from scapy_chitchat.fuzz.titles import title_of
 from scapy_chitchat.fuzz.trial import Trial
@@ -73,16 +74,20 @@ def _findings_in(folder: Path, options: RetryOptions) -> list[CampaignFinding]:
 
 def _fails(trial: Trial, tries: int) -> bool:
     """Try a finding's case, and print each result. Raises TargetDownError if the node cannot be checked."""
-    finding, failed = trial.finding, 0
+    finding, failed, log = trial.finding, 0, ""
     for number in range(1, tries + 1):
         if failure := trial.failure(finding.messages):
-            failed += 1
+            failed, log = failed + 1, failure.stderr
             result = "failed" if finding.is_like(failure.group) else f"failed in another way: {title_of(failure.group)}"
+            if failure.kind == "silence" and not trial.target.command:
+                result = "failed: the node no longer answers, as after a crash or at a breakpoint"
         else:
             trial.require_check()
             result = "passed"
         print(f"  {number} of {tries}: {printable(result)}", flush=True)
     print(f"  failed {failed} of {counted(tries, 'time')}", flush=True)
+    if log.strip():
+        print("  the node's log:", *(f"    {printable(line)}" for line in last_lines(log)), sep="\n", flush=True)
     return bool(failed)
 
 
@@ -91,6 +96,7 @@ COMMAND = Command(
     more=RETRY_HELP + EXIT_CODES,
     examples=(
         "scapy-chitchat fuzz reproduce --trust findings/20260101-120000/01-main.rs-27",
+        "scapy-chitchat fuzz reproduce --to 127.0.0.1:7280 findings/*/01-main.rs-27",
         'scapy-chitchat fuzz reproduce findings/20260101-120000 \\\n    --spawn "my-fixed-node --listen {listen}"',
     ),
 )

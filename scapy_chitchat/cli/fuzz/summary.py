@@ -9,8 +9,13 @@ from scapy_chitchat.cli.common import counted
 from scapy_chitchat.fuzz.campaign import Campaign
 from scapy_chitchat.fuzz.coverage.explorer import Explorer
 from scapy_chitchat.fuzz.finding import CampaignFinding
+from scapy_chitchat.fuzz.key_search import KeySearch
+from scapy_chitchat.fuzz.report import Report
 from scapy_chitchat.fuzz.titles import title_of
 from scapy_chitchat.net.text import one_line, printable
+
+MOST_KEYS = 24
+"""The number of tested keys that the text names. The JSON has all."""
 
 
 def status_line(campaign: Campaign) -> str:
@@ -33,6 +38,8 @@ def summary(campaign: Campaign) -> Iterable[str]:
     )
     if progress.by_strategy:
         yield "  " + ", ".join(f"{name} {count:,}" for name, count in progress.by_strategy.most_common())
+    if progress.cases and campaign.untried:
+        yield f"  no time was left for: {', '.join(campaign.untried)}"
     if progress.kept_back:
         were = "1 case was" if progress.kept_back == 1 else f"{progress.kept_back:,} cases were"
         yield f"  {were} not sent, because of addresses of other machines: see --allow-remote"
@@ -48,11 +55,29 @@ def _about_target(campaign: Campaign) -> Iterable[str]:
         yield "  the target answers, but not like a chitchat node, so only missing answers can be noticed"
     elif not target.knows_cluster:
         yield "  the cluster_id is not known, so Syns were refused and no state was checked: give it with --cluster-id"
-    elif campaign.keys and not campaign.keys.real.values:
-        yield "  the node has set no keys; if its application reads those of others, give --capture"
+    if campaign.keys and target.is_node:
+        yield from _about_application(campaign.keys)
     if target.command:
         yield f"  the node was started {counted(target.starts, 'time')}, the last time in {target.start_seconds:.2f} s"
     yield f"  the slowest answer took {target.slowest:.2f} s"
+
+
+def _about_application(search: KeySearch) -> Iterable[str]:
+    """Yield what was tested of the application, so that a reader sees what was not."""
+    keys, player = [one_line(key) for key in search.tested_keys], search.player
+    if keys:
+        more = f" and {len(keys) - MOST_KEYS} more" if len(keys) > MOST_KEYS else ""
+        yield f"  tested keys: {', '.join(keys[:MOST_KEYS])}{more}"
+    elif not search.real.values:
+        yield "  the node has set no keys; if its application reads those of others, give --capture"
+    live = (
+        f"{player.live_members:,} of them as live"
+        if player.live_members
+        else "none as live, so only listeners saw them"
+    )
+    yield f"  {counted(player.members, 'member')} played; the node took {live}"
+    if left := search.unfinished:
+        yield f"  {counted(left, 'planned deviation')} did not get all tests"
 
 
 def _all_findings(campaign: Campaign) -> Iterable[str]:
@@ -78,7 +103,7 @@ def _all_findings(campaign: Campaign) -> Iterable[str]:
         yield "not reproduced on a fresh node:"
     for group, times in progress.suspicions.items():
         yield f"  {printable(title_of(group))}; {counted(times, 'time')}"
-    if unmet := campaign.plan.known.unmet(finding.group for finding in progress.findings):
+    if unmet := Report.of(campaign).unmet:
         yield f"known findings that did not occur: {', '.join(map(printable, unmet))}"
     if progress.findings:
         yield f"each entry has a folder in {one_line(str(campaign.folder))}"

@@ -54,6 +54,8 @@ KEEPS_MUCH = Failure("keeps more than 64 MB of memory that its state does not ex
 """Measured a second after the cases."""
 SLOW = Failure("computes for half a second and more over a few messages", kind="slow")
 """Time of the processor, so that other load does not matter."""
+SPINS = Failure("keeps computing after the last message", kind="slow")
+"""For two seconds, after members with the application's keys."""
 ANSWERS_SYN = Failure("answers a Syn with 500 times its size and more", kind="amplification", by_design=True)
 """The answer goes to the sender's address, which can be forged."""
 ANSWERS_SYN_ACK = Failure(

@@ -63,7 +63,9 @@ def _check_neighbour(
     """
     if panic := neighbour.seen_panic():
         group = with_reason(failures.SPREADS_PANIC.group, panic.place)
-        yield replace(failures.SPREADS_PANIC, symptom=group, stderr=panic.stderr, path=panic.path)
+        yield replace(
+            failures.SPREADS_PANIC, symptom=group, stderr=panic.stderr, path=panic.path, release=panic.release
+        )
         return
     spreads = failures.SPREADS
     for failure in changed_from_outside(neighbour, before, messages, lambda own: wanted(spreads[own].group), planted):

@@ -1,0 +1,184 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Makes members that an application believes, and the messages of their lives.
+
+They have the keys of the real node. Where these repeat the node's name or address, each member has its own.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from enum import IntEnum
+from itertools import count
+
+from scapy_chitchat.fuzz.keys import Deviation, Member, changes_of, joining_of, member_ids
+from scapy_chitchat.fuzz.messages import entry, syn_ack
+from scapy_chitchat.fuzz.registry import CaseMessages
+from scapy_chitchat.net.addresses import split_address
+from scapy_chitchat.records.codec import encode
+from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.wire.protocol import MAX_U64
+
+
+class Step(IntEnum):
+    """The steps in the life of a member, in their order."""
+
+    JOIN = 0
+    """It is named with its keys. A listener sees them at once."""
+    SETTLE = 1
+    """The application gets a moment for slower work."""
+    LIVE = 2
+    """It has its second and third heartbeat, and is live from the node's next round on."""
+    CHANGE = 3
+    """It changes a key, or a second generation joins."""
+    TIMER = 4
+    """The application gets time for a timer with which it polls its members."""
+    LATE_CHANGE = 5
+    """It changes a key that such a timer has seen."""
+    DEATH = 6
+    RETURN = 7
+    """It comes back, or a new generation does."""
+    LAST_DEATH = 8
+    CHECK = 9
+    """The user's command says whether the application still works."""
+
+
+def lives_of(node: ChitchatId, keys: Mapping[str, str]) -> list[Deviation]:
+    """Return the deviations of members that have the real ``keys`` of the ``node``, and an unusual life or identity."""
+    host, _ = split_address(node.gossip_advertise_addr)
+    addresses = [Deviation(key, value, life="node-address") for key, value in keys.items() if _word(host).search(value)]
+    return [
+        Deviation(life="node-name"),
+        *addresses,
+        Deviation(life="twin"),
+        Deviation(life="restarts"),
+        Deviation(life="returns"),
+        Deviation(life="gossip-address"),
+    ]
+
+
+def _word(text: str) -> re.Pattern[str]:
+    """Return a pattern for a text that is no part of a longer word or number."""
+    return re.compile(rf"(?<![^\W_]){re.escape(text)}(?![^\W_])")
+
+
+def _own_part(node_id: str, keys: Mapping[str, str]) -> str:
+    """Return the value that is a part of the node_id and identifies the node, as ``2f9c`` in ``host-2f9c``, or ""."""
+    parts = [
+        value
+        for key, value in keys.items()
+        if value != node_id and re.search(r"\d", value) and (len(value) >= 4 or "id" in key.lower())
+        if _word(value).search(node_id)
+    ]
+    return max(parts, key=node_id.rfind, default="")
+
+
+class Cast:
+    """Makes the members for one start of a node. ``taken``: the generations that the node knows already."""
+
+    def __init__(self, node: ChitchatId, taken: Collection[ChitchatId]) -> None:
+        self._node = node
+        self._ids = member_ids([node, *taken])
+        self._numbers = count(len(taken) + 2)
+        self._next_generation = max(each.generation_id for each in (node, *taken) if each.node_id == node.node_id) + 1
+
+    def members(self, keys: Mapping[str, str], deviations: Sequence[Deviation]) -> list[Member]:
+        """Return a new member for each deviation from the real ``keys``."""
+        part = _own_part(self._node.node_id, keys)
+        return [self._member(keys, deviation, part) for deviation in deviations]
+
+    def _member(self, keys: Mapping[str, str], deviation: Deviation, part: str) -> Member:
+        node, identity, own_part = self._node, next(self._ids), part
+        if deviation.life == "node-name":
+            identity = identity._replace(node_id=node.node_id, generation_id=min(self._next_generation, MAX_U64))
+            self._next_generation += 1
+        elif part:
+            number = next(self._numbers)
+            own_part = f"{part[:-5]}{number:05}" if len(part) >= 8 else f"{part.rstrip('0123456789')}{number}"
+            identity = identity._replace(node_id=_word(part).sub(lambda _: own_part, node.node_id))
+        follow = _follower(node, identity, part, own_part)
+        own_keys = {follow(key): follow(value) for key, value in keys.items()}
+        value = deviation.value
+        if value is not None and deviation.life != "node-address":
+            value = follow(value)
+        deviation = deviation._replace(key=follow(deviation.key), name=follow(deviation.name), value=value)
+        if deviation.life == "gossip-address":
+            identity = identity._replace(gossip_advertise_addr=node.gossip_advertise_addr)
+        return Member(identity, {} if deviation.life == "only-key" else own_keys, deviation)
+
+
+def _follower(node: ChitchatId, member: ChitchatId, part: str, own_part: str) -> Callable[[str], str]:
+    """Return a function that replaces the node's name, address and ``part`` of its name by those of a member."""
+    node_host, host = (split_address(each.gossip_advertise_addr)[0] for each in (node, member))
+    replacements = {node.gossip_advertise_addr: member.gossip_advertise_addr}
+    if ":" not in node_host:
+        replacements[node_host] = host
+    whole_values = {part: own_part, node.node_id: member.node_id}
+    replacements.update((old, new) for old, new in whole_values.items() if len(old) >= 4)
+    pattern = "|".join(_word(old).pattern for old in sorted(replacements, key=len, reverse=True))
+
+    def follow(text: str) -> str:
+        if text in whole_values:
+            return whole_values[text]
+        if not any(old in text for old in replacements):
+            return text
+        return re.sub(pattern, lambda match: replacements[match[0]], text)
+
+    return follow
+
+
+# --- the messages of their lives ---
+
+
+def dying_heartbeats(members: int) -> int:
+    """Return how many quick heartbeats so many members send before they fall silent.
+
+    A node considers a member dead after eight times the mean interval of its heartbeats. That mean starts from five
+    intervals of 5 s, so without these heartbeats a member would stay live for half a minute.
+    """
+    return 200 if members <= 50 else 100
+
+
+def seconds_until_dead(members: int, lived: float) -> float:
+    """Return when a node considers members dead that have ``lived`` for so many seconds, after their last heartbeat."""
+    return 8 * (25 + lived) / (dying_heartbeats(members) + 5) + 0.2
+
+
+def messages_of(step: Step, members: Sequence[Member]) -> CaseMessages:
+    """Return the messages of some members in one step of their lives."""
+    twins, restarted = _successors(members, "twin"), _successors(members, "restarts")
+    returning = [member for member in members if member.deviation.life == "returns"]
+    last_heartbeat = 3 + dying_heartbeats(len(members))
+    if step is Step.JOIN:
+        return joining_of(members)
+    if step is Step.LIVE:
+        return _heartbeats(members, 2, 3)
+    if step is Step.CHANGE:
+        changing = [member for member in members if member.deviation.life != "slow"]
+        return (*changes_of(changing), *joining_of(twins), *_heartbeats(twins, 2, 3))
+    if step is Step.LATE_CHANGE:
+        return changes_of([member for member in members if member.deviation.life == "slow"])
+    if step is Step.DEATH:
+        return _heartbeats([*members, *twins], 4, last_heartbeat)
+    if step is Step.RETURN:
+        return (*joining_of(restarted), *_heartbeats([*returning, *restarted], last_heartbeat + 1, last_heartbeat + 3))
+    if step is Step.LAST_DEATH:
+        return _heartbeats([*returning, *restarted], last_heartbeat + 4, 2 * last_heartbeat)
+    return ()
+
+
+def generations_of(members: Sequence[Member]) -> Iterator[ChitchatId]:
+    """Yield the ids that some members have in the course of their lives."""
+    return (each.id for each in (*members, *_successors(members, "twin"), *_successors(members, "restarts")))
+
+
+def _successors(members: Sequence[Member], life: str) -> list[Member]:
+    """Return the next generation of each member with this ``life``."""
+    found = (member for member in members if member.deviation.life == life)
+    return [member._replace(id=member.id._replace(generation_id=member.id.generation_id + 1)) for member in found]
+
+
+def _heartbeats(members: Sequence[Member], first: int, last: int) -> CaseMessages:
+    """Return SynAcks with the members' heartbeats from ``first`` to ``last``. They ask for none of their keys."""
+    digests = ([entry(member.id, heartbeat, 0, MAX_U64) for member in members] for heartbeat in range(first, last + 1))
+    return tuple(encode(syn_ack(digest, ())) for digest in digests) if members else ()

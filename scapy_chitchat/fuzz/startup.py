@@ -1,0 +1,103 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tells from a node's own keys when it has finished starting, and what differs between its starts.
+
+Many applications gossip long before they read the keys of other members. They set further keys when they are ready, so
+the keys of a node that has run for a while show what to wait for after each further start.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Callable, Mapping
+
+import msgspec
+
+Keys = Mapping[str, str]
+
+MOST_CHANGES = 12
+"""The number of times that a starting node changes the look of its keys. A node with more changes never settles."""
+
+LONGEST_START = 12.0
+"""The seconds after its first answer within which a node without a check has to show that it has started."""
+
+_VARYING = re.compile(r"(?:\d+(?:\.\d+){3}|\[[0-9a-f:]+\]):\d+|[^\W_]*\d[^\W_]*")
+"""What may differ between starts: an address, or a word with a digit."""
+_SHORTEST_ID = 8
+
+
+def shapes(keys: Keys) -> list[str]:
+    """Return what the key-values look like at every start, without their numbers, ids and addresses."""
+    return [_VARYING.sub("0", f"{key}={value}") for key, value in keys.items()]
+
+
+def translator(old: Keys, new: Keys) -> Callable[[str], str]:
+    """Return a function that replaces the ids and addresses in a node's ``old`` keys by those in its ``new`` ones."""
+    alike: defaultdict[str, list[str]] = defaultdict(list)
+    for shape, (key, value) in zip(shapes(new), new.items(), strict=True):
+        alike[shape].append(f"{key}={value}")
+    replacements: dict[str, str] = {}
+    for shape, (key, value) in zip(shapes(old), old.items(), strict=True):
+        if alike[shape]:
+            pairs = zip(_VARYING.findall(f"{key}={value}"), _VARYING.findall(alike[shape].pop(0)), strict=False)
+            replacements.update((before, now) for before, now in pairs if before != now and len(before) >= _SHORTEST_ID)
+    if not replacements:
+        return str
+    return lambda text: _VARYING.sub(lambda match: replacements.get(match[0], match[0]), text)
+
+
+class Startup(msgspec.Struct, omit_defaults=True):
+    """What a fresh node has to show before its application is tested."""
+
+    late_keys: dict[str, float] = {}
+    """The shapes of the key-values that it sets after it gossips, each with the seconds until then."""
+    least_age: float = 0.0
+    """Seconds after its first answer before which the application is known to miss members."""
+
+    def is_over(self, keys: Keys, age: float) -> bool:
+        """Return True if a node with these ``keys``, ``age`` seconds after its first answer, has finished starting.
+
+        A key that is long overdue is not expected again.
+        """
+        missing = self.late_keys.keys() - set(shapes(keys))
+        if age > 1.2 * max(self.late_keys.values(), default=0.0) + 0.5:
+            self.late_keys = {shape: seconds for shape, seconds in self.late_keys.items() if shape not in missing}
+            missing = set()
+        return not missing and age >= self.least_age
+
+
+class StartupWatch:
+    """Learns a node's ``startup`` from its keys, of which it has these at first."""
+
+    def __init__(self, startup: Startup, keys: Keys) -> None:
+        self.longest = LONGEST_START
+        """The node's age after which a change of its keys is no part of its start."""
+        self._startup = startup
+        self._seen = set(shapes(keys))
+        self._of_this_node: set[str] = set()
+        """The shapes that the present node has had."""
+        self._changes = 0
+        self._age = 0.0
+        self._never_settles = False
+
+    def see(self, keys: Keys, age: float) -> bool:
+        """Take the node's keys, ``age`` seconds after its first answer. Return True if it has only now got some."""
+        if age < self._age:  # it was restarted
+            self._of_this_node, self._changes = set(), 0
+        present, late, self._age = set(shapes(keys)), self._startup.late_keys, age
+        if self._never_settles or age > self.longest:
+            return False
+        passed = self._of_this_node - present  # steps on the way
+        self._of_this_node |= present
+        if present <= self._seen:
+            return False
+        self._changes += 1
+        self._never_settles = self._changes > MOST_CHANGES
+        if self._never_settles:
+            late.clear()
+            return False
+        for shape in passed & late.keys():
+            del late[shape]
+        late.update(dict.fromkeys(present - self._seen, round(age, 2)))
+        self._seen |= present
+        return True

@@ -1,0 +1,75 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Gives an application time to fail after some messages, and judges it: in a campaign and in each further try alike."""
+
+from __future__ import annotations
+
+import time
+
+from scapy_chitchat.fuzz.oracles.costs import KEPT
+from scapy_chitchat.fuzz.oracles.failures import KEEPS_MUCH, SPINS
+from scapy_chitchat.fuzz.target import Failure, Target
+
+LONGEST_ROUND, POLL = 5.0, 0.02
+"""The most seconds to wait for a round, and the seconds between two probes meanwhile."""
+
+BUSY, SAMPLE = 0.4, 0.1
+"""The share of a core from which a node is busy, and the seconds over which that is measured."""
+
+WORK, WORK_EACH = 2.0, 0.02
+"""Seconds for which a node may stay busy after the last message, and the additional time for each member."""
+
+KEPT_EACH = 256 * 1024
+"""Bytes of memory that an application may keep for each member, such as for a connection."""
+
+
+def await_round(target: Target) -> Failure | None:
+    """Wait for the node's next round. Each probe raises its heartbeat by one, and a round by one more."""
+    until = time.monotonic() + LONGEST_ROUND
+    failure, rise = None, 1
+    while failure is None and rise == 1 and time.monotonic() < until:
+        before = target.heartbeat
+        time.sleep(POLL)
+        failure = target.failure()
+        rise = target.heartbeat - before
+    return failure
+
+
+def await_failure(target: Target, seconds: float, patience: float | None = None) -> Failure | None:
+    """Wait for so many seconds, or until the node has panicked or ended. Then return how it has failed, if it has."""
+    until = time.monotonic() + seconds
+    while (left := until - time.monotonic()) > 0 and not target.has_crashed():
+        time.sleep(min(left, POLL))
+    return target.failure(patience)
+
+
+class CostWatch:
+    """Finds out whether members make an application spin or keep memory. Create it before they join."""
+
+    def __init__(self, target: Target, members: int) -> None:
+        self._target = target
+        self._work = WORK + WORK_EACH * members
+        self._allowed = self._memory() + KEPT + KEPT_EACH * members
+
+    def _memory(self) -> int:
+        usage = self._target.process.usage() if self._target.process and self._target.shows_costs else None
+        return usage.memory if usage else 0
+
+    def failure(self) -> Failure | None:
+        """Wait while the application computes. Return how it has failed, also if it computes on or keeps memory."""
+        target, until = self._target, time.monotonic() + self._work
+        if not target.shows_costs:
+            return None
+        while True:
+            before = target.cpu_seconds()
+            time.sleep(SAMPLE)
+            if target.has_crashed():
+                return target.failure()
+            if target.cpu_seconds() - before < BUSY * SAMPLE:
+                break
+            if time.monotonic() > until:
+                return SPINS
+        if self._memory() > self._allowed:
+            time.sleep(1.0)
+            if self._memory() > self._allowed:
+                return KEEPS_MUCH
+        return None
