@@ -152,9 +152,13 @@ class KeySearch:
         return True
 
     def _next_test(self, goes_on: bool) -> Test | None:
-        """Return a test of the deviations that are least like a culprit, and of these the ones in the first stage."""
+        """Return a test of the deviations that are least like a culprit, and of these the ones in the first stage.
+
+        After the first hunt, the few unusual lives go first: further hunts among keys might take all the time.
+        """
+        next_stage = LIVES if self._blamed else JOINING
         places = {
-            each: (self._culprits[_fault(each)], self._culprits[each.key], stage)
+            each: (self._culprits[_fault(each)], self._culprits[each.key], stage != next_stage, stage)
             for each, stage in self._stages.items()
             if self._is_planned(each) or each not in self._sent or (goes_on and self._has_timer)
         }

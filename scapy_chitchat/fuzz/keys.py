@@ -45,6 +45,14 @@ _LIVES: dict[Life, str] = {
     "gossip-address": "a member joins with the real keys and the node's own gossip address",
 }
 
+_SUBJECTS: dict[Life, str] = {
+    "returns": "a member that comes back",
+    "restarts": "a member that restarts",
+    "twin": "two live generations",
+    "node-name": "a member with the node's name",
+    "gossip-address": "a member with the node's address",
+}
+
 
 class Deviation(NamedTuple):
     """The one thing in which a member differs from a real one. Without any values, it does not differ."""
@@ -87,7 +95,7 @@ class Deviation(NamedTuple):
     @property
     def subject(self) -> str:
         """What the deviation is about, in words that are the same at each start of the node."""
-        return f"key {_quoted(kind_of(self.key, '*'), 300)}" if self.key else self.life
+        return f"key {_quoted(kind_of(self.key, '*'), 300)}" if self.key else _SUBJECTS.get(self.life, "")
 
 
 PLAIN = Deviation()

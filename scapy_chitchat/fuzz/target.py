@@ -173,6 +173,8 @@ class Target(TargetLook):
         """What a fresh node has to show before ``start_unchecked`` returns."""
         self.ready_age = 0.0
         """The node's ``age`` when its start was over."""
+        self.early_panic: Panic | None = None
+        """A panic that a node logged before it got any case."""
         self.while_starting: Callable[[], None] = lambda: None
         """Called again and again while a node starts, to show progress."""
         self.probe_digest: Sequence[NodeDigest] = ()
@@ -319,6 +321,7 @@ class Target(TargetLook):
         else:
             self._learn_receiver()
         if self.process:
+            self.early_panic = self.early_panic or find_panic(self.process.log.text())
             self.process.log.begin_test()
 
     def _backtrace_settings(self) -> dict[str, str]:

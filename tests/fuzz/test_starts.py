@@ -189,6 +189,14 @@ def test_a_case_that_is_kept_back_is_not_called_harmless(
         assert (done.returncode, "was not sent" in done.stderr) == (3, True)
 
 
+@needs_spawn
+def test_a_panic_before_the_first_case_is_named(tmp_path: Path, node: str) -> None:
+    command = f"sh -c 'echo panicked at src/a.rs:7:1:; exec {node}'"
+    where = ("--to", f"127.0.0.1:{free_port()}", "--spawn", command, "--cluster-id", "c")
+    done = run("fuzz", "run", "-c", "1", "--strategy", "order", "-o", tmp_path, *where)
+    assert "the node panicked at src/a.rs:7 before it got any case" in done.stdout
+
+
 # --- time, on a simulated clock ---
 
 

@@ -182,17 +182,28 @@ def page() -> Iterator[str]:
     yield table(("Outcome", "Fails the run", "Folder", "Meaning"), OUTCOMES)
     yield paragraph(
         """A panic counts even if it cannot be reproduced. Crashes with different reasons in the log, such as a stack
-        overflow and a failed allocation, are different findings; a line in `--known` without the reason accepts all."""
+        overflow and a failed allocation, are different findings; a line in `--known` without the reason accepts all.
+        A failure without a line of the application's own, such as a panic in Rust's library, is one finding for each
+        key that causes it."""
+    )
+    yield "## How the time is divided"
+    yield paragraph(
+        """The application comes first, with the strategy `keys`, and gets up to four fifths of the time. It leaves the
+        rest to chitchat once its planned tests are done, unless `--known crate` is given: then it goes on with random
+        values. A new finding gets up to a third of the time that is left, to be minimized."""
     )
     yield paragraph(
-        """The strategy `keys` comes first. It gets a seventh of `--seconds`, or four fifths while it finds something.
-        Of `--count`, it gets up to half, and then does not wait for an application that polls its members on a
-        timer. Minimizing other cases may take a third of `--seconds`; after that, they are saved as they are."""
+        """A run without an end repeats this plan every five minutes. With `--count`, the application gets up to half
+        of the cases, and the fuzzer does not wait for an application that polls its members on a timer. A test that
+        has begun is finished, so a run may take some seconds longer than `--seconds`."""
     )
     yield "## What a seed fixes"
     yield table(("Command", "What the same `--seed` repeats"), FIXED)
     yield "## Panics of the published crate"
-    yield paragraph("A panic is the crate's only at one of these lines. A patched copy of the crate counts as yours.")
+    yield paragraph(
+        """A panic is the crate's only at one of these lines. A patched copy of the crate counts as yours. For a copy
+        from `cargo vendor` or Git, the release is read from its `Cargo.toml`, which must be on this machine."""
+    )
     places = sorted(place.removeprefix("chitchat-").split("/src/") for place in PANICS)
     releases = sorted(
         {release for release, _ in places}, key=lambda release: int(release.split(".")[1]) + int(release[-1]) / 10
@@ -213,6 +224,6 @@ def page() -> Iterator[str]:
         """The checks have blind spots. No message says whom a node considers live, so such findings rest on its stored
         heartbeats. A tombstone that is dropped too early goes unnoticed if its grace period ends before the next check,
         and so does a forged update if the node happens to write the same one at that moment. Memory and CPU time are
-        those of the whole process, so `--known crate` also accepts what your application spends. The strategy `keys`
-        runs without state checks."""
+        those of the whole process, so for the other strategies, `--known crate` also accepts what your application
+        spends. The strategy `keys` has no state checks, apart from memory and CPU time."""
     )

@@ -55,6 +55,9 @@ def _about_target(campaign: Campaign) -> Iterable[str]:
         yield "  the target answers, but not like a chitchat node, so only missing answers can be noticed"
     elif not target.knows_cluster:
         yield "  the cluster_id is not known, so Syns were refused and no state was checked: give it with --cluster-id"
+    if panic := target.early_panic:
+        where = f" at {one_line(panic.place)}" if panic.place else ""
+        yield f"  the node panicked{where} before it got any case: the task that ended there was not tested"
     if campaign.keys and target.is_node:
         yield from _about_application(campaign.keys)
     if target.command:
