@@ -3,7 +3,8 @@
 
     python -m benchmarks.wireshark_links [PCAP ...] [--seeds 5]
 
-A link counts as wrong if the whole capture does not have it. Wireshark makes two passes, and so does tshark -2.
+A link counts as wrong if the whole capture does not have it, not even between datagrams with the same bytes and
+addresses within 10 ms. Wireshark makes two passes, and so does tshark -2.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from collections import Counter
 from pathlib import Path
 
 from tests.support import PCAPS
-from tests.support.links import judge, links, without_a_tenth
+from tests.support.links import first_alike, judge, links, without_a_tenth
 from tests.support.tsharks import Tshark
 
 PASSES = {"two passes": ("-2",), "one pass": ()}
@@ -40,10 +41,11 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as folder:
         for capture in given.captures:
             whole, counts = links(tshark, capture), {name: Counter[str]() for name in PASSES}
+            alike = first_alike(capture)
             for seed in range(given.seeds):
                 kept = without_a_tenth(capture, lossy := Path(folder) / "lossy.pcap", seed)
                 for name, options in PASSES.items():
-                    judged = judge(whole, links(tshark, lossy, options), kept)
+                    judged = judge(whole, links(tshark, lossy, options), kept, alike)
                     counts[name] += judged
                     total[name] += judged
             print(f"{capture.name}: {words(counts)}", flush=True)

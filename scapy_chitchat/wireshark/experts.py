@@ -77,45 +77,63 @@ FINDINGS = {code: (known.severity, known.text) for code, known in CODES.items() 
 
 EXPERTS = {code: finding_expert(code, *known) for code, known in FINDINGS.items()} | {
     "no-response": Expert(
-        "SEQUENCE", "Warning", "Response missing", "The capture has no response to this message.", "[No response] "
+        "SEQUENCE", "Warning", "No response", "The capture has no sign of a response to this message.", "[No response] "
     ),
     "late-response": Expert(
-        "SEQUENCE", "Warning", "Response late", "The node took more than a second to respond.", "[Late response] "
+        "SEQUENCE",
+        "Warning",
+        "Late response",
+        "The node took longer to respond than chitchat.late_after allows.",
+        "[Late response] ",
     ),
     "destination-silent": Expert(
         "SEQUENCE",
         "Warning",
         "Destination silent",
-        "When this was sent, the destination had left earlier requests unanswered for over a second.",
+        "When this was sent, the destination had left earlier requests unanswered for too long.",
         "[Destination silent] ",
+    ),
+    "response-not-captured": Expert(
+        "SEQUENCE",
+        "Note",
+        "Response not captured",
+        "Another frame shows that the node has responded, but the capture lacks the response or a part of it.",
+        "[Response not captured] ",
     ),
     "not-yet-seen": Expert(
         "SEQUENCE",
         "Note",
-        "Destination not yet seen",
+        "Not yet seen",
         "The capture has no response to this message, and shows a node at its destination only later.",
         "[Not yet seen] ",
     ),
     "bad-cluster": Expert(
         "RESPONSE_CODE",
         "Warning",
-        "Cluster ID rejected",
+        "Refused by another cluster",
         "The node has sent a Syn to a node of another cluster.",
         "[Refused] ",
     ),
     "tree-limit": Expert(
         "UNDECODED",
         "Warning",
-        "Message not shown in full",
+        "Not all shown",
         "The details lack some items of this message. Raise the preference chitchat.tree_items.",
         "[Not all shown] ",
     ),
     "restart": Expert(
         "SEQUENCE",
         "Warning",
-        "Node restarted",
+        "Restart",
         "A known node ID has a new generation: the node has restarted, or a second node has its name.",
         "[Restart] ",
+    ),
+    "shared-node-id": Expert(
+        "SEQUENCE",
+        "Warning",
+        "Shared node ID",
+        "Two generations with this node ID send in turn, from different addresses: both are running.",
+        "[Shared node ID] ",
     ),
     "deletion": Expert("PROTOCOL", "Note", "Key deleted", "The delta deletes at least one key.", "[Deleted] "),
 }

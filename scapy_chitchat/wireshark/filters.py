@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Useful display filters and colours: for the documentation, Wireshark's menu, and the profile."""
+"""Useful display filters and colours: for the documentation and the profile."""
 
 from __future__ import annotations
 
@@ -23,18 +23,19 @@ class DisplayFilter(NamedTuple):
 
     @property
     def button(self) -> str:
-        """Return the filter for a button or a menu. It keeps the selected message, also if that lacks a field."""
+        """Return the filter for a button. It keeps the selected message, also if that lacks a field."""
         return f"({self.like_selected}) || frame.number == ${{frame.number}}" if self.like_selected else self.condition
 
 
 _UNANSWERED = "chitchat.no_response || chitchat.late_response || (chitchat.destination_silent && !chitchat.response_in)"
+_FINDINGS = 'chitchat.finding !== "deletion"'
 _CHANGES = "chitchat.key_value_op"
 _PANIC = "chitchat.non_ascii_key || chitchat.lowered_max_version"
 
 FILTERS = (
     DisplayFilter("Gossip", "chitchat", "all chitchat messages"),
-    DisplayFilter("Findings", "chitchat.finding", "messages with at least one item in Expert Information"),
-    DisplayFilter("Unanswered", _UNANSWERED, "Syns and SynAcks that got no answer within a second, and late answers"),
+    DisplayFilter("Findings", _FINDINGS, "messages with an item in Expert Information, other than a deleted key"),
+    DisplayFilter("Unanswered", _UNANSWERED, "Syns and SynAcks that got no answer in time, and late answers"),
     DisplayFilter("Changes", _CHANGES, "messages that set or delete keys"),
     DisplayFilter("Restarts", "chitchat.restart", "the first message that names a new generation of a known node"),
     DisplayFilter("Resets", "chitchat.reset", "messages that make the receiver discard its copy of one node's keys"),

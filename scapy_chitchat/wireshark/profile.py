@@ -8,6 +8,7 @@ the user changes there. So the first line of each file has a checksum: changed f
 
 from __future__ import annotations
 
+import re
 import shutil
 import zlib
 from pathlib import Path
@@ -22,8 +23,8 @@ NAME = "chitchat"
 COLUMNS = (
     ("No.", "%m", 70),
     ("Time", "%t", 90),
-    ("Source node", "%Cus:chitchat.src:0:R", 260),
-    ("Destination node", "%Cus:chitchat.dst:0:R", 260),
+    ("Source node", "%Cus:chitchat.src || ip.src || ipv6.src:1:R", 260),
+    ("Destination node", "%Cus:chitchat.dst || ip.dst || ipv6.dst:1:R", 260),
     ("Response time", "%Cus:chitchat.response_time:0:R", 105),
     ("Info", "%i", 900),
     ("Source", "%s", 105),
@@ -121,7 +122,7 @@ def install(configuration: Path, data: Path | None = None) -> str:
         else:
             path.unlink()
     if before.get("preferences") != texts["preferences"] or not (target / RECENT).exists():
-        widths = ",\n".join(f'\t"{format.removesuffix(":0:R")}", {width}' for _, format, width in COLUMNS)
+        widths = ",\n".join(f'\t"{re.sub(":[01]:R$", "", format)}", {width}' for _, format, width in COLUMNS)
         write_whole(target / RECENT, f"column.width:\n{widths}\n".encode())
     return "replaced" if before else "written"
 

@@ -10,6 +10,8 @@ from pathlib import Path
 
 from scapy.utils import RawPcapReader, RawPcapWriter
 
+from scapy_chitchat import read_messages
+from scapy_chitchat.wireshark.dissector import LIMITS
 from tests.support.tsharks import Tshark
 
 
@@ -33,8 +35,25 @@ def without_a_tenth(capture: Path, path: Path, seed: int) -> list[int]:
     return kept
 
 
-def judge(whole: dict[int, int], found: dict[int, int], kept: Sequence[int]) -> Counter[str]:
-    """Count the links ``found`` in what was ``kept``, the wrong ones, and the pairs of the ``whole`` that are left."""
+def first_alike(capture: Path) -> dict[int, int]:
+    """Return for each frame the first with the same addresses and bytes, if that is so close that it may be a copy."""
+    found, firsts = {}, {}
+    for message in read_messages(capture):
+        sent = message.datagram
+        key = sent.source, sent.source_port, sent.destination, sent.destination_port, message.data
+        if key not in firsts or message.time - firsts[key].time > LIMITS["COPIED_WITHIN"]:
+            firsts[key] = message
+        found[message.frame] = firsts[key].frame
+    return found
+
+
+def judge(whole: dict[int, int], found: dict[int, int], kept: Sequence[int], alike: dict[int, int]) -> Counter[str]:
+    """Count the links ``found`` in what was ``kept``, the wrong ones, and the pairs of the ``whole`` that are left.
+
+    A link is not wrong if it only mistakes a frame for one that is ``alike``.
+    """
     pairs, left = {(kept[frame], kept[request]) for frame, request in found.items()}, set(kept)
     possible = {pair for pair in whole.items() if left.issuperset(pair)}
-    return Counter(links=len(pairs), wrong=len(pairs - possible), right=len(pairs & possible), possible=len(possible))
+    true = {(alike.get(frame), alike.get(request)) for frame, request in whole.items()}
+    wrong = [frame for frame, request in pairs - possible if (alike.get(frame), alike.get(request)) not in true]
+    return Counter(links=len(pairs), wrong=len(wrong), right=len(pairs & possible), possible=len(possible))

@@ -66,7 +66,7 @@ def _wireshark(dissector: str) -> Iterator[tuple[str, str]]:
         yield f"wireshark {name}", form
     for code in re.findall(r'^finding\("([\w-]+)"', dissector, re.MULTILINE):
         yield f"wireshark chitchat.{code.replace('-', '_')}", "finding"
-    for name, form in re.findall(r"PROTOCOL\.prefs\.(\w+) = Pref\.(\w+)", dissector):
+    for name, form in re.findall(r"PREFS\.(\w+) = Pref\.(\w+)", dissector):
         yield f"wireshark preference {name}", form
     for name in re.findall(r'= statistic\("(\w+)"', dissector):
         yield f"wireshark -z chitchat,{name}", "statistic"

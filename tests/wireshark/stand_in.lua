@@ -32,9 +32,8 @@ base, frametype, ftypes = having_all(function() return 0 end), having_all(name_i
 expert = { group = having_all(name_itself), severity = having_all(name_itself) }
 ENC_UTF_8, ENC_ASCII, ENC_NA, ENC_BIG_ENDIAN, ENC_LITTLE_ENDIAN, MENU_TOOLS_UNSORTED = 2, 0, 0, 0, 0x80000000, 0
 set_plugin_info, register_menu, register_stat_cmd_arg, gui_enabled = nothing, nothing, nothing, nothing
+register_postdissector = nothing
 Dissector = { get = nothing }
-Field = { new = function() return nothing end }
-Address = { ip = name_itself, ipv6 = name_itself }
 Pref = having_all(function() return function(_, default) return default end end)
 ProtoField = having_all(function(kind) return function(name) return { name = name, kind = kind } end end)
 ProtoExpert = { new = function(name) return { name = name } end }

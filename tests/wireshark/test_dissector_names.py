@@ -83,12 +83,33 @@ def test_behind_address_translation_the_heartbeat_tells(tshark: Tshark, tmp_path
     sent = [
         ("9.9.9.2", "9.9.9.3", syn(a=5, b=5, c=5)),  # b, from its own address
         ("10.0.0.1", "9.9.9.2", syn(a=6, b=5, c=5)),  # any of the others
-        ("10.0.0.1", "9.9.9.2", syn(a=7, b=6, c=5)),  # b rises as well, but speaks elsewhere
+        ("10.0.0.1", "9.9.9.2", syn(a=7, b=6, c=5)),  # b rises as well, and may have a second address
+        ("10.0.0.1", "9.9.9.2", syn(a=8, b=6, c=6)),
         ("9.9.9.2", "10.0.0.1", Chitchat() / ChitchatAck()),
     ]
     capture = capture_of(tmp_path / "nat.pcap", sent)
-    assert list(names(tshark, capture).values()) == [("b", "c"), ("", "b"), ("a", "b"), ("b", "a")]
+    assert list(names(tshark, capture).values()) == [("b", "c"), ("", "b"), ("", "b"), ("a", "b"), ("b", "a")]
     assert list(names(tshark, capture, "-2").values())[1] == ("a", "b")  # it is known by then
+
+
+@every_dissector
+def test_an_address_that_several_nodes_share_has_no_name(tshark: Tshark, tmp_path: Path) -> None:
+    sent = [("10.0.0.1", "9.9.9.3", message) for message in (syn(a=1), syn(b=1), syn(a=2))]
+    assert {source for source, _ in names(tshark, capture_of(tmp_path / "shared.pcap", sent), "-2").values()} == {""}
+
+
+@every_dissector
+def test_two_nodes_that_advertise_one_address_give_it_no_name(tshark: Tshark, tmp_path: Path) -> None:
+    def sent(old: int, new: int) -> tuple[str, str, Chitchat]:
+        entries = [("new", 2, new), ("old", 1, old)]
+        digest = [
+            NodeDigest(node_id=name, generation_id=born, ip="9.9.9.1", heartbeat=at) for name, born, at in entries
+        ]
+        return "9.9.9.1", "9.9.9.2", Chitchat() / ChitchatSyn(digest=digest)
+
+    capture = capture_of(tmp_path / "twice.pcap", [sent(5, 1), sent(6, 1), sent(6, 2)])
+    assert [source for source, _ in names(tshark, capture).values()] == ["new", "old", ""]
+    assert [source for source, _ in names(tshark, capture, "-2").values()] == [""] * 3
 
 
 @every_dissector

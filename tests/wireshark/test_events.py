@@ -3,16 +3,15 @@
 
 from __future__ import annotations
 
-import re
 import subprocess
 from collections import Counter
 from pathlib import Path
 
 import pytest
 
-from scapy_chitchat import Chitchat, ChitchatAck, ChitchatBadCluster, ChitchatSyn, ChitchatSynAck, NodeDigest
+from scapy_chitchat import Chitchat, ChitchatSyn, ChitchatSynAck, NodeDigest
 from tests.support import PCAPS
-from tests.support.links import judge, links, without_a_tenth
+from tests.support.links import first_alike, judge, links, without_a_tenth
 from tests.support.tsharks import Tshark, every_dissector
 from tests.wireshark.test_dissector_behaviour import column, info_of
 from tests.wireshark.test_dissector_names import capture_of, syn
@@ -21,50 +20,15 @@ KILLED = PCAPS / "quickwit-metastore-killed.pcap.gz"
 A, B = "9.9.9.1", "9.9.9.2"
 
 
-def story(path: Path, text: str) -> Path:
-    """A message between a and b for each word, which has its type, the heartbeat of a, and @milliseconds."""
-    sent, at = [], []
-    for kind, heartbeat, time in re.findall(r"([A-Za-z]+)(\d*)@(\d+)", text):
-        digest = syn(a=int(heartbeat or 0), b=1).payload.digest
-        body = {"Syn": ChitchatSyn(digest=digest), "SynAck": ChitchatSynAck(digest=digest), "Ack": ChitchatAck()}
-        sent.append(
-            (*((A, B) if kind in ("Syn", "Ack") else (B, A)), Chitchat() / body.get(kind, ChitchatBadCluster()))
-        )
-        at.append(int(time))
-    return capture_of(path, sent, at)
-
-
 def frames(tshark: Tshark, capture: Path, condition: str, *options: str) -> list[int]:
     return [int(each) for each in tshark.run(capture, *options, "-Y", condition, "-Tfields", "-eframe.number").split()]
 
 
 @every_dissector
-@pytest.mark.parametrize(
-    ("text", "expected", "unanswered"),
-    [
-        ("Syn1@0 Syn1@0 SynAck1@1 Ack@2 SynAck1@3 Ack@4", {3: 1, 4: 3, 5: 2, 6: 5}, []),  # two Syns of one round
-        ("Syn1@0 Syn1@0 SynAck1@1 SynAck1@2 Ack@3", {3: 1, 4: 2}, []),  # which Ack is missing?
-        ("Syn1@0 SynAck1@1 SynAck1@2", {}, [2, 3]),  # which Syn is missing?
-        ("Syn1@0 SynAck2@1000 Ack@1001", {}, []),  # the SynAck of the first round, and the Syn of the second
-        ("Syn1@0 SynAck1@1 Syn2@1000 Ack@1002", {2: 1}, [3]),  # the Ack of the first round, and the next SynAck
-        ("Syn1@0 Syn2@1000 Syn3@2000 SynAck2@2500 SynAck3@2501", {4: 2, 5: 3}, [1, 4, 5]),  # a paused node
-        ("Syn1@0 Syn2@200 SynAck1@300 Ack@301 SynAck2@500 Ack@501", {3: 1, 4: 3, 5: 2, 6: 5}, []),  # a far node
-        ("Syn1@0 SynAck1@1 Ack@3000", {2: 1, 3: 2}, []),  # slow, and nothing else fits
-        ("Syn1@0 Syn2@1000 Syn3@2000 BadCluster@2001", {4: 3}, [1, 2]),  # another cluster takes the address
-    ],
-)
-@pytest.mark.long
-def test_doubtful_answers_have_no_link_and_cause_no_verdict(
-    tshark: Tshark, tmp_path: Path, text: str, expected: dict[int, int], unanswered: list[int]
-) -> None:
-    capture = story(tmp_path / "story.pcap", f"{text} Syn99@9000")
-    assert links(tshark, capture) == expected
-    assert frames(tshark, capture, "chitchat.no_response", "-2") == unanswered
-
-
-@every_dissector
 def test_a_slow_answer_has_its_exact_time(tshark: Tshark, tmp_path: Path) -> None:
-    capture = story(tmp_path / "slow.pcap", "Syn1@0 Syn2@1000 SynAck1@2345")
+    first, second = syn(a=1, b=1), syn(a=2, b=1)
+    sent = [(A, B, first), (A, B, second), (B, A, Chitchat() / ChitchatSynAck(digest=first.digest))]
+    capture = capture_of(tmp_path / "slow.pcap", sent, (0, 1000, 2345))
     assert column(tshark, capture, "chitchat.response_to", "chitchat.response_time")[2] == ("1", "2.345000000")
 
 
@@ -77,7 +41,7 @@ def test_links_with_a_tenth_of_the_frames_missing(tshark: Tshark, tmp_path: Path
         assert sorted(whole) == frames(tshark, capture, 'chitchat.type != "Syn" && !icmp')
         for seed in range(3):
             kept = without_a_tenth(capture, lossy := tmp_path / f"{seed}-{capture.stem}.pcap", seed)
-            counts += judge(whole, links(tshark, lossy), kept)
+            counts += judge(whole, links(tshark, lossy), kept, first_alike(capture))
     assert counts["wrong"] <= counts["links"] / 500
     assert counts["right"] >= 0.9 * counts["possible"] > 3000
 

@@ -39,13 +39,13 @@ def test_info_says_what_is_in_a_message(tshark: Tshark, tmp_path: Path) -> None:
             "[Malformed: bad-status] Ack V0, y=... of d, a → ?",
         bytes(Chitchat() / ChitchatAck()) + b"?": "[trailing-bytes] Ack V0, no changes, a → ?",
         bytes(Chitchat(version=1) / ChitchatAck()): "Ack V1, no changes, a → ?",
-        bytes(Chitchat() / ChitchatBadCluster()): "[Refused: 10.0.0.2:7280, by a] BadCluster V0, a → ?",
+        bytes(Chitchat() / ChitchatBadCluster()): "[Refused: 10.0.0.2:7280, by a of cluster prod] BadCluster V0, a → ?",
         bytes(Chitchat() / ChitchatAck(delta=[*delta, *more, KeyValueOp(key="readiness", value="NOT_READY")])):
             "Ack V0, readiness=NOT_READY of f, 3 more keys, a → ?",
         bytes(Chitchat() / ChitchatAck(delta=[more[0], gone, more[2], gone])):
             "[Deleted: d, role] [Deleted: e, role] Ack V0, 2 keys of 2 nodes, a → ?",
         bytes(Chitchat() / ChitchatSyn(digest=[own, *(NodeDigest(node_id="b", generation_id=n) for n in (1, 2))])):
-            "Syn V0, cluster , 2 nodes + 1 old, a → ?",
+            "Syn V0, cluster , 2 nodes in 3 generations, a → ?",
         SYN[:-1]: "[Malformed: string-short] Syn V0, 1 node, a → ?",
         b"nonsense": "[Malformed: bad-magic]",
         b"\x53": "[Malformed: too-short]",

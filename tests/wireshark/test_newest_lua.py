@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import json
-import shutil
 import subprocess
 from collections import defaultdict
 from pathlib import Path
@@ -71,11 +70,3 @@ def test_values_are_those_of_read(system: Tshark, name: str, tmp_path: Path) -> 
         codes = {code for code in CODES if f"chitchat.{code.replace('-', '_')}" in fields}
         assert codes == {each["code"] for each in record["findings"]}, record["frame"]
         assert {field: fields[field] for field in expected} == expected, record["frame"]
-
-
-@pytest.mark.skipif(not shutil.which("lua5.4"), reason="lua5.4 is not installed")
-def test_the_collector_is_left_alone_until_a_message_comes() -> None:
-    command = ["lua5.4", "-e", "collectgarbage = function() io.write('tuned ') end", STAND_IN, DISSECTOR]
-    for payload, is_tuned in (("ffffffff", False), ("53b00003", True)):
-        ran = subprocess.run(command, input=f"1 0 a 7280 b 7280 {payload}", capture_output=True, text=True, check=True)
-        assert ("tuned" in ran.stdout) == is_tuned

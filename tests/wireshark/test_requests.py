@@ -12,7 +12,7 @@ from scapy.packet import Raw
 from scapy.utils import wrpcap
 
 from scapy_chitchat import encode
-from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
+from scapy_chitchat.records.classes import Ack, BadCluster, KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
 from tests.support.tsharks import both_dissectors, every_tshark, write_capture
 from tests.wireshark.test_dissector_behaviour import column, info_of
 from tests.wireshark.test_statistics import statistic, tables
@@ -146,6 +146,36 @@ def test_requests_to_the_address_that_a_node_has_left_say_so(tshark, tmp_path):
 
 
 @both_dissectors
+def test_two_generations_that_send_in_turn_are_both_running_and_none_is_old(tshark, tmp_path):
+    story = Story()
+    digest = [*story.digest(), NodeDigest("carol", 2, "10.0.0.9:7280", 1, 0, 0)]
+    senders = ("carol", "10.0.0.9", "alice", "carol")
+    for second, (source, target) in enumerate(zip(senders, ("alice", "alice", "carol", "alice"), strict=True)):
+        story.send(2 * second, source, target, Syn(cluster_id="c", digest=digest))
+    marks = flags(tshark, story.written(tmp_path), "-2")
+    assert (marks[3], marks[4]) == (
+        "[No response: carol]",
+        "[Shared node ID: carol, also at 10.0.0.9:7280] [No response: alice]",
+    )
+
+
+@both_dissectors
+def test_a_refusal_names_both_clusters(tshark, tmp_path):
+    story = Story()
+    story.send(0, "bob", "carol", Syn(cluster_id="other", digest=story.digest()))
+    story.syn(0.1, "alice", "bob")
+    story.send(0.1, "bob", "alice", BadCluster())
+    assert flags(tshark, story.written(tmp_path)) == {3: "[Refused: alice, cluster c, by bob of cluster other]"}
+
+
+@both_dissectors
+def test_a_text_says_that_it_goes_on_after_a_nul_byte(tshark, tmp_path):
+    delta = (NodeOp("a", 1, "10.0.0.1:7280", 0, 0), KeyValueOp("k", "v\0w", 1, "Set"))
+    shown = tshark.run(write_capture(tmp_path / "nul.pcap", [encode(Ack(delta=delta))]), "-V")
+    assert re.findall(r"(\w+): \w \[goes on after a NUL byte\]", shown) == ["Value"]
+
+
+@both_dissectors
 def test_a_seed_that_starts_later_gets_a_note_and_one_that_never_does_a_warning(tshark, tmp_path):
     story = Story(known=["alice"])
     story.syn(0, "alice", "bob", "carol")
@@ -192,11 +222,14 @@ def test_a_restart_is_listed_under_the_node_that_restarted(tshark, tmp_path):
 
 
 @both_dissectors
-def test_the_digest_says_which_generation_is_old(tshark, tmp_path):
+def test_the_digest_says_which_generation_is_not_the_highest(tshark, tmp_path):
     digest = [NodeDigest("a", generation, "10.0.0.1:7280", generation, 0, 0) for generation in (1, 2)]
     shown = tshark.run(write_capture(tmp_path / "old.pcap", [encode(Syn(digest=digest))]), "-V")
-    assert "Digest (1 node + 1 old)" in shown
-    assert re.findall(r"heartbeat (\d), max version 0(.*)", shown) == [("1", " [old generation]"), ("2", "")]
+    assert "Digest (1 node in 2 generations)" in shown
+    assert re.findall(r"heartbeat (\d), max version 0(.*)", shown) == [
+        ("1", " [not its highest generation]"),
+        ("2", ""),
+    ]
 
 
 def keys(count: int) -> bytes:

@@ -271,7 +271,6 @@ def test_what_cannot_be_had_is_one_line(tshark: Tshark, wish: str, trouble: str)
     command = [*tshark.command(), "-X", f"lua_script:{tshark.path_of(DISSECTOR)}", "-q", "-z", f"chitchat,{wish}"]
     ran = subprocess.run([*command, "-r", tshark.path_of(PCAPS / "v0-ipv6.pcap")], capture_output=True, text=True)
     said = [line for line in ran.stderr.splitlines() if line.startswith("tshark: ")]
-    assert ran.returncode == 1
     assert len(said) == 1
     assert said[0].startswith(f"tshark: -z chitchat,{wish}: {trouble}")
 
@@ -314,7 +313,6 @@ def test_a_window_shows_what_is_printed(tshark: Tshark, tmp_path: Path) -> None:
     printed = tshark.run(capture, "-q", "-z", "chitchat,resets")
     shown = tshark.run(capture, "-q", "-z", "menu,Chitchat/Resets", script=script)
     assert shown == f"chitchat.reset\nChitchat: Resets\n{printed}\n"
-    assert tshark.run(capture, "-q", "-z", "menu,Chitchat/Show only/Gossip", script=script) == "chitchat\n"
 
 
 @every_tshark

@@ -13,7 +13,7 @@ from scapy_chitchat.wireshark.tables import Tables
 from tools.reference.markdown import code, paragraph, table
 
 _TYPES = {"none": "subtree", "request": "framenum", "response": "framenum"}
-_PREFERENCE = re.compile(r'prefs\.(\w+) = Pref\.(\w+)\(\s*"([^"]+)",\s*(\w+),\s*"([^"]+)"')
+_PREFERENCE = re.compile(r'PREFS\.(\w+) = Pref\.(\w+)\(\s*"([^"]+)",\s*(\w+),\s*"([^"]+)"')
 
 
 def page() -> Iterator[str]:

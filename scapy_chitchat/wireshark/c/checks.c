@@ -20,7 +20,7 @@ typedef struct {
 struct checks {
     identity_t last; /* of the entries of the digest */
     proto_item *last_item; /* and its branch */
-    unsigned old; /* entries that are followed by a later generation of their node */
+    unsigned earlier; /* entries that are followed by a later generation of their node */
     wmem_array_t *entries;
     wmem_array_t *identities;
     wmem_map_t *seen; /* from the first entry on that is out of order: the identities of all */
@@ -96,12 +96,12 @@ static digest_t digest_of(const message_t *message)
                    : (digest_t){ 0, NULL };
 }
 
-/* "5 nodes + 2 old": the old ones are earlier generations of these nodes. */
+/* "5 nodes", or "5 nodes in 7 generations" */
 static const char *digest_words(const message_t *message)
 {
-    const unsigned old = message->checks ? message->checks->old : 0;
-    const char *nodes = plural(message, counted(message, LIST_DIGEST) - old, "node");
-    return old ? wmem_strdup_printf(message->pinfo->pool, "%s + %u old", nodes, old) : nodes;
+    const unsigned earlier = message->checks ? message->checks->earlier : 0, total = counted(message, LIST_DIGEST);
+    const char *words = plural(message, total - earlier, "node");
+    return earlier ? wmem_strdup_printf(message->pinfo->pool, "%s in %u generations", words, total) : words;
 }
 
 /* An entry of a digest: a node sorts them and has each once. */
@@ -118,11 +118,12 @@ static void check_node_digest(reader_t *reader, unsigned start, const node_diges
     if (before > 0 && is_same_text(checks->last.node_id, identity.node_id)
         && identity.generation_id > checks->last.generation_id) {
         const digest_t digest = digest_of(message); /* empty after the first pass */
-        if (digest.count > before)
-            note_successor(digest.entries[before - 1].generation, digest.entries[before].generation, message->pinfo->num);
-        checks->old++;
+        generation_t *earlier = digest.count > before ? digest.entries[before - 1].generation : NULL;
+        if (earlier && !earlier->succeeded_in && earlier->speaker != digest.entries[before].generation->speaker)
+            earlier->succeeded_in = message->pinfo->num;
+        checks->earlier++;
         if (message->is_visible)
-            proto_item_append_text(checks->last_item, " [old generation]");
+            proto_item_append_text(checks->last_item, " [not its highest generation]");
     }
     if (!is_in_order && !checks->seen) {
         for (unsigned index = 0; index < before; index++)

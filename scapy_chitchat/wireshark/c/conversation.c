@@ -11,31 +11,42 @@ static void forget_conversations(void)
 }
 
 /* Only a Syn names its cluster. This is the cluster of the speaker whose Syn began the exchange, or NULL. */
-static const text_t *cluster_of(const exchange_t *exchange, uint64_t type)
+static const text_t *cluster_of(const exchange_t *exchange)
 {
-    const uint64_t asked = answered_type(type);
+    const uint64_t asked = answered_type(exchange->type);
     const speaker_t *initiator = asked != NO_TYPE && answered_type(asked) == NO_TYPE ? exchange->to : exchange->from;
     return told_at(initiator->clusters, exchange->frame);
+}
+
+static void learn_from_digest(const message_t *message, exchange_t *exchange, const digest_t *digest)
+{
+    const entry_t *own = hear_digest(message, exchange->from, digest);
+    exchange->has_digest = true;
+    exchange->states_heartbeat = own != NULL;
+    exchange->heartbeat = own ? own->heartbeat : 0;
+    for (unsigned index = 0; is_answer(exchange) && !exchange->repeats_heartbeat && index < digest->count; index++) {
+        exchange->repeats_heartbeat = digest->entries[index].generation == exchange->to->generation;
+        exchange->repeated = digest->entries[index].heartbeat;
+    }
+    const text_t *cluster = message->trouble == NO_TROUBLE ? cluster_of(exchange) : NULL;
+    if (cluster)
+        exchange->restarts = restarts_in(digest, cluster, exchange->frame, exchange->from->generation);
+    if (own)
+        exchange->namesake = note_sender(own->generation, exchange->frame);
 }
 
 /* Learns from a message in the first pass. */
 static void track(const message_t *message, exchange_t *exchange)
 {
-    const uint64_t type = message->values.type;
     const digest_t digest = digest_of(message);
     if (message->values.cluster_id.bytes && message->trouble == NO_TROUBLE)
-        tell(&exchange->from->clusters, message->values.cluster_id, exchange->frame);
-    const entry_t *own = digest.count ? hear_digest(message, exchange->from, &digest) : NULL;
-    const entry_t *repeated = NULL;
-    for (unsigned index = 0; exchange->to->generation && !repeated && index < digest.count; index++) {
-        if (digest.entries[index].generation == exchange->to->generation)
-            repeated = &digest.entries[index];
-    }
-    const text_t *cluster = message->trouble == NO_TROUBLE ? cluster_of(exchange, type) : NULL;
-    if (cluster)
-        exchange->restarts = restarts_in(&digest, cluster, exchange->frame, exchange->from->generation);
+        tell_cluster(exchange->from, message->values.cluster_id, exchange->frame);
+    if (digest.count)
+        learn_from_digest(message, exchange, &digest);
     const unsigned size = tvb_captured_length(message->tvb);
-    note_exchange(exchange, type, own, repeated, (text_t){ tvb_get_ptr(message->tvb, 0, (int)size), size });
+    note_exchange(exchange, (text_t){ tvb_get_ptr(message->tvb, 0, (int)size), size });
+    if (is_request(exchange))
+        note_silence(exchange);
 }
 
 static speaker_t *speaker_of(const address *address, uint32_t port)
@@ -52,6 +63,7 @@ static const exchange_t *follow_conversation(const message_t *message)
         exchange = wmem_new0(wmem_file_scope(), exchange_t);
         exchange->from = speaker_of(&pinfo->src, pinfo->srcport);
         exchange->to = speaker_of(&pinfo->dst, pinfo->destport);
+        exchange->type = message->values.type;
         exchange->frame = pinfo->num;
         exchange->time = pinfo->abs_ts;
         p_add_proto_data(wmem_file_scope(), pinfo, protocol, 0, exchange);
@@ -73,37 +85,47 @@ static void show_frame(const message_t *message, int field, const exchange_t *ot
         show_generated(message->exchange, proto_tree_add_uint(message->exchange, field, message->tvb, 0, 0, other->frame));
 }
 
-/* The name of one end of a message, or else its address and port. */
-static text_t end_text(const message_t *message, const text_t *name, const address *ip, uint32_t port)
+static const char *speaker_text(const message_t *message, const speaker_t *speaker)
 {
+    const place_t *place = &speaker->place;
+    const char *host = place->size == 4 || place->size == 16 ? address_text(message, (text_t){ place->ip, place->size }) : "";
+    return wmem_strdup_printf(message->pinfo->pool, "%s:%u", host, place->port);
+}
+
+/* The name of one end of a message, or else its address and port. */
+static text_t end_text(const message_t *message, const speaker_t *speaker)
+{
+    const text_t *name = name_at(speaker, message->pinfo->num);
     if (name)
         return *name;
-    const char *host = address_to_str(message->pinfo->pool, ip);
-    const char *text = wmem_strdup_printf(message->pinfo->pool, strchr(host, ':') ? "[%s]:%u" : "%s:%u", host, port);
+    const char *text = speaker_text(message, speaker);
     return (text_t){ (const uint8_t *)text, (unsigned)strlen(text) };
 }
 
-/* Shows one end of a message that belongs to no exchange. */
-static void show_end(const message_t *message, int field, const address *ip, uint32_t port)
+static const char *end_words(const message_t *message, const speaker_t *speaker)
 {
-    const text_t *name = told_at(speaker_of(ip, port)->names, message->pinfo->num);
-    show_hidden(message, message->root, field, (const char *)end_text(message, name, ip, port).bytes);
+    return printable(message, end_text(message, speaker));
 }
 
-static void show_exchange(const message_t *message, const exchange_t *exchange, const text_t *from, const text_t *to)
+static void show_ends(const message_t *message, proto_tree *tree, const speaker_t *from, const speaker_t *to)
 {
-    const packet_info *pinfo = message->pinfo;
+    show_hidden(message, tree, field_src, (const char *)end_text(message, from).bytes);
+    show_hidden(message, tree, field_dst, (const char *)end_text(message, to).bytes);
+}
+
+static void show_exchange(const message_t *message, const exchange_t *exchange, const exchange_t *original)
+{
     proto_tree *tree = message->exchange;
-    const text_t source = end_text(message, from, &pinfo->src, pinfo->srcport);
-    const text_t destination = end_text(message, to, &pinfo->dst, pinfo->destport);
-    show_hidden(message, tree, field_src, (const char *)source.bytes);
-    show_hidden(message, tree, field_dst, (const char *)destination.bytes);
-    const exchange_t *request = exchange->request, *response = exchange->response;
-    show_frame(message, field_exchange_id, !request ? exchange : request->request ? request->request : request);
-    show_text(message, field_cluster, cluster_of(exchange, message->values.type));
-    show_text(message, field_src_node, from);
-    show_text(message, field_dst_node, to);
-    show_frame(message, field_copy_of, exchange->original);
+    const exchange_t *linked = original ? original : exchange; /* a copy has the links of its original */
+    const exchange_t *request = exchange->request ? exchange->request : linked->request;
+    const exchange_t *response = exchange->response ? exchange->response : linked->response;
+    const bool may_be_answered = exchange->may_be_answered || linked->may_be_answered;
+    show_ends(message, tree, exchange->from, exchange->to);
+    show_frame(message, field_exchange_id, !request ? linked : request->request ? request->request : request);
+    show_text(message, field_cluster, cluster_of(exchange));
+    show_text(message, field_src_node, name_at(exchange->from, exchange->frame));
+    show_text(message, field_dst_node, name_at(exchange->to, exchange->frame));
+    show_frame(message, field_copy_of, original);
     show_frame(message, field_response_in, response);
     show_frame(message, field_response_to, request);
     if (request) {
@@ -113,31 +135,57 @@ static void show_exchange(const message_t *message, const exchange_t *exchange, 
     }
     if (!message->is_visible)
         return;
-    proto_item_append_text(tree, ": %s → %s", printable(message, source), printable(message, destination));
+    proto_item_append_text(tree, ": %s → %s", end_words(message, exchange->from), end_words(message, exchange->to));
     if (request)
         proto_item_append_text(tree, ", request in %u", request->frame);
     if (response)
         proto_item_append_text(tree, ", response in %u", response->frame);
+    if ((may_be_answered && !response && !exchange->sign) || (is_answer(exchange) && !request))
+        proto_item_append_text(tree, "@NO_LINK@");
 }
 
-/* Reports that the node at one end, called `name` if that is known, has not answered as it should. `seconds`: those of a
- * late answer, or 0. */
-static void report_answer(
-    message_t *message, const exchange_t *exchange, code_t code, bool is_sender, const text_t *name, double seconds)
+static const char *duration(const message_t *message, double seconds)
 {
-    const packet_info *pinfo = message->pinfo;
-    wmem_allocator_t *pool = pinfo->pool;
-    const text_t node = end_text(message, name, is_sender ? &pinfo->src : &pinfo->dst, is_sender ? pinfo->srcport : pinfo->destport);
-    const uint32_t old_since = (is_sender ? exchange->from : exchange->to)->old_since;
-    const char *has_left = old_since && old_since <= exchange->frame ? "old generation" : NULL;
-    const char *late = seconds > 0 ? wmem_strdup_printf(pool, "%.1f s", seconds) : NULL;
-    const char *since = exchange->silent_since ? wmem_strdup_printf(pool, "since frame %u", exchange->silent_since) : NULL;
-    const char *detail = late ? wmem_strdup_printf(pool, "after %s", late) : since;
-    report_about(message, code, message->exchange, detail, printable(message, node), late ? late : has_left);
+    wmem_allocator_t *pool = message->pinfo->pool;
+    return seconds < 1 ? wmem_strdup_printf(pool, "%.0f ms", seconds * 1000) : wmem_strdup_printf(pool, "%.1f s", seconds);
 }
 
-/* `from` and `to`: the names of the two ends, or NULL. */
-static void report_events(message_t *message, const exchange_t *exchange, const text_t *from, const text_t *to)
+/* Reports that a speaker has not answered as it should. `seconds`: those of a late answer, or 0. Its generation is old if it
+ * has a successor, and has stopped sending. */
+static void report_answer(message_t *message, const exchange_t *exchange, code_t code, const speaker_t *speaker, double seconds)
+{
+    wmem_allocator_t *pool = message->pinfo->pool;
+    const uint32_t frame = exchange->frame, since = exchange->silent_since;
+    const generation_t *generation = told_at(speaker->generations, frame);
+    const char *more = NULL, *detail = NULL;
+    if (seconds > 0) {
+        more = duration(message, seconds);
+        detail = wmem_strdup_printf(pool, "after %s, where %s is late", more, duration(message, late_after()));
+    } else if (code == CODE_RESPONSE_NOT_CAPTURED) {
+        detail = wmem_strdup_printf(pool, "%s%u", exchange->sign, exchange->sign_frame);
+    } else {
+        const bool has_successor = generation && generation->succeeded_in && generation->succeeded_in <= frame;
+        more = has_successor && generation->last_sent < (since ? since : frame) ? "old generation" : NULL;
+        detail = since ? wmem_strdup_printf(pool, "since frame %u", since) : NULL;
+    }
+    report_about(message, code, message->exchange, detail, end_words(message, speaker), more);
+}
+
+/* "[Refused: alice, cluster prod, by bob of cluster test]", as far as their Syns have told the clusters. */
+static void report_refusal(message_t *message, const exchange_t *exchange)
+{
+    const text_t *refused = told_at(exchange->to->clusters, exchange->frame);
+    const text_t *refusing = told_at(exchange->from->clusters, exchange->frame);
+    wmem_strbuf_t *more = wmem_strbuf_new(message->pinfo->pool, "");
+    if (refused)
+        wmem_strbuf_append_printf(more, "cluster %s, ", printable(message, *refused));
+    wmem_strbuf_append_printf(more, "by %s", end_words(message, exchange->from));
+    if (refusing)
+        wmem_strbuf_append_printf(more, " of cluster %s", printable(message, *refusing));
+    report_about(message, CODE_BAD_CLUSTER, message->exchange, NULL, end_words(message, exchange->to), wmem_strbuf_get_str(more));
+}
+
+static void report_events(message_t *message, const exchange_t *exchange, const exchange_t *original)
 {
     packet_info *pinfo = message->pinfo;
     for (unsigned index = 0; exchange->restarts && index < wmem_array_get_count(exchange->restarts); index++) {
@@ -146,35 +194,35 @@ static void report_events(message_t *message, const exchange_t *exchange, const 
         const char *detail = wmem_strdup_printf(pinfo->pool, "node '%s', generation %" PRIu64, name, node->generation_id);
         report_about(message, CODE_RESTART, message->exchange, detail, name, NULL);
     }
+    if (exchange->namesake && name_at(exchange->from, exchange->frame)) {
+        const char *more = wmem_strdup_printf(pinfo->pool, "also at %s", speaker_text(message, exchange->namesake->speaker));
+        report_about(message, CODE_SHARED_NODE_ID, message->exchange, NULL, end_words(message, exchange->from), more);
+    }
     const double late = lateness(exchange->request, exchange);
     if (late > 0)
-        report_answer(message, exchange, CODE_LATE_RESPONSE, true, from, late);
-    if (message->values.type == BAD_CLUSTER) {
-        const char *refusing = printable(message, end_text(message, from, &pinfo->src, pinfo->srcport));
-        const char *refused = printable(message, end_text(message, to, &pinfo->dst, pinfo->destport));
-        report_about(message, CODE_BAD_CLUSTER, message->exchange, NULL, refused, wmem_strdup_printf(pinfo->pool, "by %s", refusing));
-    }
-    const code_t code = exchange->is_request ? verdict(exchange, PINFO_FD_VISITED(pinfo)) : NO_TROUBLE;
+        report_answer(message, exchange, CODE_LATE_RESPONSE, exchange->from, late);
+    if (exchange->type == BAD_CLUSTER)
+        report_refusal(message, exchange);
+    const code_t code = is_request(exchange) ? verdict(exchange, PINFO_FD_VISITED(pinfo)) : NO_TROUBLE;
     if (code != NO_TROUBLE)
-        report_answer(message, exchange, code, false, to, lateness(exchange, exchange->response));
-    if (exchange->original)
-        message->flags = wmem_strdup_printf(pinfo->pool, "%s[Copy of %u] ", message->flags, exchange->original->frame);
+        report_answer(message, exchange, code, exchange->to, lateness(exchange, exchange->response));
+    if (original)
+        message->flags = wmem_strdup_printf(pinfo->pool, "%s[Copy of %u] ", message->flags, original->frame);
 }
 
 static void describe(message_t *message)
 {
     packet_info *pinfo = message->pinfo;
     const exchange_t *exchange = has_header(message) && !pinfo->flags.in_error_pkt ? follow_conversation(message) : NULL;
-    const text_t *from = exchange ? told_at(exchange->from->names, pinfo->num) : NULL;
-    const text_t *to = exchange ? told_at(exchange->to->names, pinfo->num) : NULL;
+    const text_t *from = exchange ? name_at(exchange->from, pinfo->num) : NULL;
+    const text_t *to = exchange ? name_at(exchange->to, pinfo->num) : NULL;
+    const exchange_t *original = exchange ? original_of(exchange, PINFO_FD_VISITED(pinfo)) : NULL;
     if (exchange && message->exchange)
-        show_exchange(message, exchange, from, to);
-    if (!has_header(message) && !pinfo->flags.in_error_pkt && message->root) {
-        show_end(message, field_src, &pinfo->src, pinfo->srcport);
-        show_end(message, field_dst, &pinfo->dst, pinfo->destport);
-    }
+        show_exchange(message, exchange, original);
+    if (!has_header(message) && !pinfo->flags.in_error_pkt && message->root)
+        show_ends(message, message->root, speaker_of(&pinfo->src, pinfo->srcport), speaker_of(&pinfo->dst, pinfo->destport));
     if (exchange)
-        report_events(message, exchange, from, to);
+        report_events(message, exchange, original);
     char *text = wmem_strdup_printf(pinfo->pool, "%s%s", message->flags, has_header(message) ? summary(message) : "");
     proto_item_append_text(message->root, ", %s", has_header(message) ? text : g_strchomp(text));
     col_add_str(pinfo->cinfo, COL_INFO, text);

@@ -57,6 +57,7 @@ static int dissect(tvbuff_t *tvb, packet_info *pinfo, proto_tree *tree, void *da
         return (int)tvb_captured_length(tvb);
     if (!inside || is_foreign(inside, pinfo))
         return 0;
+    dissected_frame = pinfo->num;
     col_set_str(pinfo->cinfo, COL_PROTOCOL, PROTOCOL_NAME);
     message_t message = {
         .pinfo = pinfo, .tvb = inside, .parent = tree, .trouble = NO_TROUBLE, .budget = tree_items, .flags = "",
@@ -98,19 +99,22 @@ static void register_preferences(void)
     module_t *preferences = prefs_register_protocol(protocol, register_ports);
     range_convert_str(wmem_epan_scope(), &home_ports, DEFAULT_PORTS, 65535);
     range_convert_str(wmem_epan_scope(), &ports, DEFAULT_PORTS, 65535);
-    prefs_register_range_preference(preferences, "ports", "UDP ports",
-                                    "On ports that you set, every datagram is dissected; on the default ports, only"
-                                    " those that start as a message",
-                                    &ports, 65535);
-    prefs_register_uint_preference(preferences, "skip_bytes", "Bytes before a message",
-                                   "How many bytes to skip at the start of each datagram, such as a signature", 10,
-                                   &skip_bytes);
+    prefs_register_range_preference(preferences, "ports", "UDP ports", "@PORTS_MEANING@", &ports, 65535);
+    prefs_register_uint_preference(preferences, "skip_bytes", "Bytes before a message", "@SKIP_BYTES_MEANING@", 10, &skip_bytes);
     prefs_register_uint_preference(preferences, "tree_items", "Items of one message", "@TREE_ITEMS_MEANING@", 10, &tree_items);
     prefs_register_bool_preference(preferences, "decompress", "Decompress streams",
                                    "Show the content of compressed blocks", &decompress_streams);
     prefs_register_uint_preference(preferences, "stream_limit", "Decompressed size limit (KiB)",
                                    "How much of one stream is decompressed; the rest is not read", 10,
                                    &stream_limit);
+    prefs_register_uint_preference(preferences, "late_after", "Late after (ms)", "@LATE_AFTER_MEANING@", 10, &late_after_ms);
+}
+
+/* Before each first pass. Wireshark does not report a preference that goes back to its default with the profile. */
+static void begin(void)
+{
+    register_ports();
+    forget_conversations();
 }
 
 static void register_protocol(void)
@@ -121,7 +125,9 @@ static void register_protocol(void)
     expert_register_field_array(expert_register_protocol(protocol), EXPERTS, array_length(EXPERTS));
     handle = register_dissector(PROTOCOL_FILTER, dissect, protocol);
     register_preferences();
-    register_init_routine(forget_conversations);
+    register_init_routine(begin);
+    const int fragments = proto_register_protocol("@FRAGMENTS_TITLE@", PROTOCOL_NAME "_FRAGMENTS", PROTOCOL_FILTER "_fragments");
+    register_postdissector(create_dissector_handle(dissect_fragment, fragments));
 }
 
 static void register_handoff(void)

@@ -1,33 +1,37 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * Which message answers which, and what has become of each request. The top of lua/exchanges.lua explains the rules.
+ * Which message answers which. The top of lua/exchanges.lua states the rules, and the functions have the same names.
  */
 
 #define TOGETHER @TOGETHER@ /* seconds within which a near node answers */
-#define PATIENCE @PATIENCE@ /* seconds after which an answer is late */
-#define COPIED_WITHIN @COPIED_WITHIN@ /* seconds from a request to its copy */
-#define MOST_BETWEEN @MOST_BETWEEN@ /* and requests */
-#define MOST_WAITING 64 /* for one type of answer, between two addresses */
+#define COPIED_WITHIN @COPIED_WITHIN@ /* seconds from a message to its copy */
+#define MOST_BETWEEN @MOST_BETWEEN@ /* and messages */
+#define MOST_WAITING @MOST_WAITING@ /* requests in a queue */
 #define NO_TYPE UINT64_MAX
 
 /* What is known of a frame's message from other messages. */
 typedef struct exchange {
     speaker_t *from;
     speaker_t *to;
+    uint64_t type;
     uint32_t frame;
     nstime_t time;
+    bool has_digest;
+    bool states_heartbeat, repeats_heartbeat; /* its sender's own, and its receiver's */
+    uint64_t heartbeat, repeated;
     struct exchange *request, *response; /* those that it is linked with, or NULL */
-    struct exchange *original; /* the request that it is a copy of, or NULL */
-    const generation_t *generation; /* of its destination, when it was sent */
+    bool may_be_answered; /* it has a link, a doubt or a sign */
+    const char *sign; /* the words before `sign_frame`, or NULL */
+    uint32_t sign_frame;
+    struct exchange *original; /* the message that it is a copy of, or NULL */
     struct queue *queue;
     struct exchange *next; /* in that queue of requests */
     struct exchange *next_answer; /* among the answers of a queue */
-    bool is_request;
-    bool may_be_answered; /* also without a link, or through a copy */
-    bool states_heartbeat; /* its sender's own */
-    uint64_t heartbeat;
+    struct exchange *next_in_round; /* among the Syns that its sender has sent together */
+    const generation_t *generation; /* of its destination, when it was sent */
     uint32_t silent_since; /* the first frame to which its destination has not answered, or 0 */
     wmem_array_t *restarts; /* the generations that are new here, or NULL */
+    const generation_t *namesake; /* another one with the name of its sender that is running too, or NULL */
 } exchange_t;
 
 typedef struct {
@@ -36,21 +40,20 @@ typedef struct {
     uint64_t type;
 } direction_t;
 
-/* Requests of one type and direction, the oldest first; and the messages that may answer the first of them. */
+/* Waiting requests of one type and direction, the oldest first; and the messages that answer the first of them. */
 typedef struct queue {
     direction_t direction;
-    exchange_t *first, *first_answer, *last_answer;
-    unsigned count, answers, candidates;
-    bool is_answered;
+    exchange_t *first, *last, *first_answer, *last_answer;
+    unsigned count, answers;
     silence_t silence;
 } queue_t;
 
 static wmem_map_t *queues;
 static nstime_t last_time;
 
-/* The last requests, as a ring. */
+/* The last messages, as a ring. */
 static struct {
-    exchange_t *request;
+    exchange_t *message;
     text_t bytes;
 } recent[MOST_BETWEEN];
 static unsigned recent_count;
@@ -94,6 +97,25 @@ static uint64_t answered_type(uint64_t type)
     return NO_TYPE;
 }
 
+static bool is_request(const exchange_t *message)
+{
+    for (size_t index = 0; index < array_length(ANSWERS); index++) {
+        if (ANSWERS[index][0] == message->type)
+            return true;
+    }
+    return false;
+}
+
+static bool is_answer(const exchange_t *message)
+{
+    return answered_type(message->type) != NO_TYPE;
+}
+
+static bool is_same_link(const exchange_t *one, const exchange_t *other)
+{
+    return one->from == other->from && one->to == other->to;
+}
+
 static double seconds_between(const nstime_t *earlier, const nstime_t *later)
 {
     nstime_t between;
@@ -101,204 +123,220 @@ static double seconds_between(const nstime_t *earlier, const nstime_t *later)
     return nstime_to_sec(&between);
 }
 
-static void drop(queue_t *queue, unsigned count)
+static bool are_together(const exchange_t *earlier, const exchange_t *later)
 {
-    for (; count > 0 && queue->first; count--, queue->count--)
+    return seconds_between(&earlier->time, &later->time) <= TOGETHER;
+}
+
+static void drop(queue_t *queue, unsigned requests)
+{
+    for (; requests > 0 && queue->first; requests--, queue->count--)
         queue->first = queue->first->next;
+    if (!queue->first)
+        queue->last = NULL;
     queue->first_answer = queue->last_answer = NULL;
     queue->answers = 0;
-    queue->is_answered = false;
 }
 
 /* Answers that come together end with a pause. Each has then used up one request. */
-static void drop_answered(queue_t *queue, const nstime_t *time)
+static void drop_answered(queue_t *queue, const exchange_t *now)
 {
-    if (queue->last_answer && seconds_between(&queue->last_answer->time, time) > TOGETHER)
+    if (queue->last_answer && !are_together(queue->last_answer, now))
         drop(queue, queue->answers);
 }
 
-/* The requests that an answer may be for begin at the place that this gives, and end before `*end`. `repeated`: the
- * answer's entry of its receiver, or NULL. */
-static unsigned candidates(
-    exchange_t *const *requests, unsigned *end, const exchange_t *answer, bool is_syn, const entry_t *repeated)
+/* Notes that a request was answered, or may have been. That also holds for its original, and ends the silence. */
+static void note_answered(exchange_t *request)
 {
-    while (repeated && *end > 0 && requests[*end - 1]->heartbeat > repeated->heartbeat)
+    request->may_be_answered = true;
+    request->queue->silence.count = request->to->silence.count = 0;
+    if (request->original)
+        note_answered(request->original);
+}
+
+/* Rule 1: the requests that an answer may be for begin at the place that this gives, and end before `*end`. */
+static unsigned candidates(exchange_t *const *requests, unsigned *end, const exchange_t *answer)
+{
+    while (answer->repeats_heartbeat && *end > 0 && requests[*end - 1]->heartbeat > answer->repeated)
         --*end;
     unsigned first = *end;
-    while (repeated && first > 0 && requests[first - 1]->states_heartbeat
-           && requests[first - 1]->heartbeat == repeated->heartbeat)
+    while (answer->repeats_heartbeat && first > 0 && requests[first - 1]->states_heartbeat
+           && requests[first - 1]->heartbeat == answer->repeated)
         first--;
     if (first < *end || *end == 0)
         return first;
-    /* a Syn may have waited at an address where no node was, so a recent one is more likely */
-    const bool has_recent_syn = is_syn && seconds_between(&requests[*end - 1]->time, &answer->time) <= TOGETHER;
+    /* an older Syn may have gone to the address before a node was there */
+    const exchange_t *last = requests[*end - 1];
+    const bool only_recent = !is_answer(last) && (answer->repeats_heartbeat || are_together(last, answer));
     for (; first > 0; first--) {
         const exchange_t *request = requests[first - 1];
-        const bool may_be_slow =
-            request->frame >= answer->from->has_read && !has_recent_syn && !(repeated && request->states_heartbeat);
-        if (seconds_between(&request->time, &answer->time) > TOGETHER && !may_be_slow)
+        if (!are_together(request, answer) && (only_recent || request->frame < answer->from->has_read))
             break;
     }
     return first;
 }
 
-/* How many of its own Syns the sender of an Ack has open. Their SynAcks may be missing in the capture. For a prompt Ack
- * only the round counts that was just answered: later Syns may be on their way to a far node. */
-static unsigned open_syns(const exchange_t *answer, uint64_t syn, bool is_prompt)
+/* Rule 2: adds an answer for the first `waiting` requests of a queue, which are `requests`. */
+static void settle(queue_t *queue, exchange_t *const *requests, unsigned waiting, exchange_t *answer, bool is_doubtful)
 {
-    const queue_t *queue = syn == NO_TYPE ? NULL : queue_of(answer->from, answer->to, syn);
-    if (!queue)
-        return 0;
-    const unsigned count = is_prompt && queue->answers ? queue->candidates : queue->count;
-    return count > queue->answers ? count - queue->answers : 0;
-}
-
-static void note_answered(exchange_t *request)
-{
-    exchange_t *original = request->original;
-    request->may_be_answered = true;
-    if (original) {
-        original->may_be_answered = true;
-        original->to->silence.count = original->queue->silence.count = 0;
+    *(queue->last_answer ? &queue->last_answer->next_answer : &queue->first_answer) = answer;
+    queue->last_answer = answer;
+    queue->answers++;
+    bool is_certain = !is_doubtful && queue->answers <= waiting;
+    for (unsigned index = queue->answers; index < waiting; index++)
+        is_certain = is_certain && requests[index]->original;
+    for (unsigned index = 0; index < waiting; index++) {
+        note_answered(requests[index]);
+        requests[index]->response = NULL;
     }
+    unsigned index = 0;
+    for (exchange_t *each = queue->first_answer; each; each = each->next_answer) {
+        each->request = is_certain ? requests[index++] : NULL;
+        if (each->request)
+            each->request->response = each;
+    }
+    answer->from->has_read = MAX(answer->from->has_read, requests[0]->frame);
+    if (queue->answers > MOST_WAITING)
+        drop(queue, waiting);
 }
 
-/* Links the first `count` requests of a queue with its answers, in their order; or else leaves them in doubt. */
-static void settle(const queue_t *queue, unsigned count, bool is_certain)
+/* Rule 5. Gives whether a request was waiting for a sign. */
+static bool note_sign(const queue_t *queue, const char *sign, uint32_t frame)
 {
-    exchange_t *request = queue->first, *answer = queue->first_answer;
-    for (unsigned index = 0; index < count || answer; index++) {
-        if (answer)
-            answer->request = is_certain ? request : NULL;
-        if (index < count) {
+    if (!queue->last || queue->last->may_be_answered)
+        return false;
+    for (exchange_t *request = queue->first; request; request = request->next) {
+        if (are_together(request, queue->last) && !request->may_be_answered) {
+            request->sign = sign;
+            request->sign_frame = frame;
             note_answered(request);
-            request->response = is_certain ? answer : NULL;
-            request = request->next;
         }
-        answer = answer ? answer->next_answer : NULL;
+    }
+    return true;
+}
+
+static void note_fragment(const speaker_t *from, const speaker_t *to, uint64_t type, uint32_t frame)
+{
+    if (answered_type(type) != NO_TYPE)
+        note_sign(queue_of(to, from, answered_type(type)), "its first fragment is in frame ", frame);
+}
+
+/* Rule 4: the requests that wait for an answer, at its source address or else at the one that its sender advertises. */
+static queue_t *queue_for(const exchange_t *answer)
+{
+    queue_t *queue = queue_of(answer->to, answer->from, answered_type(answer->type));
+    drop_answered(queue, answer);
+    if (!queue->first && answer->from->generation && !answer->original) {
+        queue = queue_of(answer->to, answer->from->generation->speaker, answered_type(answer->type));
+        drop_answered(queue, answer);
+    }
+    return queue;
+}
+
+static void doubt_last_round(const exchange_t *answer)
+{
+    for (exchange_t *syn = answer->to->round.first; syn; syn = syn->next_in_round) {
+        if (!(answer->from->generation && syn->to->generation))
+            note_answered(syn);
     }
 }
 
-static void note_answer(exchange_t *answer, uint64_t asked, const entry_t *repeated)
+static void note_answer(exchange_t *answer)
 {
-    queue_t *queue = queue_of(answer->to, answer->from, asked);
+    queue_t *queue = queue_for(answer);
     answer->from->silence.count = queue->silence.count = 0;
-    drop_answered(queue, &answer->time);
     exchange_t *requests[MOST_WAITING];
     unsigned end = 0;
     for (exchange_t *each = queue->first; each && end < MOST_WAITING; each = each->next)
         requests[end++] = each;
-    const unsigned first = candidates(requests, &end, answer, answered_type(asked) == NO_TYPE, repeated);
-    if (first == end) {
-        if (end > 0)
-            note_answered(requests[end - 1]);
-        return;
+    const unsigned first = candidates(requests, &end, answer);
+    const uint64_t syn_type = answered_type(answered_type(answer->type)); /* only for an Ack */
+    const bool is_prompt = end > 0 && are_together(requests[end - 1], answer);
+    const bool lacks_syn_ack = syn_type != NO_TYPE && !is_prompt
+        && note_sign(queue_of(answer->from, answer->to, syn_type), "the Ack for it is in frame ", answer->frame);
+    if (first < end) {
+        if (first > 0)
+            drop(queue, first);
+        settle(queue, requests + first, end - first, answer, lacks_syn_ack);
+    } else if (end > 0) {
+        note_answered(requests[end - 1]);
+    } else if (syn_type == NO_TYPE && !answer->original) {
+        doubt_last_round(answer);
     }
-    if (first > 0 && queue->answers == first && queue->candidates > first) /* a paused node catches up */
-        settle(queue, first, true);
-    if (first > 0)
-        drop(queue, first);
-    *(queue->last_answer ? &queue->last_answer->next_answer : &queue->first_answer) = answer;
-    queue->last_answer = answer;
-    queue->answers++;
-    const unsigned count = queue->candidates = end - first;
-    const bool is_prompt = seconds_between(&requests[end - 1]->time, &answer->time) <= TOGETHER;
-    const unsigned expected = count + open_syns(answer, answered_type(asked), is_prompt);
-    settle(queue, count, queue->answers == count && count == expected);
-    queue->is_answered = queue->answers >= expected;
-    answer->from->has_read = MAX(answer->from->has_read, requests[first]->frame);
-    if (queue->answers > MOST_WAITING)
-        drop(queue, count);
 }
 
-/* The request that this one is a copy of, or NULL. A node sends one Syn to several others: of these, it is the one with the
- * same destination, or else the last. */
-static exchange_t *original_of(exchange_t *request, text_t bytes)
+/* Rule 3. Only a digest makes bytes unique. Without one, a copy must have the same source, and no request may wait. */
+static exchange_t *find_original(const exchange_t *message, text_t bytes)
 {
-    exchange_t *found = NULL;
     for (unsigned back = 0; back < MIN(recent_count, MOST_BETWEEN); back++) {
         const unsigned place = (recent_count - back) % MOST_BETWEEN;
-        exchange_t *other = recent[place].request;
-        if (seconds_between(&other->time, &request->time) > COPIED_WITHIN)
-            break;
-        if (!is_same_text(recent[place].bytes, bytes))
+        exchange_t *other = recent[place].message;
+        if (seconds_between(&other->time, &message->time) > COPIED_WITHIN)
+            return NULL;
+        if (other->to != message->to || !is_same_text(recent[place].bytes, bytes))
             continue;
-        if (other->from == request->from)
-            break;
-        if (other->to == request->to)
-            return other;
-        found = found ? found : other;
+        if (!message->has_digest && other->from != message->from)
+            continue;
+        if (is_answer(message) && !message->has_digest) {
+            const queue_t *queue = queue_of(message->to, message->from, answered_type(message->type));
+            if (queue->count > queue->answers)
+                return NULL;
+        }
+        return other->original ? other->original : other;
     }
-    if (!found && request->states_heartbeat) {
-        const unsigned place = ++recent_count % MOST_BETWEEN;
-        wmem_free(wmem_file_scope(), (void *)recent[place].bytes.bytes);
-        recent[place].request = request;
-        recent[place].bytes = kept(bytes);
-    }
-    return found;
+    return NULL;
 }
 
-/* Counts a request. Gives the frame since which its destination is silent, or 0. One request may have been lost, and a new
- * generation is not to blame for the requests to an old one. */
-static uint32_t count_unanswered(silence_t *silence, const exchange_t *request)
+static void add_to_round(exchange_t *syn)
 {
-    if (silence->count == 0 || silence->first->generation != request->generation)
-        *silence = (silence_t){ 0, request };
-    return ++silence->count > 2 && seconds_between(&silence->first->time, &request->time) > PATIENCE ? silence->first->frame : 0;
+    round_t *round = &syn->from->round;
+    if (round->first && are_together(round->first, syn) && round->count < MOST_WAITING)
+        round->last->next_in_round = syn;
+    else
+        *round = (round_t){ .first = syn };
+    round->last = syn;
+    round->count++;
 }
 
-static void note_request(exchange_t *request, uint64_t type, text_t bytes)
+static void note_request(exchange_t *request)
 {
-    queue_t *queue = queue_of(request->from, request->to, type);
-    if (queue->is_answered)
-        drop(queue, queue->answers);
-    else if (queue->count == MOST_WAITING)
-        drop(queue, 1);
-    drop_answered(queue, &request->time);
-    exchange_t **end = &queue->first;
-    while (*end)
-        end = &(*end)->next;
-    *end = request;
+    queue_t *queue = queue_of(request->from, request->to, request->type);
+    drop_answered(queue, request);
+    if ((queue->first && queue->answers >= queue->count) || queue->count == MOST_WAITING)
+        drop(queue, MAX(queue->answers, 1));
+    *(queue->last ? &queue->last->next : &queue->first) = request;
+    queue->last = request;
     queue->count++;
     request->queue = queue;
-    request->generation = request->to->generation;
-    request->original = original_of(request, bytes);
-    if (request->original)
+    if (!is_answer(request))
+        add_to_round(request);
+    /* the answer of a node to itself need not pass the place of the capture */
+    if (request->from == request->to || (request->from->generation && request->from->generation == request->to->generation))
+        note_answered(request);
+}
+
+/* Notes a message in the first pass. */
+static void note_exchange(exchange_t *message, text_t bytes)
+{
+    last_time = message->time;
+    message->original = find_original(message, bytes);
+    if (is_answer(message) && message->original && is_same_link(message->original, message)) {
+        message->may_be_answered = is_request(message);
         return;
-    const uint32_t to_anybody = count_unanswered(&request->to->silence, request);
-    const uint32_t to_sender = count_unanswered(&queue->silence, request);
-    request->silent_since = to_anybody ? to_anybody : to_sender;
+    }
+    const unsigned place = ++recent_count % MOST_BETWEEN;
+    wmem_free(wmem_file_scope(), (void *)recent[place].bytes.bytes);
+    recent[place].message = message;
+    recent[place].bytes = kept(bytes);
+    if (is_answer(message))
+        note_answer(message);
+    if (is_request(message))
+        note_request(message);
 }
 
-/* Notes a message in the first pass. `own` and `repeated`: its entries of its sender and its receiver, or NULL. */
-static void note_exchange(exchange_t *exchange, uint64_t type, const entry_t *own, const entry_t *repeated, text_t bytes)
+/* The message that this one is a copy of, or NULL. A node may also send one Syn twice: then both get an answer, or none. */
+static const exchange_t *original_of(const exchange_t *message, bool is_visited)
 {
-    last_time = exchange->time;
-    exchange->states_heartbeat = own != NULL;
-    exchange->heartbeat = own ? own->heartbeat : 0;
-    if (answered_type(type) != NO_TYPE)
-        note_answer(exchange, answered_type(type), repeated);
-    for (size_t index = 0; index < array_length(ANSWERS); index++)
-        exchange->is_request |= ANSWERS[index][0] == type;
-    if (exchange->is_request)
-        note_request(exchange, type, bytes);
-}
-
-/* The seconds between a request and its response if that is late; otherwise, or if one of them is NULL, 0. */
-static double lateness(const exchange_t *request, const exchange_t *response)
-{
-    const double seconds = request && response ? seconds_between(&request->time, &response->time) : 0;
-    return seconds > PATIENCE ? seconds : 0;
-}
-
-/* The finding about a request, or NO_TROUBLE: outcome() and verdict() of the Lua dissector in one. */
-static code_t verdict(const exchange_t *request, bool is_visited)
-{
-    if (lateness(request, request->response) > 0)
-        return CODE_LATE_RESPONSE;
-    const double waited = seconds_between(&request->time, &last_time);
-    const bool is_over = waited > PATIENCE || waited < -PATIENCE || (is_visited && request->silent_since);
-    if (is_over && !request->may_be_answered && !request->original)
-        return !request->silent_since && begins_after(request->to->names, request->frame) ? CODE_NOT_YET_SEEN : CODE_NO_RESPONSE;
-    return request->silent_since ? CODE_DESTINATION_SILENT : NO_TROUBLE;
+    const bool may_be_sent_twice = message->original && !is_answer(message) && is_same_link(message->original, message);
+    return may_be_sent_twice && (!is_visited || message->response || !message->may_be_answered) ? NULL : message->original;
 }

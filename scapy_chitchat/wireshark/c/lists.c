@@ -128,7 +128,7 @@ static bool is_full(message_t *message, proto_tree *branch)
     message->is_crowded = true;
     report(message, CODE_TREE_LIMIT, branch, wmem_strdup_printf(message->pinfo->pool, "more than %u items", tree_items));
     if (!message->is_visible)
-        message->budget = (int64_t)tree_items * (@FILTERS_SEE@ - 1);
+        message->budget = (int64_t)tree_items * @MORE_FOR_FILTERS@;
     return message->is_visible;
 }
 

@@ -2,9 +2,7 @@
  *
  * Which node speaks at an address, and which nodes restart, as the digests in the first pass tell it.
  *
- * An entry of a digest says where its node is reached: who sends from there is that node, and of several generations it is
- * the youngest, since a restarted node may have its earlier address. Behind address translation no entry has the source
- * address. Then it is the only entry (a node's first digest), or the only one whose heartbeat rises with each statement.
+ * The top of lua/names.lua states the rules.
  */
 
 #define MOST_KEPT (256 * 1024 * 1024) /* bytes about nodes: hostile digests may name any number */
@@ -23,9 +21,20 @@ typedef struct speaker speaker_t;
 typedef struct {
     identity_t identity;
     speaker_t *speaker; /* at the address of its identity */
-    bool is_home; /* it has spoken */
+    uint64_t stated; /* its highest heartbeat from that address */
+    uint32_t last_sent; /* its last frame with a digest, or 0 */
+    uint32_t succeeded_in; /* the frame from which it has a successor at another address, or 0 */
     const text_t *cluster; /* in which it was last met, or NULL */
+    struct node *node; /* in that cluster, or NULL */
 } generation_t;
+
+/* A node of a cluster. */
+typedef struct node {
+    identity_t key; /* its name, with the cluster in place of generation and address */
+    uint64_t youngest; /* generation_id */
+    uint32_t frame; /* that had the youngest generation first */
+    const generation_t *last_sender;
+} node_t;
 
 /* What an entry of a digest says. */
 typedef struct {
@@ -38,11 +47,11 @@ typedef struct {
     entry_t *entries;
 } digest_t;
 
-/* A history: a text from a frame on, and what was before. */
+/* A history: a value from a frame on, and what was before. */
 typedef struct told {
     struct told *before;
     uint32_t frame;
-    text_t text;
+    const void *value;
 } told_t;
 
 typedef struct {
@@ -57,21 +66,29 @@ typedef struct {
     const struct exchange *first;
 } silence_t;
 
+/* The last Syns that a speaker has sent together. */
+typedef struct {
+    struct exchange *first, *last;
+    unsigned count;
+} round_t;
+
 struct speaker {
     place_t place;
     generation_t *generation;
-    told_t *names, *clusters;
+    told_t *generations, *clusters;
+    round_t round;
     uint32_t has_read; /* the latest request that it has answered */
     silence_t silence;
-    uint32_t old_since; /* the frame from which its generation has a successor at another address, or 0 */
+    const generation_t *sender, *sender_before; /* the last two that have sent from here, or NULL */
+    bool is_shared; /* by two that send in turn */
     bool has_spoken;
     digest_t candidates; /* those entries that have risen with each statement */
     text_t heard; /* its last message with a digest */
     int own; /* the place of its own entry there, or -1 */
 };
 
-static generation_t stranger = { .is_home = true }; /* all generations behind MOST_KEPT */
-static wmem_map_t *generations, *speakers, *youngest;
+static generation_t stranger; /* all generations behind MOST_KEPT */
+static wmem_map_t *generations, *speakers, *nodes;
 static size_t bytes_kept;
 
 static unsigned hash_identity(const void *identity)
@@ -106,7 +123,7 @@ static void forget_names(void)
 {
     generations = wmem_map_new(wmem_file_scope(), hash_identity, is_same_identity);
     speakers = wmem_map_new(wmem_file_scope(), hash_place, is_same_place);
-    youngest = wmem_map_new(wmem_file_scope(), hash_identity, is_same_identity);
+    nodes = wmem_map_new(wmem_file_scope(), hash_identity, is_same_identity);
     bytes_kept = 0;
 }
 
@@ -132,21 +149,35 @@ static text_t kept(text_t text)
     return (text_t){ (const uint8_t *)memcpy(bytes, text.bytes, text.size), text.size };
 }
 
-static void tell(told_t **history, text_t text, uint32_t frame)
+static void tell(told_t **history, const void *value, uint32_t frame)
 {
-    if (*history && is_same_text((*history)->text, text))
+    if (*history && (*history)->value == value)
         return;
     told_t *told = wmem_new(wmem_file_scope(), told_t);
-    *told = (told_t){ *history, frame, kept(text) };
+    *told = (told_t){ *history, frame, value };
     *history = told;
 }
 
-/* The text at the time of a frame, or NULL; one that was not known yet is taken from later. */
-static const text_t *told_at(const told_t *told, uint32_t frame)
+/* The value at the time of a frame, or NULL; one that was not known yet is taken from later. */
+static const void *told_at(const told_t *told, uint32_t frame)
 {
     while (told && told->before && told->frame > frame)
         told = told->before;
-    return told ? &told->text : NULL;
+    return told ? told->value : NULL;
+}
+
+static const text_t *name_at(const speaker_t *speaker, uint32_t frame)
+{
+    const generation_t *generation = told_at(speaker->generations, frame);
+    return generation ? &generation->identity.node_id : NULL;
+}
+
+static void tell_cluster(speaker_t *speaker, text_t cluster, uint32_t frame)
+{
+    if (speaker->clusters && is_same_text(*(const text_t *)speaker->clusters->value, cluster))
+        return;
+    const text_t copy = kept(cluster);
+    tell(&speaker->clusters, wmem_memdup(wmem_file_scope(), &copy, sizeof copy), frame);
 }
 
 /* Whether a history begins only after a frame. */
@@ -159,18 +190,8 @@ static bool begins_after(const told_t *told, uint32_t frame)
 
 static void name_speaker(speaker_t *speaker, generation_t *generation, uint32_t frame)
 {
-    if (speaker->generation != generation)
-        speaker->old_since = 0;
     speaker->generation = generation;
-    tell(&speaker->names, generation->identity.node_id, frame);
-}
-
-/* A digest has a younger generation of the same node. If that is at another address, the node has left the old one. */
-static void note_successor(const generation_t *old, const generation_t *young, uint32_t frame)
-{
-    speaker_t *speaker = old->speaker;
-    if (speaker && speaker->generation == old && speaker != young->speaker && !speaker->old_since)
-        speaker->old_since = frame;
+    tell(&speaker->generations, generation, frame);
 }
 
 /* Copies what a digest says, to be dropped later; nothing where there is no room for it. */
@@ -203,15 +224,16 @@ static generation_t *meet_generation(const message_t *message, const identity_t 
     generation->identity.ip.bytes = generation->speaker->place.ip;
     wmem_map_insert(generations, &generation->identity, generation);
     speaker_t *speaker = generation->speaker;
-    if (!speaker->generation || (!speaker->has_spoken && identity->generation_id > speaker->generation->identity.generation_id))
+    if (!speaker->has_spoken && (!speaker->generation || identity->generation_id > speaker->generation->identity.generation_id))
         name_speaker(speaker, generation, message->pinfo->num);
     return generation;
 }
 
-/* The place of the only entry that rose with each statement from here, of a node that speaks nowhere else, or -1. */
+/* The place of the only entry that has risen in each digest from here, and is not behind what its node has stated; or -1. */
 static int only_rising(const message_t *message, speaker_t *speaker, const digest_t *digest)
 {
     const digest_t before = speaker->candidates;
+    const bool has_before = before.count > 0 && digest->count > 1;
     wmem_map_t *heartbeats = wmem_map_new(message->pinfo->pool, g_direct_hash, g_direct_equal);
     for (unsigned index = 0; index < before.count; index++)
         wmem_map_insert(heartbeats, before.entries[index].generation, &before.entries[index]);
@@ -220,31 +242,55 @@ static int only_rising(const message_t *message, speaker_t *speaker, const diges
     for (unsigned index = 0; index < digest->count; index++) {
         const entry_t *entry = &digest->entries[index];
         const entry_t *earlier = (const entry_t *)wmem_map_lookup(heartbeats, entry->generation);
-        if (entry->generation->is_home || (before.count && !(earlier && entry->heartbeat > earlier->heartbeat)))
+        if (!entry->generation->speaker || entry->heartbeat < entry->generation->stated)
+            continue;
+        if (has_before && !(earlier && entry->heartbeat > earlier->heartbeat))
             continue;
         now.entries[now.count++] = *entry;
         last = (int)index;
     }
     drop_digest(&before);
     speaker->candidates = keep_digest(&now);
-    return before.count && now.count == 1 ? last : -1;
+    return now.count == 1 && (has_before || digest->count == 1) ? last : -1;
 }
 
+/* The place of the entry with the address of the speaker, or -1. Notes the heartbeat that each such generation has stated. */
+static int advertised(const speaker_t *speaker, const digest_t *digest)
+{
+    int best = -1, best_rank = -1;
+    for (unsigned index = 0; index < digest->count; index++) {
+        generation_t *generation = digest->entries[index].generation;
+        if (generation->speaker != speaker)
+            continue;
+        const int rank = digest->entries[index].heartbeat > generation->stated ? 2 : generation == speaker->sender ? 1 : 0;
+        const bool is_younger =
+            best >= 0 && generation->identity.generation_id > digest->entries[best].generation->identity.generation_id;
+        if (rank > best_rank || (rank == best_rank && is_younger)) {
+            best = (int)index;
+            best_rank = rank;
+        }
+        generation->stated = MAX(generation->stated, digest->entries[index].heartbeat);
+    }
+    return best;
+}
+
+/* The place of the sender's entry in a digest, or -1. In one that was read in part, only the address counts. */
 static int own_entry(const message_t *message, speaker_t *speaker, const digest_t *digest)
 {
-    int best = -1;
-    for (unsigned index = 0; index < digest->count; index++) {
-        const generation_t *generation = digest->entries[index].generation;
-        if (generation->speaker == speaker) {
-            if (best < 0 || generation->identity.generation_id > digest->entries[best].generation->identity.generation_id)
-                best = (int)index;
-        } else if (generation == speaker->generation) {
-            return (int)index;
-        }
+    int own = advertised(speaker, digest);
+    if (own < 0 && message->trouble == NO_TROUBLE)
+        own = only_rising(message, speaker, digest);
+    const generation_t *sender = own < 0 ? NULL : digest->entries[own].generation;
+    if (sender && sender != speaker->sender) {
+        speaker->is_shared |= sender == speaker->sender_before;
+        speaker->sender_before = speaker->sender;
+        speaker->sender = sender;
     }
-    if (best >= 0 || message->trouble != NO_TROUBLE) /* the sender's entry may be among those that were not read */
-        return best;
-    return digest->count == 1 && digest->entries[0].generation != &stranger ? 0 : only_rising(message, speaker, digest);
+    if (!speaker->is_shared)
+        return own;
+    speaker->generations = NULL;
+    speaker->generation = NULL;
+    return -1;
 }
 
 /* Learns from a digest who sends it. Gives the sender's own entry, or NULL. Nodes send the same Syn to several others in a
@@ -257,23 +303,15 @@ static const entry_t *hear_digest(const message_t *message, speaker_t *speaker, 
         wmem_free(wmem_file_scope(), (void *)speaker->heard.bytes);
         speaker->heard = (text_t){ (const uint8_t *)wmem_memdup(wmem_file_scope(), heard.bytes, size), size };
         speaker->own = own_entry(message, speaker, digest);
-        if (speaker->own >= 0) {
-            generation_t *generation = digest->entries[speaker->own].generation;
-            name_speaker(speaker, generation, message->pinfo->num);
-            speaker->has_spoken = generation->is_home = true;
+        if (speaker->own >= 0 || (speaker->generation && message->trouble == NO_TROUBLE)) {
+            speaker->has_spoken = true;
+            name_speaker(speaker, speaker->own >= 0 ? digest->entries[speaker->own].generation : NULL, message->pinfo->num);
         }
     }
     return speaker->own >= 0 && (unsigned)speaker->own < digest->count ? &digest->entries[speaker->own] : NULL;
 }
 
 #define MOST_RESTARTS @MOST_NAMED@ /* of one message */
-
-/* The youngest generation of a node in a cluster, and the frame that had it first. */
-typedef struct {
-    identity_t node; /* its name, with the cluster in place of generation and address */
-    uint64_t generation_id;
-    uint32_t frame;
-} youngest_t;
 
 /* The identities in a digest that are new for a node that an earlier frame had in this cluster, or NULL. An older one is
  * new only if it is the sender's `own`, as after a clock was set back: others may just remember it. */
@@ -286,21 +324,33 @@ static wmem_array_t *restarts_in(const digest_t *digest, const text_t *cluster, 
             continue;
         generation->cluster = cluster;
         const identity_t *identity = &generation->identity;
-        const identity_t node = { identity->node_id, wmem_strong_hash(cluster->bytes, cluster->size), *cluster, 0 };
-        const youngest_t met = { node, identity->generation_id, frame };
-        youngest_t *known = (youngest_t *)wmem_map_lookup(youngest, &met.node);
-        if (!known && bytes_kept <= MOST_KEPT) {
-            bytes_kept += sizeof met;
-            known = (youngest_t *)wmem_memdup(wmem_file_scope(), &met, sizeof met);
-            wmem_map_insert(youngest, &known->node, known);
-        } else if (known && met.generation_id != known->generation_id
-                   && (met.generation_id > known->generation_id || generation == own)) {
-            if (known->frame < frame && !found)
+        const identity_t key = { identity->node_id, wmem_strong_hash(cluster->bytes, cluster->size), *cluster, 0 };
+        node_t *node = (node_t *)wmem_map_lookup(nodes, &key);
+        if (!node && bytes_kept <= MOST_KEPT) {
+            bytes_kept += sizeof *node;
+            node = wmem_new(wmem_file_scope(), node_t);
+            *node = (node_t){ key, identity->generation_id, frame, NULL };
+            wmem_map_insert(nodes, &node->key, node);
+        } else if (node && identity->generation_id != node->youngest
+                   && (identity->generation_id > node->youngest || generation == own)) {
+            if (node->frame < frame && !found)
                 found = wmem_array_new(wmem_file_scope(), sizeof(identity_t));
-            if (known->frame < frame && wmem_array_get_count(found) < MOST_RESTARTS)
+            if (node->frame < frame && wmem_array_get_count(found) < MOST_RESTARTS)
                 wmem_array_append(found, identity, 1);
-            *known = met;
+            node->youngest = identity->generation_id;
+            node->frame = frame;
         }
+        generation->node = node;
     }
     return found;
+}
+
+/* Notes that a generation sends. Gives another one with its name, at another address, that has sent since its last message. */
+static const generation_t *note_sender(generation_t *generation, uint32_t frame)
+{
+    const generation_t *other = generation->node && generation->last_sent ? generation->node->last_sender : NULL;
+    generation->last_sent = frame;
+    if (generation->node)
+        generation->node->last_sender = generation;
+    return other && other->speaker != generation->speaker ? other : NULL;
 }

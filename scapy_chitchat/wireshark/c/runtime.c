@@ -238,6 +238,8 @@ static inline bool take_text(
     TRY(take(reader, name, size, code, &at));
     *value = (text_t){ reader->bytes + at, (unsigned)size };
     proto_item *item = show(reader, field, at, (unsigned)size, ENC_UTF_8);
+    if (item && reader->message->is_visible && memchr(value->bytes, 0, value->size))
+        proto_item_append_text(item, "@AFTER_NUL@");
     const unsigned wrong = is_checked ? utf8_error(*value) : value->size;
     if (wrong < value->size)
         refuse(reader->message, CODE_BAD_UTF8, item, "%s is no UTF-8%s", name, where(reader, at + wrong));

@@ -28,7 +28,7 @@ static void add_changes_words(const message_t *message, wmem_strbuf_t *line, con
 static void add_delta_words(const message_t *message, wmem_strbuf_t *line, const char *at_least)
 {
     const struct checks *checks = message->checks;
-    if (!checks || !checks->sections) {
+    if (!checks || !checks->sections || (*at_least && checks->keys == 0)) {
         wmem_strbuf_append(line, *at_least ? "" : ", no changes");
         return;
     }
@@ -41,7 +41,7 @@ static void add_delta_words(const message_t *message, wmem_strbuf_t *line, const
     }
     const unsigned count = wmem_array_get_count(checks->sections);
     const text_t *first = (text_t *)wmem_array_index(checks->sections, 0);
-    const char *whose = count == 1 ? printable(message, *first) : plural(message, count, "node");
+    const char *whose = count == 1 && first->size ? printable(message, *first) : plural(message, count, "node");
     wmem_strbuf_append_printf(line, ", %s%s of %s", at_least, plural(message, checks->keys, "key"), whose);
     if (checks->changes.count)
         wmem_strbuf_append_printf(

@@ -4,9 +4,8 @@
 
 local COMPUTED_FIELDS = {}
 
--- `compute(message, show)` calls show(value) for each value of the field. Whenever the field is asked for, no list is skipped.
+-- `compute(message, show)` calls show(value) for each value of the field.
 local function computed(name, compute, is_hidden)
-  NEED_LISTS[#NEED_LISTS + 1] = name
   COMPUTED_FIELDS[#COMPUTED_FIELDS + 1] = { names = { name }, field = F[name], compute = compute, is_hidden = is_hidden }
 end
 

@@ -1,17 +1,15 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
--- Which message answers which, and what has become of each request: see outcome().
+-- Which message answers which. Gossip has no transaction number, so these rules decide:
 --
--- Gossip has no transaction number. A SynAck repeats the heartbeat that the Syn's sender stated of itself, which proves the
--- round, however late it comes. An Ack or a BadCluster proves nothing: it may answer any request that is recent, or that its
--- receiver has not provably left behind. A node reads its socket in order, so it has read all before a request that it answers.
+-- 1. A SynAck that repeats the heartbeat of waiting Syns is for these. Any other answer is for the requests of the last
+--    TOGETHER seconds, and for older ones unless its sender has answered a later request: a node reads its socket in order.
+-- 2. Requests are linked in their order with equally many answers. With fewer or more answers, all stay in doubt.
+-- 3. The same bytes to the same destination within COPIED_WITHIN seconds are a copy, which needs no partner of its own.
+-- 4. A node may answer from another address. As long as that has no name, the last Syns of the receiver are in doubt.
+-- 5. An Ack without its SynAck, or the first fragment of an answer, is a sign that the last requests were answered.
 --
--- An answer may so have several candidates, such as two Syns of one round. They are linked in their order as soon as they
--- have equally many answers. With fewer or more answers, the capture lacks a message, and all stay in doubt: without a
--- link, and without a verdict.
---
--- A host that translates addresses shows a request twice. No two nodes state the same heartbeats, so the same bytes from
--- another address are a copy. It is linked like any request, because the answer may be seen with either address.
+-- A request is unanswered only if it has no link, no doubt and no sign (verdicts.lua).
 
 local IN_DOUBT = 0 -- in place of a frame
 
@@ -21,82 +19,78 @@ for _, pair in ipairs(ANSWERS) do
   ANSWERED_TYPE[pair[2]], IS_REQUEST[pair[1]] = pair[1], true
 end
 
--- `originals`: the frame that a frame is a copy of. `answered`: whether a copy of a frame may have been answered.
--- `silent_since`: the first unanswered request before a frame. `recent` and `bytes`: the last requests, as a ring.
+-- By frame: its link, time, request and response; the frame that it is a copy of; the sign of its answer, in words; and the
+-- first unanswered request before it.
 local noted
-local forget_exchanges, link_of, note_exchange, outcome, verdict, lateness
+local forget_exchanges, link_between, note_exchange, note_fragment, original_of
 
 do -- Lua allows only 200 local names in a file
 local TOGETHER = @TOGETHER@ -- seconds within which a near node answers
-local PATIENCE = @PATIENCE@ -- seconds after which an answer is late
-local MOST_WAITING = 64 -- for one type of answer, between two addresses
-local COPIED_WITHIN, MOST_BETWEEN = @COPIED_WITHIN@, @MOST_BETWEEN@ -- seconds, and requests, from a request to its copy
+local COPIED_WITHIN, MOST_BETWEEN = @COPIED_WITHIN@, @MOST_BETWEEN@ -- seconds, and messages, from a message to its copy
+local MOST_WAITING = @MOST_WAITING@ -- requests in a queue
 
--- A link is one direction between two speakers (names.lua), `from` and `to`; `back` is the other. `queues` has the waiting
--- requests by type. The other tables are by frame, and hold only numbers: tables would keep Lua's collector busy.
-local links, last_time
+local recent, count -- the last messages as a ring, and the number of all
 
 function forget_exchanges()
-  links, last_time = {}, 0
-  noted = { originals = {}, answered = {}, silent_since = {}, recent = {}, bytes = {}, count = 0 }
-end
-forget_exchanges()
-
-local function link_between(source, source_port, destination, destination_port)
-  local from_there = links[source] or {}
-  local by_ports, ports = from_there[destination] or {}, source_port * 65536 + destination_port
-  local link = by_ports[ports]
-  if not link then
-    link = { queues = {}, times = {}, responses = {}, requests = {} }
-    link.from, link.to = speaker_at(source, source_port), speaker_at(destination, destination_port)
-    links[source], from_there[destination], by_ports[ports] = from_there, by_ports, link
-    link.back = link_between(destination, destination_port, source, source_port)
-  end
-  return link
+  recent, count = {}, 0
+  noted = { links = {}, times = {}, requests = {}, responses = {}, originals = {}, signs = {}, silent_since = {} }
 end
 
-function link_of(pinfo)
-  return link_between(tostring(pinfo.src), pinfo.src_port, tostring(pinfo.dst), pinfo.dst_port)
+-- A link is one direction between two speakers (names.lua). It has a queue of waiting requests for each type, the oldest
+-- first. The `answers` of a queue are the frames that answer its first requests.
+function link_between(from, to)
+  from.links[to] = from.links[to] or { from = from, to = to, queues = {} }
+  return from.links[to]
 end
 
--- A queue has requests, the oldest first, and in `answers` the frames that may answer the first of them.
-local function drop(queue, count)
-  local answers = queue.answers
-  for index = #answers, 1, -1 do
-    answers[index] = nil
+local function queue_of(from, to, kind)
+  local queues = link_between(from, to).queues
+  queues[kind] = queues[kind] or { answers = {}, unanswered = 0 }
+  return queues[kind]
+end
+
+local function drop(queue, requests)
+  for index = 1, #queue do
+    queue[index] = queue[index + requests]
   end
-  for index = 1, count > 0 and #queue or 0 do
-    queue[index] = queue[index + count]
-  end
-  queue.is_answered = false
+  queue.answers = {}
 end
 
 -- Answers that come together end with a pause. Each has then used up one request.
 local function drop_answered(queue, time)
-  if queue.answers[1] and time - queue.answered_at > TOGETHER then
-    drop(queue, #queue.answers)
+  local answers = queue.answers
+  if answers[1] and time - noted.times[answers[#answers]] > TOGETHER then
+    drop(queue, #answers)
   end
 end
 
--- The places of the first and the last request that an answer may be for; `first` is behind `last` if there is none.
-local function candidates(queue, link, kind, time, heartbeat)
-  local last = #queue
-  while heartbeat and last > 0 and (queue[last].heartbeat or 0) > heartbeat do
+-- Notes that a request was answered, or may have been. That also holds for its original, and ends the silence.
+local function set_response(request, response)
+  noted.responses[request.frame] = response or noted.responses[request.frame] or IN_DOUBT
+  request.queue.unanswered, request.link.to.unanswered = 0, 0
+  if request.original then
+    set_response(request.original)
+  end
+end
+
+-- Rule 1: the places of the first and the last request that an answer may be for. `last` is 0 if there is none.
+local function candidates(queue, answer)
+  local last, repeated = #queue, answer.repeated
+  while repeated and last > 0 and (queue[last].heartbeat or 0) > repeated do
     last = last - 1
   end
   local first = last + 1
-  while heartbeat and first > 1 and queue[first - 1].heartbeat == heartbeat do
+  while repeated and first > 1 and queue[first - 1].heartbeat == repeated do
     first = first - 1
   end
   if first <= last or last == 0 then
     return first, last
   end
-  -- a Syn may have waited at an address where no node was, so a recent one is more likely
-  local has_recent_syn = not ANSWERED_TYPE[ANSWERED_TYPE[kind]] and time - queue[last].time <= TOGETHER
+  -- an older Syn may have gone to the address before a node was there
+  local only_recent = not ANSWERED_TYPE[queue[last].kind] and (repeated or answer.time - queue[last].time <= TOGETHER)
   while first > 1 do
     local request = queue[first - 1]
-    local may_be_slow = request.frame >= link.from.has_read and not has_recent_syn and not (heartbeat and request.heartbeat)
-    if time - request.time > TOGETHER and not may_be_slow then
+    if answer.time - request.time > TOGETHER and (only_recent or request.frame < answer.link.from.has_read) then
       break
     end
     first = first - 1
@@ -104,169 +98,146 @@ local function candidates(queue, link, kind, time, heartbeat)
   return first, last
 end
 
--- How many of its own Syns the sender of an Ack has open. Their SynAcks may be missing in the capture. For a prompt Ack
--- only the round counts that was just answered: later Syns may be on their way to a far node.
-local function open_syns(link, kind, is_prompt)
-  local queue = link.queues[ANSWERED_TYPE[ANSWERED_TYPE[kind]]]
-  return queue and math.max((is_prompt and queue.answers[1] and queue.candidates or #queue) - #queue.answers, 0) or 0
-end
-
-local function set_response(request, response)
-  request.queue.link.responses[request.frame] = response
-  local original = request.original
-  if original then
-    noted.answered[original.frame], original.queue.unanswered, original.queue.link.to.unanswered = true, 0, 0
-  end
-end
-
--- Links the first `count` requests of a queue with its answers, in their order; or else leaves them in doubt.
-local function settle(link, queue, count, is_certain)
+-- Rule 2: adds an answer for the first `waiting` requests of a queue.
+local function settle(queue, waiting, answer, is_doubtful)
   local answers = queue.answers
-  for index = 1, math.max(count, #answers) do
-    if index <= count then
-      set_response(queue[index], is_certain and answers[index] or IN_DOUBT)
-    end
-    if answers[index] then
-      link.requests[answers[index]] = is_certain and queue[index].frame or nil
-    end
+  answers[#answers + 1] = answer.frame
+  local is_certain = not is_doubtful and #answers <= waiting
+  for index = #answers + 1, waiting do
+    is_certain = is_certain and queue[index].original ~= nil
   end
-end
-
-local function note_answer(link, kind, frame, time, heartbeat)
-  local queue, responses = link.back.queues[ANSWERED_TYPE[kind]], link.back.responses
-  link.from.unanswered = 0
-  if not queue then
-    return
+  for index = 1, waiting do
+    set_response(queue[index], is_certain and answers[index] or IN_DOUBT)
   end
-  queue.unanswered = 0
-  drop_answered(queue, time)
-  local first, last = candidates(queue, link, kind, time, heartbeat)
-  if first > last then
-    if last > 0 then
-      set_response(queue[last], responses[queue[last].frame] or IN_DOUBT)
-    end
-    return
-  elseif first > 1 then
-    if #queue.answers == first - 1 and queue.candidates > #queue.answers then -- a paused node catches up
-      settle(link, queue, first - 1, true)
-    end
-    drop(queue, first - 1)
+  for index, frame in ipairs(answers) do
+    noted.requests[frame] = is_certain and queue[index].frame or nil
   end
-  local answers, count = queue.answers, last - first + 1
-  answers[#answers + 1], queue.answered_at, queue.candidates = frame, time, count
-  local expected = count + open_syns(link, kind, time - queue[count].time <= TOGETHER)
-  settle(link, queue, count, #answers == count and count == expected)
-  queue.is_answered = #answers >= expected
-  link.from.has_read = math.max(link.from.has_read, queue[1].frame)
+  answer.link.from.has_read = math.max(answer.link.from.has_read, queue[1].frame)
   if #answers > MOST_WAITING then
-    drop(queue, count)
+    drop(queue, waiting)
   end
 end
 
--- The request that this one is a copy of, or nil. A node sends one Syn to several others: of these, it is the one with the
--- same destination, or else the last.
-local function original_of(request, link, bytes)
-  local recent, count, found = noted.recent, noted.count, nil
-  for back = 0, min(count, MOST_BETWEEN) - 1 do
-    local place = (count - back) % MOST_BETWEEN
-    local other = recent[place]
-    if request.time - other.time > COPIED_WITHIN then
-      break
-    elseif noted.bytes[place] == bytes then
-      if other.queue.link.from == link.from then
-        break
-      elseif other.queue.link.to == link.to then
-        return other
-      end
-      found = found or other
+-- Rule 5. Gives whether a request was waiting for a sign.
+local function note_sign(queue, sign, frame)
+  local last = queue[#queue]
+  if not last or noted.responses[last.frame] then
+    return false
+  end
+  for _, request in ipairs(queue) do
+    if last.time - request.time <= TOGETHER and not noted.responses[request.frame] then
+      noted.signs[request.frame] = sign .. frame
+      set_response(request)
     end
   end
-  if not found and request.heartbeat then
-    count = count + 1
-    noted.count, recent[count % MOST_BETWEEN], noted.bytes[count % MOST_BETWEEN] = count, request, bytes
-  end
-  return found
+  return true
 end
 
--- Counts a request to `asked`, which is a speaker or a queue. Gives the frame since which it is silent, or nil. One request
--- may have been lost, and a new generation is not to blame for the requests to an old one.
-local function count_unanswered(asked, request, generation)
-  local count = asked.unanswered
-  if count == 0 or asked.silent_generation ~= generation then
-    asked.unanswered, asked.first_unanswered, asked.silent_generation = 1, request, generation
+function note_fragment(link, kind, frame)
+  if ANSWERED_TYPE[kind] then
+    note_sign(queue_of(link.to, link.from, ANSWERED_TYPE[kind]), "its first fragment is in frame ", frame)
+  end
+end
+
+-- Rule 4: the requests that wait for an answer, at its source address or else at the one that its sender advertises.
+local function queue_for(answer)
+  local from, to, kind = answer.link.from, answer.link.to, ANSWERED_TYPE[answer.kind]
+  local queue = queue_of(to, from, kind)
+  drop_answered(queue, answer.time)
+  if not queue[1] and from.generation and not answer.original then
+    queue = queue_of(to, from.generation.speaker or from, kind)
+    drop_answered(queue, answer.time)
+  end
+  return queue
+end
+
+local function doubt_last_round(link)
+  for _, syn in ipairs(link.to.round) do
+    if not (link.from.generation and syn.link.to.generation) then
+      set_response(syn)
+    end
+  end
+end
+
+local function note_answer(answer)
+  local link, queue = answer.link, queue_for(answer)
+  link.from.unanswered, queue.unanswered = 0, 0
+  local first, last = candidates(queue, answer)
+  local syn_type = ANSWERED_TYPE[ANSWERED_TYPE[answer.kind]] -- only for an Ack
+  local is_prompt = last > 0 and answer.time - queue[last].time <= TOGETHER
+  local lacks_syn_ack = syn_type and not is_prompt
+    and note_sign(queue_of(link.from, link.to, syn_type), "the Ack for it is in frame ", answer.frame)
+  if first <= last then
+    if first > 1 then
+      drop(queue, first - 1)
+    end
+    settle(queue, last - first + 1, answer, lacks_syn_ack)
+  elseif last > 0 then
+    set_response(queue[last])
+  elseif not syn_type and not answer.original then
+    doubt_last_round(link)
+  end
+end
+
+-- Rule 3. Only a digest makes bytes unique. Without one, a copy must have the same source, and no request may wait.
+local function find_original(message)
+  local link, asked = message.link, ANSWERED_TYPE[message.kind]
+  for back = 0, min(count, MOST_BETWEEN) - 1 do
+    local other = recent[(count - back) % MOST_BETWEEN]
+    if message.time - other.time > COPIED_WITHIN then
+      return nil
+    elseif other.link.to == link.to and other.bytes == message.bytes and (message.has_digest or other.link == link) then
+      local queue = asked and not message.has_digest and queue_of(link.to, link.from, asked)
+      return (not queue or #queue <= #queue.answers) and (other.original or other) or nil
+    end
+  end
+end
+
+local function note_request(request)
+  local from, to = request.link.from, request.link.to
+  local queue = queue_of(from, to, request.kind)
+  drop_answered(queue, request.time)
+  if queue[1] and #queue.answers >= #queue or #queue == MOST_WAITING then
+    drop(queue, math.max(#queue.answers, 1))
+  end
+  queue[#queue + 1], request.queue = request, queue
+  if not ANSWERED_TYPE[request.kind] then
+    local first = from.round[1]
+    from.round = first and request.time - first.time <= TOGETHER and #from.round < MOST_WAITING and from.round or {}
+    from.round[#from.round + 1] = request
+  end
+  if from == to or from.generation and from.generation == to.generation then
+    set_response(request) -- the answer of a node to itself need not pass the place of the capture
+  end
+end
+
+-- Notes a message in the first pass. It has link, kind, frame, time, bytes and has_digest; and, if they are known, the
+-- `heartbeat` of its sender and the `repeated` one of its receiver.
+function note_exchange(message)
+  local frame, is_answer, original = message.frame, ANSWERED_TYPE[message.kind], find_original(message)
+  noted.links[frame], noted.times[frame], noted.last_time = message.link, message.time, message.time
+  message.original, noted.originals[frame] = original, original and original.frame
+  if is_answer and original and original.link == message.link then
+    noted.responses[frame] = IS_REQUEST[message.kind] and IN_DOUBT or nil
+    return
+  end
+  count = count + 1
+  recent[count % MOST_BETWEEN] = message
+  if is_answer then
+    note_answer(message)
+  end
+  if IS_REQUEST[message.kind] then
+    note_request(message)
+  end
+end
+
+-- The frame that a frame is a copy of, or nil. A node may also send one Syn twice to a peer: then both get an answer, or none.
+function original_of(frame, kind, is_visited)
+  local original = noted.originals[frame]
+  local may_be_sent_twice = original and not ANSWERED_TYPE[kind] and noted.links[original] == noted.links[frame]
+  if may_be_sent_twice and (not is_visited or noted.responses[frame] ~= IN_DOUBT) then
     return nil
   end
-  asked.unanswered = count + 1
-  return count > 1 and request.time - asked.first_unanswered.time > PATIENCE and asked.first_unanswered.frame or nil
-end
-
-local function note_request(link, kind, frame, time, heartbeat, bytes)
-  local queue = link.queues[kind] or { link = link, answers = {}, unanswered = 0 }
-  link.queues[kind] = queue
-  if queue.is_answered then
-    drop(queue, #queue.answers)
-  elseif #queue == MOST_WAITING then
-    drop(queue, 1)
-  end
-  drop_answered(queue, time)
-  local request = { frame = frame, time = time, heartbeat = heartbeat, queue = queue }
-  queue[#queue + 1] = request
-  local original = original_of(request, link, bytes)
-  if original then
-    request.original, noted.originals[frame] = original, original.frame
-    return
-  end
-  local generation = link.to.generation
-  local to_anybody, to_sender = count_unanswered(link.to, request, generation), count_unanswered(queue, request, generation)
-  if to_anybody or to_sender then
-    noted.silent_since[frame] = to_anybody or to_sender
-  end
-end
-
--- Notes a message in the first pass. `own` and `repeated`: the heartbeats that it states of its sender and its receiver.
-function note_exchange(link, kind, frame, time, own, repeated, bytes)
-  link.times[frame], last_time = time, time
-  if ANSWERED_TYPE[kind] then
-    note_answer(link, kind, frame, time, repeated)
-  end
-  if IS_REQUEST[kind] then
-    note_request(link, kind, frame, time, own, bytes)
-  end
-end
-
--- What has become of a request: "in time" or "late", with the seconds; "copy"; "unanswered"; or "unknown". An answer may
--- still come, unless the capture has moved on, or its destination is silent and the first pass is over (`is_visited`).
-function outcome(link, frame, is_visited)
-  local response, time = link.responses[frame], link.times[frame]
-  if response and response ~= IN_DOUBT then
-    local seconds = link.back.times[response] - time
-    return seconds > PATIENCE and "late" or "in time", seconds
-  elseif noted.originals[frame] then
-    return "copy"
-  elseif response or not time or noted.answered[frame] then
-    return "unknown"
-  end
-  return (math.abs(last_time - time) > PATIENCE or is_visited and noted.silent_since[frame]) and "unanswered" or "unknown"
-end
-
--- The code of the finding about a request, if any, and the seconds of a late answer. The first pass knows only whether the
--- destination was silent. That stays true, so later passes replace it only with more.
-function verdict(link, frame, is_visited)
-  local result, seconds = outcome(link, frame, is_visited)
-  local is_silent = noted.silent_since[frame]
-  if result == "late" then
-    return "late-response", seconds
-  elseif result == "unanswered" then
-    local first_name = link.to.names[1]
-    return not is_silent and first_name and first_name.frame > frame and "not-yet-seen" or "no-response"
-  end
-  return is_silent and "destination-silent"
-end
-
--- The seconds after which an answer came, if that is late.
-function lateness(link, frame)
-  local request = link.requests[frame]
-  local seconds = request and link.times[frame] - link.back.times[request]
-  return seconds and seconds > PATIENCE and seconds
+  return original
 end
 end

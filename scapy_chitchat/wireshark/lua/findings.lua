@@ -32,13 +32,9 @@ local function report(message, code, item, detail, node, more)
   if known.severity == "Error" then
     set_hidden(add(on, F.malformed, code), true)
   end
-  set_generated(add(on, F.finding_meaning, known.meaning), true)
-  if node then
-    set_generated(add(on, F.finding_node, printable(node)), true)
-  end
-  if detail then
-    set_generated(add(on, F.finding_detail, detail), true)
-  end
+  add_generated(on, F.finding_meaning, known.meaning)
+  add_generated(on, F.finding_node, node and printable(node))
+  add_generated(on, F.finding_detail, detail)
   add_flag(message, known.flag, node, more)
 end
 
@@ -102,7 +98,7 @@ function wrong_magic(reader, leaf, name, value, expected, code)
 end
 
 function check_text(reader, at, leaf, name, text)
-  local wrong = not IS_PLAIN[text] and text_error(text)
+  local wrong = utf8_error(text)
   if wrong then
     refuse(reader.message, "bad-utf8", leaf, format("%s is no UTF-8%s", name, where(reader, at + wrong)))
   end

@@ -78,11 +78,11 @@ end
 local function run_out_of_room(message, branch)
   local is_first = not message.is_crowded
   if is_first then
-    message.is_crowded, message.remarks = true, message.remarks or {} -- a message with remarks is never skipped
+    message.is_crowded, message.remarks = true, message.remarks or {} -- with remarks, it is not remembered
     report(message, "tree-limit", branch, format("more than %d items", PREFS.tree_items))
   end
   if is_first and not message.visible then
-    return PREFS.tree_items * (@FILTERS_SEE@ - 1), false
+    return PREFS.tree_items * @MORE_FOR_FILTERS@, false
   end
   return -1, true
 end

@@ -2,9 +2,7 @@
 --
 -- A whole message: its header, its body, and what follows them.
 
-local NEED_LISTS = {} -- the fields that are computed from lists: see computed.lua
 local MESSAGE_FIELDS = @MESSAGE_FIELDS@
-local reported_len = Tvb.reported_len
 local handle -- PROTOCOL.dissector, which is slow to read
 local MESSAGE = {} -- one table serves for all messages, so nothing may keep it: a new one of this size is slow to make
 
@@ -43,15 +41,11 @@ local function read_message(bytes, tvb, pinfo, tree)
   end
   message.bytes, message.pinfo, message.frame, message.visited = bytes, pinfo, pinfo.number, pinfo.visited
   message.parent, message.root = tree, is_asked and add(tree, PROTOCOL, range(tvb, 0, size)) or tree
-  message.visible, message.is_asked, message.is_captured_short = visible, is_asked, reported_len(tvb) > size
+  message.visible, message.is_asked, message.is_captured_short = visible, is_asked, tvb:reported_len() > size
   message.room, message.refusals, message.flags = PREFS.tree_items, 0, ""
-  if message.is_asked and wanted(message, NEED_LISTS) then
-    message.needs_lists = true
-  else
-    recall(message)
-  end
-  if message.original and not message.is_asked then
-    message.values, message.lists = message.original.values, message.original.lists
+  message.known = recall(bytes)
+  if message.known and not is_asked then
+    message.values, message.lists = message.known.values, message.known.lists
   else
     message.values, message.lists = {}, {}
     local reader, root = { message = message, bytes = bytes, tvb = tvb, stop = size }, message.is_asked and message.root
@@ -67,17 +61,4 @@ local function read_message(bytes, tvb, pinfo, tree)
     report(message, "cut", nil, format("%d bytes were captured", size))
   end
   return message
-end
-
--- What follows the reading, and what shows a datagram without the magic number. A protocol may replace both.
-local function finish(message)
-  if message.remarks then
-    report_remarks(message)
-  end
-  message.description = @ROOT@
-  message.pinfo.cols.protocol, message.pinfo.cols.info = PROTOCOL_NAME, message.flags .. message.description
-end
-
-local function show_older_release()
-  return false
 end

@@ -18,7 +18,7 @@ local function is_older(tvb)
 end
 
 -- Names a datagram of older gossip. Gives whether it was one.
-function show_older_release(tvb, pinfo, tree)
+local function show_older_release(tvb, pinfo, tree)
   if not is_older(tvb) then
     return false
   end

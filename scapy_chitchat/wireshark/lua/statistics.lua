@@ -12,8 +12,8 @@ local function register_statistics() -- a function, because Lua allows only 200 
 -- the name of a filter for the messages concerned, or `by_node`: they can be had of one node.
 --
 -- start(node) gives functions: `on`, by name of a field, called when it comes; `finish`, called behind each message; and `text`.
--- They get the message: frame, time (seconds in the capture), size, link (exchanges.lua), speakers (its `from` and
--- `to`), pair (both as a key), node (the one that is asked for, if any), and `last`, the fields that came so far by name.
+-- They get the message: frame, time (seconds in the capture), size, speakers (`from` and `to`),
+-- pair (both as a key), node (the one that is asked for, if any), and `last`, the fields that came so far by name.
 -- Fields come in the order of the tree: an item is complete with its last one, and what a Node operation says holds for the
 -- operations up to the next.
 local STATISTICS = {}
@@ -54,14 +54,14 @@ local function with_names(rows, node)
   local chosen, first_at, has_moved = {}, {}, {}
   for _, row in pairs(rows) do
     for _, speaker in pairs(row.speakers) do
-      local name = told_at(speaker.names, math.huge) or speaker
+      local name = name_at(speaker, math.huge) or speaker
       first_at[name] = first_at[name] or speaker
       has_moved[name] = has_moved[name] or first_at[name] ~= speaker
     end
   end
   for key, row in pairs(rows) do
     for column, speaker in pairs(row.speakers) do
-      local name, address = told_at(speaker.names, math.huge), speaker.address
+      local name, address = name_at(speaker, math.huge), speaker.address
       row[column] = has_moved[name] and format("%s (%s)", name, address) or name or address
       if not node or node == (name or address) then
         chosen[key] = row
@@ -77,12 +77,6 @@ local function row_of(rows, key, new)
   return rows[key]
 end
 
----------------------------------------------------------------------------------------------------------------------------
--- The layout: a tree of names with numbers to its right, as in Wireshark's own statistics
----------------------------------------------------------------------------------------------------------------------------
-
-local WIDTH = 79 -- columns of the window
-local CONTINUED = string.rep(" ", 9) -- before the rest of a label that is too long for one line
 local LONGEST_NAME, LONGEST_VALUE = 200, 80 -- bytes that are shown of a name or key, and of a value
 
 local function shortened(text, longest)
@@ -91,64 +85,6 @@ local function shortened(text, longest)
     return text
   end
   return gsub(sub(text, 1, longest), "[\192-\255][\128-\191]*$", "") .. "..."
-end
-
--- Writes other characters as \u{e9}: their width depends on the font, and would shift the columns.
-local function ascii(text)
-  return (gsub(text, "[\192-\255][\128-\191]*", function(character)
-    local code = byte(character) % 2 ^ (7 - #character)
-    for index = 2, #character do
-      code = code * 64 + byte(character, index) % 64
-    end
-    return format("\\u{%x}", code)
-  end))
-end
-
--- Adds a label to the lines. One that is too long is broken behind a space or punctuation, if there is any.
-local function add_wrapped(lines, line, room)
-  while #line > room do
-    local head = sub(line, 1, room)
-    head = string.match(head, "^(" .. string.rep(".", 20) .. ".*[ :,/])") or head
-    lines[#lines + 1] = gsub(head, " +$", "")
-    line = CONTINUED .. sub(line, #head + 1)
-  end
-  lines[#lines + 1] = line
-end
-
--- Returns sorted rows as a tree below a title. `path` gives the labels of a row, one for each level; `heading` names the levels.
--- The numbers of `columns` are beside the last label, or below it if there is no room.
-local function tree_text(title, heading, columns, rows, path)
-  if #rows == 0 then
-    return title .. ": none\n\n"
-  end
-  local numbers = {} -- the heading, the rule, and a line for each row
-  for line in string.gmatch(tables.text("", columns, rows), "\n([^\n]+)") do
-    numbers[#numbers + 1] = line
-  end
-  local room, lines, above = WIDTH - #numbers[2] - 1, { title }, {}
-  local function add_row(label, cells)
-    add_wrapped(lines, label, room >= 50 and room or WIDTH) -- a narrower column would break the names of nodes
-    if #lines[#lines] > room then
-      lines[#lines + 1] = ""
-    end
-    lines[#lines] = lines[#lines] .. string.rep(" ", room + 1 - #lines[#lines]) .. cells
-  end
-  add_row(" " .. heading, numbers[1])
-  add_row(" " .. string.rep("-", room - 1), numbers[2])
-  for index, row in ipairs(rows) do
-    local labels, differs = { path(row) }, false
-    for level, label in ipairs(labels) do
-      local indented = string.rep(" ", 2 * level - 1) .. (label == "" and '""' or ascii(label))
-      differs = differs or label ~= above[level]
-      if level == #labels then
-        add_row(indented, numbers[index + 2])
-      elseif differs then
-        add_wrapped(lines, indented, WIDTH)
-      end
-    end
-    above = labels
-  end
-  return concat(lines, "\n") .. "\n\n"
 end
 
 ---------------------------------------------------------------------------------------------------------------------------
@@ -174,9 +110,9 @@ function messages.start()
       local columns = { "Count", "Bytes", "Average", "Max" }
       local types = tables.sorted(by_type, "-Count", "type", "version")
       local pairs = tables.sorted(with_names(by_pair), "from", "-Count", "to")
-      return tree_text("Messages by type", "Type", columns, types, function(row)
+      return tables.text("Messages by type", "Type", columns, types, function(row)
         return format("%s (%s)", row.type, row.version)
-      end) .. tree_text("Messages by node", "Source / Destination", columns, pairs, function(row)
+      end) .. tables.text("Messages by node", "Source / Destination", columns, pairs, function(row)
         return row.from, row.to
       end)
     end,
@@ -196,17 +132,18 @@ local function add_times(row)
   end
 end
 
-local COLUMN_OF = { ["in time"] = "Answered", late = "Late", unanswered = "Unanswered", unknown = "Unknown" }
+local COLUMN_OF = { ["in time"] = "Answered", late = "Late", unanswered = "Unanswered" }
 
 -- Counts what has become of a row's requests by now.
 local function count_outcomes(row, refusals)
-  local link = row.link
-  row.times, row.Sent, row.Answered, row.Late, row.Refused, row.Unanswered, row.Unknown = {}, #row.frames, 0, 0, 0, 0, 0
+  row.times, row.Sent, row.Answered, row.Late, row.Refused, row.Unanswered, row.Unknown = {}, 0, 0, 0, 0, 0, 0
   for _, frame in ipairs(row.frames) do
-    local result, seconds = outcome(link, frame, true)
-    local column = seconds and refusals[link.responses[frame]] and "Refused" or COLUMN_OF[result]
-    row[column] = row[column] + 1
-    row.times[#row.times + 1] = seconds and math.floor(seconds * 1e9 + 0.5) / 1e6
+    if not original_of(frame, row.kind, true) then
+      local result, seconds = outcome(frame, true)
+      local column = seconds and refusals[noted.responses[frame]] and "Refused" or COLUMN_OF[result] or "Unknown"
+      row.Sent, row[column] = row.Sent + 1, row[column] + 1
+      row.times[#row.times + 1] = seconds and math.floor(seconds * 1e9 + 0.5) / 1e6
+    end
   end
 end
 
@@ -216,8 +153,8 @@ function answers.start(node)
     finish = function(message)
       local kind = value(message, "type")
       refusals[message.frame] = kind == BAD_CLUSTER or nil
-      if IS_REQUEST[kind] and message.link.times[message.frame] and not noted.originals[message.frame] then
-        local new = { type = NAMES.type[kind], speakers = message.speakers, link = message.link, frames = {} }
+      if IS_REQUEST[kind] and noted.links[message.frame] then
+        local new = { kind = kind, type = NAMES.type[kind], speakers = message.speakers, frames = {} }
         table.insert(row_of(rows, kind .. message.pair, new).frames, message.frame)
       end
     end,
@@ -229,15 +166,15 @@ function answers.start(node)
       end
       for key, row in pairs(chosen) do
         add_times(row)
-        row.missed, timed[key] = missed[row.to], row.Max and row
+        row.missed, timed[key], chosen[key] = missed[row.to], row.Max and row, row.Sent > 0 and row or nil
       end
       local function text(title, columns, sorted)
-        return tree_text(title, "Request / Source", columns, sorted, function(row)
+        return tables.text(title, "Request / Source", columns, sorted, function(row)
           return format("%s to %s", row.type, row.to), row.from
         end)
       end
       return text(
-        "Requests (Late: over 1 s; Refused: BadCluster; Unknown: in doubt or too recent)",
+        format("Requests (Late: over %s; Refused: BadCluster; Unknown: not provable)", duration(late_after())),
         { "Sent", "Answered", "Late", "Refused", "Unanswered", "Unknown" },
         tables.sorted(chosen, "-missed", "to", "type", "-Unanswered", "from")
       ) .. text("Response times (ms)", { "Median", "90%", "99%", "Max" }, tables.sorted(timed, "to", "type", "from"))
@@ -296,7 +233,7 @@ function members.start()
       local title = "Nodes in digests (Frame: the first; Last Beat: when the heartbeat last rose, s)"
       local columns = { "Frame", "Heartbeat", "Last Beat", "Max Version", "GC Version" }
       local sorted = tables.sorted(runs, "cluster", "node", "run", "address")
-      return tree_text(title, "Cluster / Node / Generation", columns, sorted, function(row)
+      return tables.text(title, "Cluster / Node / Generation", columns, sorted, function(row)
         local cluster = row.cluster == "" and "(cluster unknown)" or shortened(row.cluster)
         return cluster, format("%s (%s)", shortened(row.node), row.address), generation_text(row.run)
       end)
@@ -350,7 +287,7 @@ function keys.start()
     text = function()
       local columns, sorted = { "Frame", "Version", "Changes", "Sent" }, tables.sorted(rows, "node", "run", "key")
       local title = "Last value of each key (Frame: the first with this value)"
-      return tree_text(title, "Node (Generation) / Key", columns, sorted, function(row)
+      return tables.text(title, "Node (Generation) / Key", columns, sorted, function(row)
         return format("%s (%s)", shortened(row.node), generation_text(row.run)), key_text(row)
       end)
     end,
@@ -379,7 +316,7 @@ function prefixes.start()
     on = on_key_value(take),
     text = function()
       local title = "Key-values by prefix (up to the first : or /), in bytes before compression"
-      return tree_text(title, "Prefix", { "Keys", "Sent", "Bytes" }, tables.sorted(rows, "-Bytes", "prefix"), function(row)
+      return tables.text(title, "Prefix", { "Keys", "Sent", "Bytes" }, tables.sorted(rows, "-Bytes", "prefix"), function(row)
         return shortened(row.prefix)
       end)
     end,
@@ -411,7 +348,7 @@ function resets.start()
     text = function()
       local title = "Resets (the destination discards its copy of the node)"
       local columns, sorted = { "Count", "First (s)", "Last (s)" }, tables.sorted(with_names(rows), "node", "to", "from")
-      return tree_text(title, "Node / Destination / Source", columns, sorted, function(row)
+      return tables.text(title, "Node / Destination / Source", columns, sorted, function(row)
         return shortened(row.node), "to " .. row.to, "from " .. row.from
       end)
     end,
@@ -425,11 +362,12 @@ findings.show = "Findings"
 
 local RANKS = { Error = 1, Warning = 2, Note = 3 }
 local VERDICTS = { -- later frames change them, and the names of their nodes
-  ["no-response"] = true, ["destination-silent"] = true, ["late-response"] = true, ["not-yet-seen"] = true, ["bad-cluster"] = true,
+  ["no-response"] = true, ["destination-silent"] = true, ["late-response"] = true, ["not-yet-seen"] = true,
+  ["response-not-captured"] = true, ["bad-cluster"] = true,
 }
 
 function findings.start()
-  local found, exchanged = {}, {} -- the frames with a finding, by code and node; the type of each frame, by link
+  local found, kinds = {}, {} -- the frames with a finding, by code and node; the type of each frame
   -- `about`: the name of a node, or else speakers: `to` for a finding about that end, and `from` too for one about a message.
   local function note(rows, code, about, frame)
     local node = type(about) == "string" and about or nil
@@ -437,12 +375,13 @@ function findings.start()
     local row = row_of(rows, key_of(code, node or about.to.address, not node and about.from and about.from.address or ""), new)
     row.Count, row.last = row.Count + (row.last == frame and 0 or 1), frame
   end
-  local function note_verdicts(rows, link, frame, kind)
-    local code = kind == BAD_CLUSTER and "bad-cluster" or IS_REQUEST[kind] and verdict(link, frame, true)
+  local function note_verdicts(rows, frame, kind)
+    local link = noted.links[frame]
+    local code = kind == BAD_CLUSTER and "bad-cluster" or IS_REQUEST[kind] and verdict(frame, true)
     if code then
       note(rows, code, { to = link.to }, frame)
     end
-    if lateness(link, frame) then
+    if lateness(frame) then
       note(rows, "late-response", { to = link.from }, frame)
     end
   end
@@ -461,24 +400,22 @@ function findings.start()
           note(found, each.code, each.node or message.speakers, message.frame)
         end
       end
-      row_of(exchanged, message.link, {})[message.frame] = message.link.times[message.frame] and value(message, "type")
+      kinds[message.frame] = noted.links[message.frame] and value(message, "type")
     end,
     text = function()
       local rows = {}
       for key, row in pairs(found) do
         rows[key] = row
       end
-      for link, kinds in pairs(exchanged) do
-        for frame, kind in pairs(kinds) do
-          note_verdicts(rows, link, frame, kind)
-        end
+      for frame, kind in pairs(kinds) do
+        note_verdicts(rows, frame, kind)
       end
       with_names(rows)
       for _, row in pairs(rows) do
         row.node = row.from and format("from %s to %s", row.from, row.to) or row.to
       end
       local sorted = tables.sorted(rows, "rank", "code", "-Count", "node")
-      return tree_text("Messages with findings", "Finding / Node", { "Count" }, sorted, function(row)
+      return tables.text("Messages with findings", "Finding / Node", { "Count" }, sorted, function(row)
         local expert = EXPERTS[row.code]
         return format("%s (%s): %s", expert.severity, row.code, expert.meaning), row.node
       end)
@@ -530,7 +467,7 @@ local function gather(statistic, node, filter, show)
   function tap.packet(pinfo)
     local link = link_of(pinfo)
     local message = {
-      frame = pinfo.number, time = pinfo.rel_ts, node = node, last = {}, link = link,
+      frame = pinfo.number, time = pinfo.rel_ts, node = node, last = {},
       speakers = { from = link.from, to = link.to }, pair = key_of(link.from.address, link.to.address),
     }
     walk(message, gathered.on or {})
@@ -561,19 +498,11 @@ local function gather_for_tshark(statistic, argument)
     worked, trouble = pcall(gather, statistic, node, filter ~= "" and filter or nil, io.write)
   end
   if not worked then
-    io.stderr:write("tshark: -z ", argument, ": ", string.match(trouble, "Filter.*") or trouble, "\n")
-    os.exit(1)
+    report_failure(format("-z %s: %s", argument, string.match(trouble, "Filter.*") or trouble))
   end
 end
 
-local FILTERS = @FILTERS@
-local show_only = {} -- by name of a filter: what applies it
-for _, each in ipairs(FILTERS) do
-  show_only[each[1]] = function()
-    set_filter(each[2])
-    apply_filter()
-  end
-end
+local FILTERS = @FILTERS@ -- by the label of their buttons
 
 -- Lets Wireshark go through its packets again; gives whether it did. It does not while it reads a capture.
 local function read_again()
@@ -603,7 +532,10 @@ local function open_window(statistic)
     window = nil -- up to here it was held: Wireshark closes a window that Lua forgets
   end)
   if statistic.show then
-    window:add_button("Show only: " .. statistic.show, show_only[statistic.show])
+    window:add_button("Show only: " .. statistic.show, function()
+      set_filter(FILTERS[statistic.show])
+      apply_filter()
+    end)
   end
   if not read_again() and window then
     -- a tap with a filter must not meet the pass that goes on: that has no trees, and Wireshark would end itself
@@ -620,10 +552,5 @@ for _, each in ipairs(STATISTICS) do
     open_window(each)
   end, MENU_TOOLS_UNSORTED)
 end
-
-for name, apply in pairs(show_only) do
-  register_menu("Chitchat/Show only/" .. name, apply, MENU_TOOLS_UNSORTED)
-end
-
 end
 register_statistics()

@@ -22,14 +22,14 @@ do
   -- Deleted keys are only counted: the flag of Info names them.
   local function delta_words(delta)
     local sections, changes = delta.sections, delta.changes
-    if not sections or #sections == 0 then
+    if not sections or delta.keys == 0 and not delta.is_complete then
       return delta.is_complete and ", no changes" or ""
     end
     local shown = delta.keys <= MOST_CHANGES and changes or delta.telling
     if delta.is_complete and shown[1] then
       return ", " .. changes_words(shown) .. (delta.keys > #shown and ", " .. plural(delta.keys - #shown, "more key") or "")
     end
-    local whose = #sections == 1 and printable(sections[1]) or plural(#sections, "node")
+    local whose = #sections == 1 and sections[1] ~= "" and printable(sections[1]) or plural(#sections, "node")
     local keys = changes[1] and " (" .. printable(changes[1].key) .. (delta.keys > 1 and ", ...)" or ")") or ""
     return (delta.is_complete and ", " or ", at least ") .. plural(delta.keys, "key") .. " of " .. whose .. keys
   end

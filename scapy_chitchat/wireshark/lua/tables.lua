@@ -1,8 +1,12 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
--- Tables as text. A row has its values by the names of the columns.
+-- Tables as text: a tree of names with numbers to its right, as in Wireshark's own statistics. A row has its values by the
+-- names of the columns.
 
 local tables = {}
+
+local WIDTH = 79 -- columns of the window
+local CONTINUED = string.rep(" ", 9) -- before the rest of a label that is too long for one line
 
 -- The rows as a list, in the order of these columns; one with a minus has its largest first.
 function tables.sorted(rows, ...)
@@ -36,50 +40,76 @@ local function number_format(name, rows)
   return "%.0f"
 end
 
--- How many characters a text has: one for each that begins in UTF-8.
-local function width(text)
-  return select(2, string.gsub(text, "[^\128-\191]", ""))
+-- The lines with the numbers: the heading, a rule, and one for each row.
+local function number_lines(columns, rows)
+  local lines = {}
+  for _, name in ipairs(columns) do
+    local texts, widest, numbers = { name, "" }, #name, number_format(name, rows)
+    for index, row in ipairs(rows) do
+      texts[index + 2] = type(row[name]) == "number" and format(numbers, row[name]) or tostring(row[name] or "")
+      widest = math.max(widest, #texts[index + 2])
+    end
+    texts[2] = string.rep("-", widest)
+    for line, text in ipairs(texts) do
+      lines[line] = (lines[line] and lines[line] .. "  " or " ") .. string.rep(" ", widest - #text) .. text
+    end
+  end
+  return lines
 end
 
--- A column as texts of one width, its name first: text stands to the left, anything else to the right.
-local function column_texts(name, rows)
-  local texts, widest, is_text, numbers = { name }, width(name), false, number_format(name, rows)
-  for index, row in ipairs(rows) do
-    local value = row[name]
-    local text = type(value) == "number" and string.format(numbers, value) or tostring(value or "")
-    texts[index + 1] = text
-    widest = math.max(widest, width(text))
-    is_text = is_text or type(value) == "string"
-  end
-  for index, text in ipairs(texts) do
-    local blank = string.rep(" ", widest - width(text))
-    texts[index] = is_text and text .. blank or blank .. text
-  end
-  return texts, widest
+-- Writes other characters as \u{e9}: their width depends on the font, and would shift the columns.
+local function ascii(text)
+  return (gsub(text, "[\192-\255][\128-\191]*", function(character)
+    local code = byte(character) % 2 ^ (7 - #character)
+    for index = 2, #character do
+      code = code * 64 + byte(character, index) % 64
+    end
+    return format("\\u{%x}", code)
+  end))
 end
 
--- The lines of a table of these columns below a title, as one text.
-function tables.text(title, columns, rows)
+-- Adds a label to the lines. One that is too long is broken behind a space or punctuation, if there is any.
+local function add_wrapped(lines, line, room)
+  while #line > room do
+    local head = sub(line, 1, room)
+    head = string.match(head, "^(" .. string.rep(".", 20) .. ".*[ :,/])") or head
+    lines[#lines + 1] = gsub(head, " +$", "")
+    line = CONTINUED .. sub(line, #head + 1)
+  end
+  lines[#lines + 1] = line
+end
+
+-- Returns sorted rows as a tree below a title. `path` gives the labels of a row, one for each level; `heading` names the levels.
+-- The numbers of `columns` are beside the last label, or below it if there is no room.
+function tables.text(title, heading, columns, rows, path)
   if #rows == 0 then
-    return title .. ": none\n"
+    return title .. ": none\n\n"
   end
-  local all, rule = {}, {}
-  for index, name in ipairs(columns) do
-    local texts, widest = column_texts(name, rows)
-    all[index], rule[index] = texts, string.rep("-", widest)
-  end
-  local lines = { title }
-  for line = 1, #rows + 1 do
-    local cells = {}
-    for index, texts in ipairs(all) do
-      cells[index] = texts[line]
+  local numbers = number_lines(columns, rows)
+  local room, lines, above = WIDTH - #numbers[2] - 1, { title }, {}
+  local function add_row(label, cells)
+    add_wrapped(lines, label, room >= 50 and room or WIDTH) -- a narrower column would break the names of nodes
+    if #lines[#lines] > room then
+      lines[#lines + 1] = ""
     end
-    lines[#lines + 1] = " " .. string.gsub(table.concat(cells, "  "), " +$", "")
-    if line == 1 then
-      lines[#lines + 1] = " " .. table.concat(rule, "  ")
-    end
+    lines[#lines] = lines[#lines] .. string.rep(" ", room + 1 - #lines[#lines]) .. cells
   end
-  return table.concat(lines, "\n") .. "\n"
+  add_row(" " .. heading, numbers[1])
+  add_row(" " .. string.rep("-", room - 1), numbers[2])
+  for index, row in ipairs(rows) do
+    local labels, differs = { path(row) }, false
+    for level, label in ipairs(labels) do
+      local indented = string.rep(" ", 2 * level - 1) .. (label == "" and '""' or ascii(label))
+      differs = differs or label ~= above[level]
+      if level == #labels then
+        add_row(indented, numbers[index + 2])
+      elseif differs then
+        add_wrapped(lines, indented, WIDTH)
+      end
+    end
+    above = labels
+  end
+  return concat(lines, "\n") .. "\n\n"
 end
 
 return tables

@@ -36,35 +36,27 @@ function decimal(bytes, at)
   return tostring(UInt64.new(low, high))
 end
 
--- Whether the bytes after a lead byte continue a UTF-8 sequence that Rust takes: no surrogates, nothing overlong. Gives the
--- length of the sequence, or nil.
-local function sequence_length(lead, second, third, fourth)
-  local function continues(value)
-    return value and value >= 128 and value < 192
-  end
-  if lead < 194 or lead > 244 or not continues(second) then
-    return nil
-  elseif lead < 224 then
-    return 2
-  elseif not continues(third) or lead == 224 and second < 160 or lead == 237 and second > 159 then
-    return nil
-  elseif lead < 240 then
-    return 3
-  elseif not continues(fourth) or lead == 240 and second < 144 or lead == 244 and second > 143 then
-    return nil
-  end
-  return 4
-end
+-- The forms of a character outside ASCII that Rust takes as UTF-8: no surrogates, nothing overlong.
+local SEQUENCES = {
+  "^[\194-\223][\128-\191]",
+  "^\224[\160-\191][\128-\191]", "^[\225-\236\238\239][\128-\191][\128-\191]", "^\237[\128-\159][\128-\191]",
+  "^\240[\144-\191][\128-\191][\128-\191]", "^[\241-\243][\128-\191][\128-\191][\128-\191]",
+  "^\244[\128-\143][\128-\191][\128-\191]",
+}
+local PLAIN = "^[ -~]*$"
 
 -- The place of the first byte, counted from 0, that makes a text no UTF-8; nil for valid text.
 local function utf8_error(text)
-  local at = find(text, "[\128-\255]")
+  local at = not find(text, PLAIN) and find(text, "[\128-\255]")
   while at do
-    local length = sequence_length(byte(text, at, at + 3))
-    if not length then
+    local sequence
+    for _, pattern in ipairs(SEQUENCES) do
+      sequence = sequence or string.match(text, pattern, at)
+    end
+    if not sequence then
       return at - 1
     end
-    at = find(text, "[\128-\255]", at + length)
+    at = find(text, "[\128-\255]", at + #sequence)
   end
   return nil
 end
@@ -75,26 +67,9 @@ local function escaped(text)
   end))
 end
 
-local IS_PLAIN, plain_count = {}, 0 -- recent short texts of printable ASCII: the same names come again and again
-
--- Gives the place of the first byte that is no UTF-8, like utf8_error(), and notes plain texts.
-local function text_error(text)
-  if find(text, "[^ -~]") then
-    return utf8_error(text)
-  elseif #text <= LONGEST_LABEL then
-    if plain_count == 10000 then
-      IS_PLAIN, plain_count = {}, 0
-    end
-    IS_PLAIN[text], plain_count = true, plain_count + 1
-  end
-end
-
 -- Text off the wire made fit for one line on a screen: control characters and what turns the reading direction escaped,
 -- bytes that are no UTF-8 as well, and not too long.
 function printable(text)
-  if IS_PLAIN[text] then
-    return text
-  end
   local shortened = #text > LONGEST_LABEL
   if shortened then
     local last = LONGEST_LABEL
@@ -103,7 +78,7 @@ function printable(text)
     end
     text = sub(text, 1, last)
   end
-  if find(text, "[^ -~]") then
+  if not find(text, PLAIN) then
     if utf8_error(text) then
       text = gsub(text, "[\128-\255]", escaped)
     end
@@ -120,62 +95,44 @@ local function plural(count, noun)
   return count .. " " .. noun .. (count == 1 and "" or "s")
 end
 
-local ADDRESS_TEXTS = { count = 0 } -- by the bytes of an address, which are never five
-
 -- An IP address of 4 or 16 bytes as it is written before a port: 10.0.0.1 or [::1].
 function address_text(raw)
-  local text = ADDRESS_TEXTS[raw]
-  if not text then
-    if #raw == 4 then
-      text = format("%d.%d.%d.%d", byte(raw, 1, 4))
-    else
-      text = ":" .. gsub(raw, "..", function(group)
-        return format("%x:", big_endian(group, 0, 2))
-      end)
-      for zeros = 8, 2, -1 do -- the longest run of zeros is left out
-        local first, last = find(text, string.rep(":0", zeros) .. ":", 1, true)
-        if first then
-          text = sub(text, 1, first) .. sub(text, last)
-          break
-        end
-      end
-      text = "[" .. gsub(gsub(text, "^:(%x)", "%1"), "(%x):$", "%1") .. "]"
-    end
-    ADDRESS_TEXTS = ADDRESS_TEXTS.count < 10000 and ADDRESS_TEXTS or { count = 0 }
-    ADDRESS_TEXTS[raw], ADDRESS_TEXTS.count = text, ADDRESS_TEXTS.count + 1
+  if #raw == 4 then
+    return format("%d.%d.%d.%d", byte(raw, 1, 4))
   end
-  return text
+  local text = ":" .. gsub(raw, "..", function(group)
+    return format("%x:", big_endian(group, 0, 2))
+  end)
+  for zeros = 8, 2, -1 do -- the longest run of zeros is left out
+    local first, last = find(text, string.rep(":0", zeros) .. ":", 1, true)
+    if first then
+      text = sub(text, 1, first) .. sub(text, last)
+      break
+    end
+  end
+  return "[" .. gsub(gsub(text, "^:(%x)", "%1"), "(%x):$", "%1") .. "]"
 end
 
 -- Shows a text. Without a value Wireshark takes the bytes for ASCII; a value ends at its first NUL; and only its own
 -- decoder makes something of invalid UTF-8.
 function add_text(tree, field, span, text)
-  if not IS_PLAIN[text] and find(text, "[%z\128-\255]") then
-    return (add_packet_field(tree, field, span, ENC_UTF_8))
+  if not find(text, PLAIN) and find(text, "[%z\128-\255]") then
+    local leaf = add_packet_field(tree, field, span, ENC_UTF_8)
+    return find(text, "%z") and leaf:append_text("@AFTER_NUL@") or leaf
   end
   return add(tree, field, span, text)
 end
 
-local TIMES = { count = 0 } -- by the eight bytes of a number: the same come again and again
-
--- The moment that a number is; false where it has not as many digits as seconds or nanoseconds since 1970 have now.
-local function time_of(number)
-  local digits = decimal(number, 0)
-  local is_time = #digits == 10 or #digits == 19
-  local time = is_time and NSTime.new(tonumber(sub(digits, 1, 10)), tonumber(sub(digits, 11)) or 0)
-  TIMES = TIMES.count < 1000 and TIMES or { count = 0 }
-  TIMES[number], TIMES.count = time, TIMES.count + 1
-  return time
+local function add_generated(tree, field, value)
+  if value then
+    set_generated(add(tree, field, value), true)
+  end
 end
 
--- Shows a number of eight bytes as a date, if it may be one.
+-- Shows a number of eight bytes as a date, if it has as many digits as seconds or nanoseconds since 1970 have now.
 function add_time(tree, field, bytes, at)
-  local number = sub(bytes, at + 1, at + 8)
-  local time = TIMES[number]
-  if time == nil then
-    time = time_of(number)
-  end
-  if time then
-    set_generated(add(tree, field, time), true)
+  local digits = decimal(bytes, at)
+  if #digits == 10 or #digits == 19 then
+    add_generated(tree, field, NSTime.new(tonumber(sub(digits, 1, 10)), tonumber(sub(digits, 11)) or 0))
   end
 end

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: GPL-2.0-or-later
+ *
+ * The first fragment of an answer is a sign of that answer, also if the others never come. IP passes no such fragment on, so
+ * only a postdissector sees it. It adds nothing to the tree, and looks only at captures that have had a message.
+ */
+
+#define MOST_HEADERS @MOST_HEADERS@ /* bytes before a message, with those of a tunnel */
+#define UDP_HEADER 8 /* two ports, the length, a checksum */
+
+static uint32_t dissected_frame; /* the last frame with a message */
+
+static int dissect_fragment(tvbuff_t *tvb, packet_info *pinfo, proto_tree *tree _U_, void *data _U_)
+{
+    if (recent_count == 0 || PINFO_FD_VISITED(pinfo) || pinfo->num == dissected_frame)
+        return 0;
+    const int size = (int)MIN(tvb_captured_length(tvb), MOST_HEADERS);
+    int at = UDP_HEADER;
+    while (at + HEADER_SIZE <= size && tvb_get_letohs(tvb, at) != FIELDS_OF_CHITCHAT[0].expected)
+        at++;
+    if (at + HEADER_SIZE > size || !looks_like_message(tvb_new_subset_remaining(tvb, at)))
+        return 0;
+    const int udp = at - UDP_HEADER;
+    if ((unsigned)udp + tvb_get_ntohs(tvb, udp + 4) > tvb_reported_length(tvb)) {
+        const speaker_t *from = speaker_of(&pinfo->src, tvb_get_ntohs(tvb, udp));
+        const speaker_t *to = speaker_of(&pinfo->dst, tvb_get_ntohs(tvb, udp + 2));
+        note_fragment(from, to, tvb_get_ptr(tvb, at + HEADER_SIZE - 1, 1)[0], pinfo->num);
+    }
+    return 0;
+}
