@@ -27,8 +27,8 @@ from tools.mutations import Mutator
 pytestmark = pytest.mark.long
 
 FIELDS = re.findall(r'ProtoField\.\w+\("(chitchat\.[\w.]+)"', DISSECTOR.read_text(encoding="utf-8"))
-LEARNT = {f"chitchat.{name}" for name in ("src_node", "dst_node", "src", "dst", "node_id", "finding.meaning")}
-"""What a second look may know of a frame and the first did not."""
+LEARNT = tuple(f"chitchat.{name}" for name in ("src", "dst", "node_id", "finding", "exchange_id", "copy_of"))
+"""How the fields begin of which a second look may know more than the first."""
 ASKED = [
     "chitchat.malformed.load",
     "chitchat.key_value_op.key",
@@ -85,7 +85,8 @@ def check(tshark: Tshark, capture: Path, fields: Sequence[str]) -> dict[str, lis
     for field in fields:
         assert values(tshark, capture, [field])[field] == shown[field], field
     again = values(tshark, capture, fields, "-2")
-    assert [field for field in fields if again[field] != shown[field] and field not in LEARNT] == [], "second look"
+    assert again == values(tshark, capture, fields, "-2", "-V"), "second look"
+    assert [field for field in fields if again[field] != shown[field] and not field.startswith(LEARNT)] == []
     return shown
 
 

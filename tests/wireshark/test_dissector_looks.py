@@ -43,7 +43,10 @@ def test_the_tree_and_the_info_column_summarise(tshark: Tshark, tmp_path: Path) 
     shown = tshark.run(capture, "-P", "-O", "chitchat")
     assert " [Reset: n0] [Deleted: n0, old] SynAck V1, 6 nodes, leader=n1, lease=x of n0, 1 more key, n0 → ?\n" in shown
     lines = [line.strip() for line in shown.splitlines()]
-    assert lines[lines.index("Type: SynAck (1)") + 1] == "[Exchange: n0 → 10.0.0.2:7280]"
+    assert (
+        lines[lines.index("Type: SynAck (1)") + 1]
+        == "[Exchange: n0 → 10.0.0.2:7280 [not linked: messages are missing, or several fit]]"
+    )
     assert {
         "Digest (6 nodes)",
         "Delta (2 nodes, 3 keys)",
@@ -80,8 +83,8 @@ def test_every_expert_item_is_a_finding(tshark: Tshark, tmp_path: Path) -> None:
     capture = capture_of(tmp_path / "a.pcap", [("9.9.9.1", "9.9.9.2", Chitchat() / body) for body in messages])
     fields = ["_ws.expert.message", "chitchat.finding", "chitchat.finding.severity", "chitchat.malformed"]
     assert tshark.run(capture, "-2", "-Tfields", *(f"-e{name}" for name in fields)).splitlines() == [
-        "Response missing\tno-response\tWarning\t",
-        "Cluster ID rejected\tbad-cluster\tWarning\t",
+        "No response\tno-response\tWarning\t",
+        "Refused by another cluster\tbad-cluster\tWarning\t",
         "Invalid UTF-8\tbad-utf8\tError\tbad-utf8",
     ]
     assert max(len(expert.summary) for expert in EXPERTS.values()) <= 35

@@ -115,7 +115,7 @@ def test_two_nodes_that_advertise_one_address_give_it_no_name(tshark: Tshark, tm
 @every_dissector
 def test_an_address_has_the_name_that_it_had_at_the_time(tshark: Tshark, tmp_path: Path) -> None:
     def digest(*entries: tuple[str, int]) -> list[NodeDigest]:
-        return [NodeDigest(node_id=name, generation_id=born, ip="9.9.9.1") for name, born in entries]
+        return [NodeDigest(node_id=name, generation_id=born, ip="9.9.9.1", heartbeat=1) for name, born in entries]
 
     sent = [
         ("9.9.9.1", "9.9.9.2", Chitchat() / ChitchatSyn(digest=digest(("old", 1)))),

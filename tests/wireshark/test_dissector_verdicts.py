@@ -207,7 +207,7 @@ def test_texts_and_severities_are_those_of_the_table_and_details_stand_in_a_fiel
     for data, line in zip(messages, lines, strict=False):
         seen = [each for each in findings(data, limit=LIMIT) if each.code not in UNSEEN]
         texts, severities, shown = (cell.split("|") if cell else [] for cell in line.split("\t"))
-        others = ("Trailing stray characters", "Cluster ID rejected")  # the first is Wireshark's word on a NUL
+        others = ("Trailing stray characters", EXPERTS["bad-cluster"].summary)  # the first is Wireshark's word on a NUL
         said = [each for each in zip(texts, severities, strict=True) if each[0] not in others]
         assert sorted(said) == sorted((EXPERTS[each.code].summary, SEVERITIES[each.severity]) for each in seen)
         assert len(shown) == len([each for each in seen if each.detail])

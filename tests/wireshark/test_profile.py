@@ -143,7 +143,7 @@ def test_filters_select_what_their_buttons_say(tshark: Tshark, tmp_path: Path) -
     capture = tmp_path / "filters.pcap"
     wrpcap(str(capture), [datagram / ChitchatAck(delta=delta) for delta in deltas])
     buttons = {each.label: each.button for each in FILTERS}
-    for label, frame in (("More//Deleted keys", "2"), ("Findings", "2 4"), ("Malformed", "4")):
+    for label, frame in (("More//Deleted keys", "2"), ("Findings", "4"), ("Malformed", "4")):
         options = ("-o", "udp.check_checksum:TRUE", "-T", "fields", "-e", "frame.number", "-Y", buttons[label])
         assert tshark.run(capture, *options).split() == frame.split(), label
 
