@@ -12,6 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 
 UNKNOWN_RELEASE = "if this is a vendored chitchat, its release is unknown here: list the finding in --known yourself"
+"""The hint for a panic in a folder `chitchat` without a version in its name."""
 
 TOO_LARGE = "its answer does not fit into a datagram"
 """Why a node is silent that still answers a Syn of another cluster."""

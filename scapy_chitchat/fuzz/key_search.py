@@ -20,7 +20,7 @@ from scapy_chitchat.fuzz.collection import Findings
 from scapy_chitchat.fuzz.draw import Context, Draw
 from scapy_chitchat.fuzz.finding import CampaignFinding
 from scapy_chitchat.fuzz.keys import PLAIN, Deviation
-from scapy_chitchat.fuzz.members import Step, lives_of
+from scapy_chitchat.fuzz.members import LifeStep, lives_of
 from scapy_chitchat.fuzz.playing import Hit, Player, Test
 from scapy_chitchat.fuzz.registry import KEYS
 from scapy_chitchat.fuzz.startup import Startup
@@ -81,9 +81,9 @@ class KeySearch:
         """By the group of the failure."""
         self._unconfirmed: list[CampaignFinding] = []
         """Findings whose further tries take rounds. They wait until all keys without a culprit are tested."""
-        self._plain_passed: dict[Step, float] = {}
+        self._plain_passed: dict[LifeStep, float] = {}
         """For each step, the highest age of a node at which a plain member joined that passed the step."""
-        self._last_step = Step.CHECK
+        self._last_step = LifeStep.CHECK
         """The last step that a plain member can pass."""
         self._add([PLAIN])
         self.player.on_keys = self._take_keys
@@ -167,7 +167,7 @@ class KeySearch:
         best = min(places.values())
         chosen = sorted((each for each, place in places.items() if place == best), key=lambda each: each.rank)
         *_, stage = best
-        last = Step.SETTLE if stage == JOINING else Step.CHECK
+        last = LifeStep.SETTLE if stage == JOINING else LifeStep.CHECK
         has_timer = stage >= WHOLE and (self._has_timer or not self._target.command)
         return Test(_with_plain(chosen[: self.player.most_members]), min(last, self._last_step), has_timer)
 
@@ -180,7 +180,7 @@ class KeySearch:
             stage = self._stages.get(deviation)
             if stage == JOINING:
                 self._stages[deviation] = WHOLE
-            elif stage is not None and (test.last > Step.SETTLE or test.last == self._last_step):
+            elif stage is not None and (test.last > LifeStep.SETTLE or test.last == self._last_step):
                 del self._stages[deviation]
                 if deviation.is_later and not deviation.life and test.has_timer and self._target.command:
                     self._stages[deviation._replace(life="slow")] = SLOW
@@ -192,7 +192,7 @@ class KeySearch:
         hit = self.player.play(test)
         if PLAIN in test.deviations:
             age = hit.test.least_age if hit else max(test.least_age, self.player.last_test_age)
-            for step in Step:
+            for step in LifeStep:
                 if step < hit.test.last if hit else step <= test.last:
                     self._plain_passed[step] = max(age, self._plain_passed.get(step, 0.0))
         return hit
@@ -234,7 +234,7 @@ class KeySearch:
         failed = hunt.hit.test
         test = failed._replace(
             deviations=part if len(part) == 1 else _with_plain(part),
-            least_seconds=failed.least_seconds if failed.last > Step.SETTLE else 0.0,
+            least_seconds=failed.least_seconds if failed.last > LifeStep.SETTLE else 0.0,
             least_age=min(failed.least_age, LONGEST_AGE) if hunt.is_careful else 0.0,
         )
         if hit := self._play(test) if part else None:
@@ -249,7 +249,7 @@ class KeySearch:
         """Return how many suspects to play next: half of them, or fewer if a failure costs a slow restart."""
         suspects, test = hunt.suspects, hunt.hit.test
         restart = 0.0 if self.player.is_start_quick else self._target.start_seconds
-        seconds = max(test.least_seconds if test.last > Step.SETTLE else 0.0, restart / 30, 0.01)
+        seconds = max(test.least_seconds if test.last > LifeStep.SETTLE else 0.0, restart / 30, 0.01)
         size = max(1, int(len(suspects) * seconds / (2 * seconds + restart)))
         likeliest = sum((each.rank, each.is_later) == (suspects[0].rank, suspects[0].is_later) for each in suspects)
         return min(size, likeliest)
@@ -260,7 +260,7 @@ class KeySearch:
         if not hunt.is_certain:
             return
         if not hunt.is_careful:
-            last = min(max(hit.test.last, Step.TIMER), self._last_step)
+            last = min(max(hit.test.last, LifeStep.TIMER), self._last_step)
             members = [each for each in dict.fromkeys([*hit.test.deviations, *hit.earlier]) if each not in self._blamed]
             careful = Test(members, last, True, hit.test.least_seconds, min(hit.test.least_age, LONGEST_AGE))
             if again := self._play(careful):
@@ -327,10 +327,10 @@ class KeySearch:
                 self._findings.withdraw(finding)
             return
         self._findings.save(self._finding(hit._replace(members=[]) if fails_alone else hit), is_settled=True)
-        if hit.test.last is Step.JOIN:
+        if hit.test.last is LifeStep.JOIN:
             self._stages.clear()
             self._left = 0
-        self._last_step = Step(max(hit.test.last - 1, 0))
+        self._last_step = LifeStep(max(hit.test.last - 1, 0))
         self._hunts = {group: hunt for group, hunt in self._hunts.items() if hunt.hit.test.last < hit.test.last}
         if len(self.real.values) > 1 and not fails_alone:
             alone = [Deviation(key, value, life="only-key") for key, value in self.real.values.items()]
@@ -352,7 +352,7 @@ class KeySearch:
     def _leave_out(self, key: str) -> None:
         """Go on without a real key that makes the node fail, and without those like it: they would hide all else."""
         left_out = self.real.leave_out(key)
-        self._last_step, self._left = Step.CHECK, self._left or (math.inf if self._has_timer else 0)
+        self._last_step, self._left = LifeStep.CHECK, self._left or (math.inf if self._has_timer else 0)
         self._blamed.update(each for each in self._known if each.key in left_out)
         self._stages = {
             each: self._first_stage(each) for each in self._known - self._blamed if each.life != "node-address"
@@ -360,7 +360,7 @@ class KeySearch:
 
     def _finding(self, hit: Hit) -> CampaignFinding:
         finding = self._findings.new(hit.failure, KEYS, 0, hit.messages, hit.context)
-        dies = hit.test.last >= Step.DEATH
+        dies = hit.test.last >= LifeStep.DEATH
         finding.deviations = {member.id.node_id: member.deviation.described(dies=dies) for member in hit.members}
         finding.waits, finding.node_keys = hit.waits, hit.node_keys
         startup = self._target.startup
@@ -386,9 +386,9 @@ def _fault(deviation: Deviation) -> object:
 
 def _likeliest_first(suspects: list[Deviation], hit: Hit) -> list[Deviation]:
     """Return the suspects that have deviated by the time of a failure, the likeliest ones first."""
-    if hit.test.last < Step.CHANGE:
+    if hit.test.last < LifeStep.CHANGE:
         suspects = [each for each in suspects if not each.is_later] or suspects
-    return sorted(suspects, key=lambda each: (each.is_later != (hit.test.last is Step.CHANGE), each.rank))
+    return sorted(suspects, key=lambda each: (each.is_later != (hit.test.last is LifeStep.CHANGE), each.rank))
 
 
 def _needed_age(hit: Hit, target: Target) -> float:

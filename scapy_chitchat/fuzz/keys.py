@@ -224,7 +224,7 @@ def member_ids(real: Sequence[ChitchatId]) -> Iterator[ChitchatId]:
             yield ChitchatId(f"{stem}{number}", 1, f"127.67.{number // 250 % 250}.{number % 250 + 1}:9")
 
 
-class Member(NamedTuple):
+class MadeUpMember(NamedTuple):
     """A member, with its real keys and its one deviation from them."""
 
     id: ChitchatId
@@ -232,7 +232,7 @@ class Member(NamedTuple):
     deviation: Deviation
 
 
-def _first_keys(member: Member) -> list[KeyValueOp]:
+def _first_keys(member: MadeUpMember) -> list[KeyValueOp]:
     """Return the key-values with which a member joins."""
     values, deviation = dict(member.keys), member.deviation
     if not deviation.is_later:
@@ -243,12 +243,12 @@ def _first_keys(member: Member) -> list[KeyValueOp]:
     return [KeyValueOp(key, value, version, "Set") for version, (key, value) in enumerate(values.items(), 1)]
 
 
-def joining_of(members: Iterable[Member]) -> CaseMessages:
+def joining_of(members: Iterable[MadeUpMember]) -> CaseMessages:
     """Return the messages that name members for the first time, with their keys."""
     return _messages([_Update(member.id, _first_keys(member), 0) for member in members])
 
 
-def changes_of(members: Iterable[Member]) -> CaseMessages:
+def changes_of(members: Iterable[MadeUpMember]) -> CaseMessages:
     """Return the messages in which members change a key later, if that is their deviation."""
     updates = []
     for identity, keys, deviation in members:
@@ -290,7 +290,7 @@ def keys(draw: Draw, case_number: int) -> CaseMessages:
     real, deviations = _from_capture(draw.context.captured)
     deviation = deviations[case_number] if case_number < len(deviations) else real.drawn(draw)
     like = next(member_ids([draw.context.receiver]))
-    member = Member(like._replace(generation_id=case_number + 1), real.values, deviation)
+    member = MadeUpMember(like._replace(generation_id=case_number + 1), real.values, deviation)
     version = len(_first_keys(member))
     heartbeats = (encode(syn_ack([entry(member.id, heartbeat, 0, version)], ())) for heartbeat in (2, 3))
     changes = changes_of([member])

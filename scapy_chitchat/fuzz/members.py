@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from enum import IntEnum
 from itertools import count
 
-from scapy_chitchat.fuzz.keys import Deviation, Member, changes_of, joining_of, member_ids
+from scapy_chitchat.fuzz.keys import Deviation, MadeUpMember, changes_of, joining_of, member_ids
 from scapy_chitchat.fuzz.messages import entry, syn_ack
 from scapy_chitchat.fuzz.registry import CaseMessages
 from scapy_chitchat.net.addresses import split_address
@@ -20,7 +20,7 @@ from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.wire.protocol import MAX_U64
 
 
-class Step(IntEnum):
+class LifeStep(IntEnum):
     """The steps in the life of a member, in their order."""
 
     JOIN = 0
@@ -82,12 +82,12 @@ class Cast:
         self._numbers = count(len(taken) + 2)
         self._next_generation = max(each.generation_id for each in (node, *taken) if each.node_id == node.node_id) + 1
 
-    def members(self, keys: Mapping[str, str], deviations: Sequence[Deviation]) -> list[Member]:
+    def members(self, keys: Mapping[str, str], deviations: Sequence[Deviation]) -> list[MadeUpMember]:
         """Return a new member for each deviation from the real ``keys``."""
         part = _own_part(self._node.node_id, keys)
         return [self._member(keys, deviation, part) for deviation in deviations]
 
-    def _member(self, keys: Mapping[str, str], deviation: Deviation, part: str) -> Member:
+    def _member(self, keys: Mapping[str, str], deviation: Deviation, part: str) -> MadeUpMember:
         node, identity, own_part = self._node, next(self._ids), part
         if deviation.life == "node-name":
             identity = identity._replace(node_id=node.node_id, generation_id=min(self._next_generation, MAX_U64))
@@ -104,7 +104,7 @@ class Cast:
         deviation = deviation._replace(key=follow(deviation.key), name=follow(deviation.name), value=value)
         if deviation.life == "gossip-address":
             identity = identity._replace(gossip_advertise_addr=node.gossip_advertise_addr)
-        return Member(identity, {} if deviation.life == "only-key" else own_keys, deviation)
+        return MadeUpMember(identity, {} if deviation.life == "only-key" else own_keys, deviation)
 
 
 def _follower(node: ChitchatId, member: ChitchatId, part: str, own_part: str) -> Callable[[str], str]:
@@ -144,41 +144,41 @@ def seconds_until_dead(members: int, lived: float) -> float:
     return 8 * (25 + lived) / (dying_heartbeats(members) + 5) + 0.2
 
 
-def messages_of(step: Step, members: Sequence[Member]) -> CaseMessages:
+def messages_of(step: LifeStep, members: Sequence[MadeUpMember]) -> CaseMessages:
     """Return the messages of some members in one step of their lives."""
     twins, restarted = _successors(members, "twin"), _successors(members, "restarts")
     returning = [member for member in members if member.deviation.life == "returns"]
     last_heartbeat = 3 + dying_heartbeats(len(members))
-    if step is Step.JOIN:
+    if step is LifeStep.JOIN:
         return joining_of(members)
-    if step is Step.LIVE:
+    if step is LifeStep.LIVE:
         return _heartbeats(members, 2, 3)
-    if step is Step.CHANGE:
+    if step is LifeStep.CHANGE:
         changing = [member for member in members if member.deviation.life != "slow"]
         return (*changes_of(changing), *joining_of(twins), *_heartbeats(twins, 2, 3))
-    if step is Step.LATE_CHANGE:
+    if step is LifeStep.LATE_CHANGE:
         return changes_of([member for member in members if member.deviation.life == "slow"])
-    if step is Step.DEATH:
+    if step is LifeStep.DEATH:
         return _heartbeats([*members, *twins], 4, last_heartbeat)
-    if step is Step.RETURN:
+    if step is LifeStep.RETURN:
         return (*joining_of(restarted), *_heartbeats([*returning, *restarted], last_heartbeat + 1, last_heartbeat + 3))
-    if step is Step.LAST_DEATH:
+    if step is LifeStep.LAST_DEATH:
         return _heartbeats([*returning, *restarted], last_heartbeat + 4, 2 * last_heartbeat)
     return ()
 
 
-def generations_of(members: Sequence[Member]) -> Iterator[ChitchatId]:
+def generations_of(members: Sequence[MadeUpMember]) -> Iterator[ChitchatId]:
     """Yield the ids that some members have in the course of their lives."""
     return (each.id for each in (*members, *_successors(members, "twin"), *_successors(members, "restarts")))
 
 
-def _successors(members: Sequence[Member], life: str) -> list[Member]:
+def _successors(members: Sequence[MadeUpMember], life: str) -> list[MadeUpMember]:
     """Return the next generation of each member with this ``life``."""
     found = (member for member in members if member.deviation.life == life)
     return [member._replace(id=member.id._replace(generation_id=member.id.generation_id + 1)) for member in found]
 
 
-def _heartbeats(members: Sequence[Member], first: int, last: int) -> CaseMessages:
+def _heartbeats(members: Sequence[MadeUpMember], first: int, last: int) -> CaseMessages:
     """Return SynAcks with the members' heartbeats from ``first`` to ``last``. They ask for none of their keys."""
     digests = ([entry(member.id, heartbeat, 0, MAX_U64) for member in members] for heartbeat in range(first, last + 1))
     return tuple(encode(syn_ack(digest, ())) for digest in digests) if members else ()

@@ -13,8 +13,8 @@ from typing import NamedTuple
 
 from scapy_chitchat.fuzz.draw import Context, Draw
 from scapy_chitchat.fuzz.finding import RESTART
-from scapy_chitchat.fuzz.keys import Deviation, Member, RealKeys, keys_in
-from scapy_chitchat.fuzz.members import Cast, Step, generations_of, messages_of, seconds_until_dead
+from scapy_chitchat.fuzz.keys import Deviation, MadeUpMember, RealKeys, keys_in
+from scapy_chitchat.fuzz.members import Cast, LifeStep, generations_of, messages_of, seconds_until_dead
 from scapy_chitchat.fuzz.messages import entry
 from scapy_chitchat.fuzz.pause import Pause
 from scapy_chitchat.fuzz.registry import CaseMessages
@@ -40,7 +40,14 @@ AT_A_TIME = 25
 AT_ONCE, POLLED = 0.01, 2.1
 """Seconds that a listener gets, and seconds for a timer with which an application polls its members."""
 
-_WITH_ROUND = (Step.LIVE, Step.CHANGE, Step.LATE_CHANGE, Step.DEATH, Step.RETURN, Step.LAST_DEATH)
+_WITH_ROUND = (
+    LifeStep.LIVE,
+    LifeStep.CHANGE,
+    LifeStep.LATE_CHANGE,
+    LifeStep.DEATH,
+    LifeStep.RETURN,
+    LifeStep.LAST_DEATH,
+)
 """The steps that a watcher of live nodes sees only in the node's next round."""
 
 
@@ -48,7 +55,7 @@ class Test(NamedTuple):
     """Members that are played together, and how far."""
 
     deviations: Sequence[Deviation]
-    last: Step
+    last: LifeStep
     has_timer: bool = False
     """True to wait for a timer of the application."""
     least_seconds: float = 0.0
@@ -63,7 +70,7 @@ class Hit(NamedTuple):
     failure: Failure
     test: Test
     """The test up to the step after which the node failed, with the seconds that this took, and the node's age."""
-    members: list[Member]
+    members: list[MadeUpMember]
     messages: CaseMessages
     waits: float
     """Seconds that the node may need to fail after the messages."""
@@ -135,7 +142,7 @@ class Player:
         if self._oldest >= age:
             return False
         if self._has_failed or self._target.starts != self._start_number:
-            self._prepare(Test([], Step.JOIN))
+            self._prepare(Test([], LifeStep.JOIN))
         if await_failure(self._target, 0.2):
             return False
         self.learn()
@@ -168,7 +175,7 @@ class Player:
         finally:
             target.probe_digest = ()
         self._has_failed = hit is not None
-        if test.last < Step.TIMER or not test.has_timer:
+        if test.last < LifeStep.TIMER or not test.has_timer:
             self._cut_short += test.deviations
         return hit
 
@@ -186,7 +193,7 @@ class Player:
         if test.least_age > target.age:
             await_failure(target, test.least_age - target.age)
 
-    def _members_of(self, test: Test, node_keys: dict[str, str]) -> list[Member]:
+    def _members_of(self, test: Test, node_keys: dict[str, str]) -> list[MadeUpMember]:
         """Return the members of a test, with the ids in the keys of the present node."""
         renewed = translator(self._first_keys, node_keys)
         keys = {renewed(key): renewed(value) for key, value in self.real.values.items()}
@@ -196,7 +203,7 @@ class Player:
         ]
         return self._cast.members(keys, deviations)
 
-    def _play_steps(self, test: Test, members: list[Member], node_keys: dict[str, str]) -> Hit | None:
+    def _play_steps(self, test: Test, members: list[MadeUpMember], node_keys: dict[str, str]) -> Hit | None:
         target, started = self._target, time.monotonic()
         age = keys_age = self.last_test_age = target.age
         costs = CostWatch(target, len(members))
@@ -204,7 +211,7 @@ class Player:
         shuffled = sorted(members, key=lambda _: self._draw.bits(32))
         sent: list[bytes] = []
         waits = planned = 0.0
-        for step in Step:
+        for step in LifeStep:
             messages = messages_of(step, shuffled) if step <= test.last else ()
             if not self._is_played(step, test, messages):
                 continue
@@ -212,7 +219,7 @@ class Player:
                 sent += [Pause(round(waits * 1000))] if sent else []
                 sent += messages
                 waits = 0.0
-                keys_age = keys_age if step in (Step.LIVE, Step.DEATH, Step.LAST_DEATH) else target.age
+                keys_age = keys_age if step in (LifeStep.LIVE, LifeStep.DEATH, LifeStep.LAST_DEATH) else target.age
                 self.messages += len(messages)
                 self._send(messages)
             seconds = self._seconds_for(step, len(members), time.monotonic() - started)
@@ -240,37 +247,39 @@ class Player:
             if len(messages) > AT_A_TIME and self._target.failure():
                 return
 
-    def _is_played(self, step: Step, test: Test, messages: CaseMessages) -> bool:
+    def _is_played(self, step: LifeStep, test: Test, messages: CaseMessages) -> bool:
         if step > test.last:
             return False
-        if step is Step.TIMER:
+        if step is LifeStep.TIMER:
             return test.has_timer
-        if step in (Step.LAST_DEATH, Step.CHECK) and not self._target.check:
+        if step in (LifeStep.LAST_DEATH, LifeStep.CHECK) and not self._target.check:
             return False
-        return bool(messages) or step in (Step.SETTLE, Step.CHECK)
+        return bool(messages) or step in (LifeStep.SETTLE, LifeStep.CHECK)
 
-    def _seconds_for(self, step: Step, members: int, lived: float) -> float:
+    def _seconds_for(self, step: LifeStep, members: int, lived: float) -> float:
         """Return how long the application gets after a step, apart from a round. One that starts slowly gets longer."""
-        if step in (Step.TIMER, Step.LATE_CHANGE):
+        if step in (LifeStep.TIMER, LifeStep.LATE_CHANGE):
             return POLLED
-        if step in (Step.DEATH, Step.LAST_DEATH):
+        if step in (LifeStep.DEATH, LifeStep.LAST_DEATH):
             return seconds_until_dead(members, lived)
         return min(max(AT_ONCE, self._target.start_seconds / 50), 0.3)
 
-    def _judge(self, step: Step, seconds: float, costs: CostWatch, members: Sequence[Member]) -> Failure | None:
+    def _judge(
+        self, step: LifeStep, seconds: float, costs: CostWatch, members: Sequence[MadeUpMember]
+    ) -> Failure | None:
         """Give the application the time of a step. Return how it has failed, if it has."""
         target = self._target
-        if step is Step.CHECK:
+        if step is LifeStep.CHECK:
             return target.check_failure()
         failure = await_failure(target, seconds)
         if failure is None and step in _WITH_ROUND:
             failure = await_round(target)
             if failure is None:
                 self._note_round()
-            if step is Step.LIVE:
+            if step is LifeStep.LIVE:
                 held = (target.view.generations.get(member.id) for member in members)
                 self.live_members += sum(each is not None and each.heartbeat >= 3 for each in held)
-        if failure is None and step is not Step.JOIN:
+        if failure is None and step is not LifeStep.JOIN:
             failure = (costs.failure() if self.checks_costs else None) or await_failure(target, AT_ONCE)
         if failure is None and not target.command:  # a supervisor may have hidden a crash
             return next(iter(target.verdicts(lambda group: group == RESTART)), None)
