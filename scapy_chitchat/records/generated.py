@@ -148,7 +148,7 @@ def read_record(
     data: bytes,
     limit: int,
     read_digest: Callable[[bytes, int, int | None, int], tuple[tuple[classes.NodeDigest, ...], int]],
-    read_delta: Callable[[bytes], tuple[classes.DeltaItem, ...]],
+    read_delta: Callable[[bytes, int], tuple[classes.DeltaItem, ...]],
 ) -> Decoded:
     """Return the record of a message.
 
@@ -182,7 +182,7 @@ def read_record(
             pos += 2
             digest, pos = read_digest(data, pos, digest_count, protocol)
             held, end = read_blocks(data, pos, limit)
-            delta = read_delta(held)
+            delta = read_delta(held, protocol)
             streams += (("delta", held, pos, end),)
             pos = end
             return Decoded(classes.SynAck(protocol, "SynAck", digest, delta), pos, streams)
@@ -192,13 +192,13 @@ def read_record(
             streams += (("digest", held, pos, end),)
             pos = end
             held, end = read_blocks(data, pos, limit)
-            delta = read_delta(held)
+            delta = read_delta(held, protocol)
             streams += (("delta", held, pos, end),)
             pos = end
             return Decoded(classes.SynAck(protocol, "SynAck", digest, delta), pos, streams)
     if kind == "Ack":
         held, end = read_blocks(data, pos, limit)
-        delta = read_delta(held)
+        delta = read_delta(held, protocol)
         streams += (("delta", held, pos, end),)
         pos = end
         return Decoded(classes.Ack(protocol, "Ack", delta), pos, streams)
@@ -211,7 +211,7 @@ def read_message(
     data: bytes,
     limit: int,
     read_digest: Callable[[bytes, int, int | None, int], tuple[AnyDigest, int]],
-    read_delta: Callable[[bytes], AnyDelta],
+    read_delta: Callable[[bytes, int], AnyDelta],
 ) -> MessageParts[AnyDigest, AnyDelta]:
     """Return the parts of a message, with digest and delta as the two readers return them.
 
@@ -245,7 +245,7 @@ def read_message(
             pos += 2
             digest, pos = read_digest(data, pos, digest_count, protocol)
             held, end = read_blocks(data, pos, limit)
-            delta = read_delta(held)
+            delta = read_delta(held, protocol)
             streams += (("delta", held, pos, end),)
             pos = end
             return MessageParts(protocol, kind, None, digest, delta, pos, streams)
@@ -255,13 +255,13 @@ def read_message(
             streams += (("digest", held, pos, end),)
             pos = end
             held, end = read_blocks(data, pos, limit)
-            delta = read_delta(held)
+            delta = read_delta(held, protocol)
             streams += (("delta", held, pos, end),)
             pos = end
             return MessageParts(protocol, kind, None, digest, delta, pos, streams)
     if kind == "Ack":
         held, end = read_blocks(data, pos, limit)
-        delta = read_delta(held)
+        delta = read_delta(held, protocol)
         streams += (("delta", held, pos, end),)
         pos = end
         return MessageParts(protocol, kind, None, None, delta, pos, streams)
@@ -270,7 +270,7 @@ def read_message(
     raise ValueError(kind)
 
 
-def cut_delta(data: bytes) -> list[bytes]:
+def cut_delta(data: bytes, protocol: int) -> list[bytes]:
     """Return the bytes of each section of a delta, without a check of the values in them."""
     pieces: list[bytes] = []
     pos, start, end = 0, 0, len(data)
