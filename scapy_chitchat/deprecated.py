@@ -120,6 +120,29 @@ def with_different(function: Callable[..., Any]) -> Any:
     return call
 
 
+def with_plain_values(layer: type, writer: Callable[..., bytes]) -> Callable[..., bytes]:
+    """Return the method ``pack`` of an item's layer. It calls ``writer``, which takes an item and its values by name.
+
+    It also takes the deprecated form: only the values, in the order of the fields.
+    """
+
+    @functools.wraps(writer)
+    def pack(*values: Any, **named: Any) -> bytes:
+        if "item" in named:
+            return writer(*values, **named)
+        if values and hasattr(values[0], "fields_desc"):
+            item, values = values[0], values[1:]
+            if not values:
+                return writer(item, **named)
+        name = layer.__name__
+        _warn(f"{name}.pack without an item", f"bytes({name}(...))")
+        _, *parameters = inspect.signature(writer).parameters.values()
+        former = [each.replace(kind=each.POSITIONAL_OR_KEYWORD) for each in parameters if each.default is each.empty]
+        return writer(layer(), **inspect.Signature(former).bind(*values, **named).arguments)
+
+    return pack
+
+
 class TargetLook:
     """The base class that gives ``Target`` the deprecated methods ``look``, ``look_at`` and ``may_hear``."""
 

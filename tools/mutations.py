@@ -30,6 +30,7 @@ from scapy_chitchat import (
     ChitchatSynAck,
     DecodeError,
     KeyValueOp,
+    Malformed,
     NodeDigest,
     NodeOp,
     SetMaxVersionOp,
@@ -251,11 +252,18 @@ def check(data: bytes) -> str:
     message, outcome = outcome_of(data)
     if message is None:
         assert [each.code for each in found] == [outcome]
+        if Malformed in pkt and not {outcome, *trouble_codes(pkt)} & {"stream-limit"}:
+            assert pkt[Malformed].code == outcome, "the layers and the records name different errors"
     else:
         assert not any(each.severity == "error" for each in found)
         compare(message, pkt)
     assert time.process_time() - started < 10, "took more than ten seconds of CPU time"
     return outcome
+
+
+def trouble_codes(pkt: Packet) -> list[str]:
+    """Return the code of the first error in each layer of a message."""
+    return [layer.trouble.code for layer in pkt.iterpayloads() if getattr(layer, "trouble", None)]
 
 
 def outcome_of(data: bytes) -> tuple[Any, str]:

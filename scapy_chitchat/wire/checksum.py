@@ -7,6 +7,7 @@ import zlib
 from collections.abc import Iterable
 from typing import Any
 
+from scapy_chitchat.deprecated import with_plain_values
 from scapy_chitchat.wire import generated
 from scapy_chitchat.wire.conditions import inner
 from scapy_chitchat.wire.fields import TagField
@@ -35,4 +36,5 @@ def use_generated(of_layers: int, lists: Iterable[ItemsField]) -> None:
     for items in lists:
         READERS[items.layers] = generated.READERS[items.name]
         for layer in items.layers:
-            layer.pack = generated.WRITERS[layer.__name__]
+            layer._writer = generated.WRITERS[layer.__name__]
+            layer.pack = with_plain_values(layer, layer._writer)

@@ -5,10 +5,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import cache
 from typing import Any, TypeAlias
 
 from scapy.fields import AnyField, ConditionalField, Field
 from scapy.packet import Packet
+from scapy.volatile import VolatileValue
 
 BareField: TypeAlias = Field[Any, Any]
 """A field without a condition around it."""
@@ -61,9 +63,14 @@ class OnlyIf:
 
 
 def value_around(pkt: Packet, name: str) -> Any:
-    """Return the value of the field ``name`` in a packet or in a chitchat layer below it; None if there is none."""
-    # an item asks the message that it stands in: the version of a KeyValueOp is not that of the protocol
-    layer: Packet | None = pkt.parent if name == VERSION and pkt.parent is not None else pkt
+    """Return the value of the field ``name`` in a packet or in a chitchat layer below it; None if there is none.
+
+    All conditions get their values here. An item has the protocol version of its message, and none without a message:
+    the ``version`` of a KeyValueOp is that of its key.
+    """
+    layer: Packet | None = pkt
+    if name == VERSION and (pkt.parent is not None or getattr(type(pkt), "_is_item", False)):
+        layer = pkt.parent
     while layer is not None and name not in layer.fieldtype:
         below = layer.underlayer  # IP has a version, too
         layer = below if getattr(type(below), "is_described", False) else None
@@ -87,3 +94,16 @@ def inner(field: AnyField) -> BareField:
 def is_in(field: AnyField, pkt: Packet) -> bool:
     """Return whether a field is on the wire in this packet."""
     return not isinstance(field, ConditionalField) or bool(field.cond(pkt))
+
+
+def is_drawn(pkt: Packet, name: str) -> bool:
+    """Return whether chance decides if the conditional field ``name`` is on the wire."""
+    field: Any = pkt.fieldtype[name]
+    return isinstance(value_around(pkt, getattr(field.cond, "field", "")), VolatileValue)
+
+
+@cache
+def versioned_fields(layer: type[Packet]) -> tuple[BareField, ...]:
+    """Return the fields of a layer that only some protocol versions have."""
+    conditional = [field for field in layer.fields_desc if isinstance(field, ConditionalField)]
+    return tuple(inner(field) for field in conditional if getattr(field.cond, "field", "") == VERSION)

@@ -17,6 +17,9 @@ INCOMPLETE = FIRST_FRAGMENT, CUT = "first-fragment", "cut"
 TOO_LARGE = "stream-limit"
 """The code for a message that exceeds a limit of ours. Nodes have no such limits."""
 
+NO_FAULTS = (TOO_LARGE, *INCOMPLETE)
+"""The codes that end the dissection of a message that may well be valid."""
+
 
 class BreakOff(ValueError):
     """An error for which a node refuses a message: a finding code (records/checks.py), a place, and a reason.

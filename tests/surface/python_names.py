@@ -70,6 +70,11 @@ def _described(entry: str, thing: Any) -> Iterator[tuple[str, str]]:
     yield entry, "class"
     if issubclass(thing, Packet):
         yield from ((f"{entry} {field.name}", "field") for field in thing.fields_desc)
+        for name in _attributes(thing):
+            method = getattr(thing, name, None)
+            if inspect.isroutine(method) and not hasattr(Packet, name):
+                yield f"{entry}.{name}", "method"
+                yield from _parameters(f"{entry}.{name}", method)
         return
     if not (issubclass(thing, Exception) and "__init__" not in vars(thing)):
         yield from _parameters(entry, thing)

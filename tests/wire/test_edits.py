@@ -159,6 +159,17 @@ def test_a_deleted_list_is_not_shared_with_other_packets() -> None:
     assert (len(message.delta), ChitchatAck().delta) == (1, [])
 
 
+def test_blocks_from_before_an_edit_refuse_edits_and_keep_their_class() -> None:
+    message = dissected(0)
+    blocks = message.delta_blocks
+    kind = type(blocks)
+    message[KeyValueOp].value = "new"
+    assert message.delta_blocks is not blocks
+    with pytest.raises(UnbuildableError, match="from before an edit"):
+        blocks.append(Block())
+    assert type(blocks) is kind
+
+
 def test_findings_takes_records() -> None:
     assert findings(decode(bytes(built(1)))) == findings(built(1))
     orphan = classes.Ack(delta=(classes.KeyValueOp("k", "v", 1, "Set"),))

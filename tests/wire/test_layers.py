@@ -321,7 +321,7 @@ def test_the_rest_of_broken_blocks_is_their_last_item() -> None:
     assert rest.reason == "field-short at byte 10: len needs 2 bytes, 1 are left"
     operation, rest = message.payload.delta
     assert (operation.max_version, rest.load) == (ABSENT, b"\x05")
-    assert rest.reason == "field-short at byte 1 of the decompressed delta: max_version needs 8 bytes, 1 are left"
+    assert rest.reason == "field-short at byte 10: len needs 2 bytes, 1 are left"  # the first error
     assert not message.payload.payload
 
 

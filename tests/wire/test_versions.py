@@ -3,9 +3,15 @@
 
 from __future__ import annotations
 
-import pytest
+import random
 
-from scapy_chitchat import Chitchat, ChitchatSyn, ChitchatSynAck, NodeDigest
+import pytest
+from scapy.fields import ConditionalField, LELongField
+from scapy.packet import fuzz
+
+from scapy_chitchat import Chitchat, ChitchatSyn, ChitchatSynAck, KeyValueOp, NodeDigest
+from scapy_chitchat.wire.layers import V1, ChitchatMessage
+from scapy_chitchat.wire.lists import ItemsField
 
 DIGEST = [NodeDigest(node_id="a"), NodeDigest(node_id="b")]
 
@@ -28,6 +34,34 @@ def test_v0_has_its_digest_in_the_open() -> None:
     data = bytes(Chitchat(version=0) / ChitchatSyn(digest=DIGEST))
     assert data[4:6] == b"\2\0"
     assert data[6 : 6 + len(bytes(DIGEST[0]))] == bytes(DIGEST[0])
+
+
+class Stamped(KeyValueOp):
+    fields_desc = [*KeyValueOp.fields_desc, ConditionalField(LELongField("stamp", 0), V1)]
+
+
+class Loaded(ChitchatMessage):
+    fields_desc = [ConditionalField(LELongField("load", 0), V1), ItemsField("changes", [Stamped])]
+
+
+def test_the_version_of_a_key_is_not_that_of_the_protocol() -> None:
+    assert bytes(Stamped(version=1)) == bytes(KeyValueOp(version=1))
+
+
+def test_fuzz_fills_the_fields_of_a_version_that_is_chosen_later() -> None:
+    random.seed(1)
+    message = next(iter(Chitchat(version=1) / fuzz(Loaded(changes=[Stamped()]))))
+    assert message[Loaded].load
+    assert message[Stamped].stamp
+
+
+@pytest.mark.parametrize(
+    "body", [Loaded(changes=[Stamped()]), Loaded(load=1, changes=[Stamped(stamp=1)])], ids=["unset", "set"]
+)
+def test_a_random_version_may_leave_fields_out(body: Loaded) -> None:
+    random.seed(1)
+    for message in (fuzz(Chitchat() / body), fuzz(Chitchat()) / body):
+        assert {bytes(message)[2] for _ in range(30)} >= {0, 1}
 
 
 def test_a_body_without_a_header_is_taken_for_v0() -> None:

@@ -75,7 +75,9 @@ def source(value: Value) -> str:
     """Return the expression that ``writing`` needs for a value, which is in the writer's parameters."""
     if value.kind == "address":
         return f"socket_bytes({value.fields[1].name}, {value.fields[2].name})"
-    return variable(value.name) + '.encode("utf-8", "surrogateescape")' * (value.kind == "text")
+    if value.kind == "text":
+        return f'{variable(value.name)}.encode("utf-8", "surrogateescape")'
+    return variable(value.name)
 
 
 def writer(layer: Any) -> str:
@@ -87,15 +89,14 @@ def writer(layer: Any) -> str:
     parameters = {}
     for value in (value for _, values in variants(layer) for value in values if value.kind != "tag"):
         for field in value.fields[1:] or value.fields:
-            parameters[variable(field.name)] = f" = {field.default!r}" * value.is_conditional
+            parameters[variable(field.name)] = f" = {field.default!r}" if value.is_conditional else ""
     signature = ", ".join(f"{name}: Any{default}" for name, default in parameters.items())
+    signature = f"item: Any, *, {signature}" if signature else "item: Any"
     lines = [f'"""Return the bytes of a {layer.__name__}."""']
     if len(variants(layer)) > 1:
         lines += [block("for guard in item.guards:", ["guard.check(item)"]), "protocol = item.protocol_version()"]
     lines += by_protocol(layer, lambda values: writing(values, source))
-    return block(
-        f"def write_{snake_case(layer.__name__)}(item: Any{f', *, {signature}' * bool(signature)}) -> bytes:", lines
-    )
+    return block(f"def write_{snake_case(layer.__name__)}({signature}) -> bytes:", lines)
 
 
 def module() -> str:
