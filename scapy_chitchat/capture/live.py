@@ -262,7 +262,8 @@ class LiveSource:
     def listening(self) -> str:
         """Return the line that says that the capture has begun: ``listening on eth0, UDP port 7280``."""
         ports = sorted(self.settings.ports)
-        which = f"UDP port{'s' * (len(ports) > 1)} {', '.join(map(str, ports))}" if ports else "all UDP ports"
+        noun = "ports" if len(ports) > 1 else "port"
+        which = f"UDP {noun} {', '.join(map(str, ports))}" if ports else "all UDP ports"
         return f"listening on {self.title}, {which}"
 
     # --- the end ---
@@ -321,7 +322,9 @@ def _open(settings: LiveSettings, names: Sequence[str]) -> PacketSocket | Captur
             "; ".join([f"capturing needs root or CAP_NET_RAW: {privileges.how_to_get_the_right()}", *special])
         )
     is_forbidden = all(map(_is_about_rights, reasons)) and (settings.way == "auto" or "installed" not in reasons[0])
-    raise CaptureError("; ".join([*reasons, *[privileges.how_to_get_the_right(on_any=ANY in names)] * is_forbidden]))
+    if is_forbidden:
+        reasons.append(privileges.how_to_get_the_right(on_any=ANY in names))
+    raise CaptureError("; ".join(reasons))
 
 
 def _is_about_rights(reason: str) -> bool:

@@ -191,5 +191,6 @@ def how_to_get_the_right(*, on_any: bool = False) -> str:
     as_root = f"run sudo {shlex.join(sys.argv)}" if shutil.which("sudo") else "run it as root"
     if sys.platform == "darwin":
         # for any, libpcap creates an interface, which only root may (Apple's libpcap, pcap-darwin.c)
-        return f"{as_root}, or install Wireshark with ChmodBPF{' and name one interface, such as en0' * on_any}"
+        one_interface = " and name one interface, such as en0" if on_any else ""
+        return f"{as_root}, or install Wireshark with ChmodBPF{one_interface}"
     return f"{as_root}, or install Wireshark and join the group wireshark, whose members may run dumpcap"

@@ -110,7 +110,8 @@ class _NarrowTable:
 
     def _room(self, widths: Mapping[str, int]) -> int:
         """Return what is left of a line with one blank before each column; a negative number if it is too long."""
-        return self.out.width - sum(widths.values()) - len(widths) - 2 * bool(self.heading)
+        indent = 2 if self.heading else 0
+        return self.out.width - sum(widths.values()) - len(widths) - indent
 
     def _line(self, row: Row, widths: Mapping[str, int]) -> str:
         cells = []
@@ -138,10 +139,14 @@ class _NarrowTable:
             lines += [f" {heading}"] if self.heading else []
             lines += [self._line(row, widths).rstrip() for row in rows]
         self.out.print("\n".join(lines), end="\n\n", soft_wrap=True)
-        hidden = f"{counted(len(self.hidden), 'column is', 'columns are')} hidden" if self.hidden else ""
-        losses = " and ".join(filter(None, [hidden, "text is cut" * (widths != whole)]))
+        losses = []
+        if self.hidden:
+            losses.append(f"{counted(len(self.hidden), 'column is', 'columns are')} hidden")
+        if widths != whole:
+            losses.append("text is cut")
         if losses or max(map(_columns, lines)) > self.out.width:
-            what, redirection = (losses or "rows are wrapped").capitalize(), "2>&1 " * self.out.stderr
+            what = " and ".join(losses).capitalize() if losses else "Rows are wrapped"
+            redirection = "2>&1 " if self.out.stderr else ""
             self.out.print(f"{what}. For the full table, add {redirection}{PAGER}", style="dim", end="\n\n")
 
 

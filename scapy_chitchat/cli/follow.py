@@ -118,7 +118,13 @@ def _brief_observer_names(step: Step) -> list[str]:
     """Return the node_id of each observer in ``step``, with a remark if the node has a later generation."""
     observers = [rung.observer for rung in step.rungs]
     latest = dict(sorted((each.node_id, each.generation_id) for each in (step.subject, *observers)))
-    return [printable(each.node_id) + EARLIER * (each.generation_id < latest[each.node_id]) for each in observers]
+    names = []
+    for observer in observers:
+        name = printable(observer.node_id)
+        if observer.generation_id < latest[observer.node_id]:
+            name += EARLIER
+        names.append(name)
+    return names
 
 
 def _full_name(generation: ChitchatId) -> str:

@@ -191,7 +191,14 @@ def _print_tables(answer: Answer, members: Sequence[ToldMember], limit: int) -> 
 def _marker_of_earlier(members: Sequence[ToldMember]) -> Callable[[Row], Row]:
     """Return a function that marks the node_id in a row if ``members`` has a later generation of that node."""
     latest = dict(sorted((printable(member.node_id), member.generation_id) for member in members))
-    return lambda row: {"node_id": row["node_id"] + EARLIER * (int(row["generation_id"]) < latest[row["node_id"]])}
+
+    def mark(row: Row) -> Row:
+        node_id = row["node_id"]
+        if int(row["generation_id"]) < latest[node_id]:
+            node_id += EARLIER
+        return {"node_id": node_id}
+
+    return mark
 
 
 def _member_row(member: ToldMember) -> list[str]:
@@ -240,9 +247,8 @@ def _report_missing(answer: Answer, incomplete: Sequence[ToldMember]) -> int:
             "nor any later change"
         )
     if answer.trouble:
-        complain(
-            f"{answer.address} did not send everything: {answer.trouble}{'; missing: ' * bool(unsent)}{_names(unsent)}"
-        )
+        missing = f"; missing: {_names(unsent)}" if unsent else ""
+        complain(f"{answer.address} did not send everything: {answer.trouble}{missing}")
     return BAD_INPUT if incomplete or answer.trouble else 0
 
 

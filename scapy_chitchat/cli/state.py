@@ -157,7 +157,10 @@ def _selected(generations: list[_Generation], options: StateOptions) -> list[_Ge
 
 def _mark_earlier(row: Row) -> Row:
     """Return the name of the node in a row, with the remark of its generation if that is an earlier one."""
-    return {"node": row["node"] + EARLIER * row["generation"].endswith(EARLIER)}
+    node = row["node"]
+    if row["generation"].endswith(EARLIER):
+        node += EARLIER
+    return {"node": node}
 
 
 _FIT = Fit(("versions behind", "phi", "address", "keys", "max_version", "heartbeats behind"))

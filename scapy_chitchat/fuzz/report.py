@@ -81,7 +81,12 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
     @property
     def details(self) -> str:
         """The text of a panic and the cause, as far as the finding has them."""
-        return "; ".join(filter(None, (self.symptom * (self.symptom != self.group), self.cause)))
+        parts = []
+        if self.symptom and self.symptom != self.group:
+            parts.append(self.symptom)
+        if self.cause:
+            parts.append(self.cause)
+        return "; ".join(parts)
 
     @classmethod
     def of(cls, finding: CampaignFinding) -> ReportedFinding:

@@ -28,7 +28,8 @@ def summary(tally: Tally, *, to_file: bool, to_node: bool, is_timed: bool) -> It
     if tally.skipped and sent:
         yield f"skipped     {tally.skipped.total():,}: {_counts(tally.skipped)}"
     if to_node:
-        yield f"answered    {tally.answered:,} of {tally.wanted:,} that expect{'s' * (tally.wanted == 1)} an answer"
+        expect = "expects" if tally.wanted == 1 else "expect"
+        yield f"answered    {tally.answered:,} of {tally.wanted:,} that {expect} an answer"
         yield f"BadCluster  {tally.answers['BadCluster']:,}"
         yield f"unanswered  {tally.unanswered:,}"
         if tally.dropped:

@@ -120,8 +120,10 @@ class NodeUnderTest:
 
 def _describe(finding: CampaignFinding) -> str:
     size = f"{finding.repetitions}, {counted(len(finding.messages), 'message')} in {finding.folder}"
-    advice = ['this is a known failure of the chitchat crate; known="crate" accepts those'] * finding.of_crate
-    return "\n  ".join([printable(finding.title), *finding.details, printable(size), *advice])
+    lines = [printable(finding.title), *finding.details, printable(size)]
+    if finding.of_crate:
+        lines.append('this is a known failure of the chitchat crate; known="crate" accepts those')
+    return "\n  ".join(lines)
 
 
 def _as_case(messages: CaseMessages | bytes) -> Case:

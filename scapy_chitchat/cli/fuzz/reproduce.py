@@ -54,7 +54,7 @@ def reproduce(
             complain(str(error))
             unchecked += 1
     if len(findings) > 1:
-        rest = f", {unchecked} could not be checked" * bool(unchecked)
+        rest = f", {unchecked} could not be checked" if unchecked else ""
         print(
             f"{counted(len(findings), 'finding')}: {failing} failed, {len(findings) - failing - unchecked} passed{rest}"
         )

@@ -89,17 +89,26 @@ def _all_findings(campaign: Campaign) -> Iterable[str]:
     new = [finding for finding in progress.findings if not finding.section]
     of_crate = [finding for finding in progress.findings if finding.of_crate]
     is_failing = any(finding.fails for finding in of_crate)
-    yield f"{counted(len(new), 'finding')}:" if new else f"no findings{' besides those of the crate' * is_failing}"
+    if new:
+        yield f"{counted(len(new), 'finding')}:"
+    elif is_failing:
+        yield "no findings besides those of the crate"
+    else:
+        yield "no findings"
     for number, finding in enumerate(new, 1):
         yield from _about_finding(number, finding)
+    crate_heading = "known failures of the chitchat crate"
+    if is_failing:
+        crate_heading += "; they fail the run without --known crate"
     headings = {
-        "crate": f"known failures of the chitchat crate{'; they fail the run without --known crate' * is_failing}",
+        "crate": crate_heading,
         "known": "known",
         "allowed": "allowed by the protocol",
     }
     for section, heading in headings.items():
         others = [finding for finding in progress.findings if finding.section == section]
-        yield from [f"{heading}:"] * bool(others)
+        if others:
+            yield f"{heading}:"
         for number, finding in enumerate(others, 1):
             yield printable(f"  {number}. {finding.title}; seen {counted(finding.seen, 'time')}")
     if progress.suspicions:
