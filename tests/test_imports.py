@@ -7,6 +7,7 @@ Imports are read from the source, including those for type annotations and those
 from __future__ import annotations
 
 import ast
+import re
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -163,6 +164,30 @@ def test_an_import_upwards_is_seen_however_it_is_written(line: str) -> None:
 def name_of(path: Path) -> str:
     """The name under which a module of the package is imported."""
     return ".".join(path.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__")
+
+
+BYTE_LEVEL = ("generated", "records.columns", "records.parts", "wire.items", "HEADER_SIZE", "TYPE_AT", "VERSION_AT")
+"""The modules and constants of records/ and wire/ that know where a value is in the bytes."""
+
+
+def byte_level_imports(source: str) -> set[str]:
+    imports = (node for node in ast.walk(ast.parse(source)) if _is_ours(node))
+    names = {name for node in imports for each in node.names for name in (node.module, f"{node.module}.{each.name}")}
+    return {name for name in names if name.endswith(tuple(f".{each}" for each in BYTE_LEVEL))}
+
+
+def test_only_records_and_wire_know_offsets() -> None:
+    assert byte_level_imports("from scapy_chitchat.records import generated")
+    assert byte_level_imports("def f():\n    from scapy_chitchat.wire.headers import TYPE_AT")
+    others = [path for path in modules() if path.parent.name not in ("records", "wire")]
+    found = {(name_of(path), name) for path in others for name in byte_level_imports(path.read_text("utf-8"))}
+    # the generator of the dissectors hands the size to the readers in Lua and C
+    assert found == {("scapy_chitchat.wireshark.dissector", "scapy_chitchat.wire.headers.HEADER_SIZE")}
+
+
+def test_no_parameter_has_a_default_for_the_protocol_version() -> None:
+    for path in (*modules(), *(ROOT / "tools" / "codec").glob("*.py")):
+        assert not re.search(r"[ (]protocol: int = ", path.read_text("utf-8")), path
 
 
 def test_no_modules_import_each_other_in_a_circle() -> None:

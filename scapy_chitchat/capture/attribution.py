@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 
 from scapy_chitchat.capture.datagrams import Datagram
 from scapy_chitchat.capture.messages import CapturedMessage
-from scapy_chitchat.wire.headers import HEADER_SIZE, HEADERS
+from scapy_chitchat.wire.headers import type_of
 from scapy_chitchat.wire.protocol import MessageType
 
 LOOK_AHEAD = 500
@@ -26,7 +26,7 @@ def with_clusters(datagrams: Iterable[Datagram]) -> Iterator[tuple[Datagram, str
     waiting: deque[tuple[Datagram, str | None]] = deque()
 
     def cluster_of(datagram: Datagram) -> str | None:
-        kind = HEADERS.get(datagram.data[:HEADER_SIZE])
+        kind = type_of(datagram.data)
         first, second = datagram[3:5], datagram[5:7]
         if kind is MessageType.Syn:
             if first not in named or not datagram.data.endswith(named[first][1]):

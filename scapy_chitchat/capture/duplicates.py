@@ -18,7 +18,7 @@ from collections import OrderedDict
 from typing import NamedTuple
 from zlib import crc32
 
-from scapy_chitchat.wire.headers import HEADER_SIZE, TYPE_AT
+from scapy_chitchat.wire.headers import stated_type
 from scapy_chitchat.wire.protocol import MessageType
 
 DUPLICATE_WITHIN = 0.01
@@ -75,7 +75,7 @@ class Duplicates:
     def _same(self, first: Sight, second: Sight, data: bytes) -> bool:
         if second.ident or first.tunnel != second.tunnel:
             return True
-        if data[TYPE_AT:HEADER_SIZE] == _SYN_ACK:
+        if stated_type(data) == MessageType.SynAck:
             self._learn(first, second)
             return True
         if first.way != second.way:
@@ -91,6 +91,3 @@ class Duplicates:
         frames = second.frame - first.frame
         if frames in self._distances or len(self._distances) < _MOST_WAYS:
             self._distances[frames] = max(second.time - first.time, self._distances.get(frames, 0.0))
-
-
-_SYN_ACK = bytes([MessageType.SynAck])

@@ -11,11 +11,12 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterator
 
 from scapy_chitchat.fuzz.draw import FAKE_NODES, Context, Draw
-from scapy_chitchat.fuzz.messages import ack, entry, section, syn_ack, with_blocks
+from scapy_chitchat.fuzz.messages import ack, entry, section, syn_ack
 from scapy_chitchat.fuzz.registry import CaseMessages
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.codec import encode, item_bytes
-from scapy_chitchat.wire.protocol import BlockType
+from scapy_chitchat.records.places import with_blocks
+from scapy_chitchat.wire.protocol import BlockType, ProtocolVersion
 from scapy_chitchat.wire.stream import block_bytes, compress_block
 
 NODE = FAKE_NODES[0]
@@ -46,6 +47,6 @@ def _with_repeated_text(size: int) -> CaseMessages:
     """Return a message with a long value that repeats a text of ``size`` characters."""
     text = Draw(size, Context()).characters(size)
     value = (text * (VALUE // size + 1))[:VALUE]
-    stream = b"".join(map(item_bytes, section(NODE, [KeyValueOp("", value, 1, "Set")])))
+    stream = b"".join(item_bytes(op, ProtocolVersion.V0) for op in section(NODE, [KeyValueOp("", value, 1, "Set")]))
     blocks = block_bytes(*compress_block(stream)) + block_bytes(BlockType.NoMoreBlocks)
     return (with_blocks(syn_ack([entry(NODE)], ()), "delta", blocks),)

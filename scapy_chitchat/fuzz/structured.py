@@ -24,7 +24,7 @@ from scapy_chitchat.records.classes import DeltaItem, KeyValueOp, Message, NodeD
 from scapy_chitchat.records.codec import STATUSES, encode, item_bytes
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.records.sections import Change, reached
-from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
+from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64, ProtocolVersion
 
 T = TypeVar("T")
 
@@ -204,7 +204,7 @@ def _fit_digest(digest: list[NodeDigest], delta: list[DeltaItem], version: int) 
     """Return a SynAck in this protocol version, with the whole delta and as much of the digest as still fits."""
     message = syn_ack(digest, delta, version)
     while (excess := len(encode(message)) - MAX_DATAGRAM) > 0 and len(digest) > 1:
-        size = len(item_bytes(digest[-1]))
+        size = len(item_bytes(digest[-1], version))
         digest = digest[: max(len(digest) - excess // size - 1, 1)]
         message = syn_ack(digest, delta, version)
     return message
@@ -213,7 +213,7 @@ def _fit_digest(digest: list[NodeDigest], delta: list[DeltaItem], version: int) 
 def _many_nodes(draw: Draw, size: int) -> list[ChitchatId]:
     """Return as many nodes as a digest of about ``size`` bytes has room for."""
     length = draw.pick((1, 4, 4, 20, 200))
-    entry_size = len(item_bytes(entry(ChitchatId("n" * length, 1, "127.66.0.1:9"))))
+    entry_size = len(item_bytes(entry(ChitchatId("n" * length, 1, "127.66.0.1:9")), ProtocolVersion.V0))
     count = max(size - 80, 0) // entry_size
     return [
         ChitchatId(f"{index:0{length}x}"[-length:], index >> 4 * length, f"127.66.{index >> 8 & 255}.{index & 255}:9")

@@ -33,7 +33,7 @@ from scapy_chitchat.records.classes import (
 )
 from scapy_chitchat.records.codec import encode, item_bytes
 from scapy_chitchat.records.identity import ChitchatId, id_of
-from scapy_chitchat.wire.protocol import BLOCK_SIZE, MAX_DATAGRAM
+from scapy_chitchat.wire.protocol import BLOCK_SIZE, MAX_DATAGRAM, ProtocolVersion
 
 FORMAT = Format("scapy-chitchat.cluster", 1)
 """The format of cluster files. One that names no format is of version 1."""
@@ -72,9 +72,9 @@ class Member(msgspec.Struct, MemberIdentity):
         if len({key.version for key in self.keys}) < len(self.keys):
             raise ValueError(f"two keys of {self.node_id!r} have the same version")
         self.max_version = max(self.max_version, version)
-        item_bytes(self.digest_entry())
+        item_bytes(self.digest_entry(), ProtocolVersion.V0)  # raises ValueError for what cannot be sent
         for key in self.keys:
-            item_bytes(KeyValueOp(key.key, key.value, key.version, key.status))
+            item_bytes(KeyValueOp(key.key, key.value, key.version, key.status), ProtocolVersion.V0)
 
     @property
     def keys(self) -> list[KeyValue]:
@@ -111,7 +111,7 @@ class Membership(msgspec.Struct):
         room = MAX_DATAGRAM - len(encode(empty))
         known = {id_of(entry): entry for entry in syn.digest}
         operations = (op for member in self.members for op in _lacking(member, known.get(member.chitchat_id)))
-        return msgspec.structs.replace(empty, delta=tuple(_fitting(operations, room)))
+        return msgspec.structs.replace(empty, delta=tuple(_fitting(operations, room, syn.version)))
 
 
 def _lacking(member: Member, known: NodeDigest | None) -> Iterator[DeltaItem]:
@@ -128,11 +128,11 @@ def _lacking(member: Member, known: NodeDigest | None) -> Iterator[DeltaItem]:
         yield SetMaxVersionOp(member.max_version)
 
 
-def _fitting(operations: Iterable[DeltaItem], room: int) -> Iterator[DeltaItem]:
+def _fitting(operations: Iterable[DeltaItem], room: int, protocol: int) -> Iterator[DeltaItem]:
     """Yield the first operations, as many as fit into ``room`` bytes without compression."""
     size = 0
     for op in operations:
-        size += len(item_bytes(op))
+        size += len(item_bytes(op, protocol))
         if size + 3 * (size // BLOCK_SIZE + 1) > room:
             return
         yield op

@@ -298,27 +298,6 @@ def cut_delta(data: bytes, protocol: int) -> list[bytes]:
     return [*pieces, data[start:]] if data else pieces
 
 
-def chitchat_id_end(data: bytes, pos: int, protocol: int = 0) -> int:
-    """Return the offset after the ChitchatId at ``pos``. Only its lengths are read."""
-    pos += 2 + (data[pos] | data[pos + 1] << 8)
-    pos += 9 + SOCKET_SIZES[data[pos + 8]]
-    return pos
-
-
-def node_digest_end(data: bytes, pos: int, protocol: int = 0) -> int:
-    """Return the offset after the NodeDigest at ``pos``. Only its lengths are read."""
-    pos += 2 + (data[pos] | data[pos + 1] << 8)
-    pos += 33 + SOCKET_SIZES[data[pos + 8]]
-    return pos
-
-
-def node_op_end(data: bytes, pos: int, protocol: int = 0) -> int:
-    """Return the offset after the NodeOp at ``pos``. Only its lengths are read."""
-    pos += 3 + (data[pos + 1] | data[pos + 2] << 8)
-    pos += 25 + SOCKET_SIZES[data[pos + 8]]
-    return pos
-
-
 def write_node_digest(item: classes.NodeDigest, protocol: int) -> bytes:
     """Return the bytes of a NodeDigest."""
     raw_node_id = item.node_id.encode()

@@ -10,6 +10,7 @@ from typing import Any, Generic, Literal, NamedTuple, TypeAlias, TypeVar
 import msgspec
 
 from scapy_chitchat.records.classes import Message
+from scapy_chitchat.wire.items import SOCKET_SIZES
 
 Stream: TypeAlias = tuple[str, bytes, int, int]
 """A compressed stream: the name of the list in it, the bytes of that list, and where its blocks begin and end."""
@@ -50,6 +51,14 @@ class WireValue(NamedTuple):
     choices: type[IntEnum] | None = None
     refused_as: str = ""
     """The finding code for a number that is none of the ``choices``."""
+
+    def end(self, data: bytes, pos: int) -> int:
+        """Return the offset after this value, which begins at ``pos`` and is no list."""
+        if self.kind == "text":
+            return pos + 2 + (data[pos] | data[pos + 1] << 8)
+        if self.kind == "address":
+            return pos + 1 + SOCKET_SIZES[data[pos]]
+        return pos + self.size
 
 
 def list_bytes(items: Sequence[Any], writers: Mapping[type, Callable[[Any, int], bytes]], protocol: int) -> bytes:

@@ -56,7 +56,8 @@ def heard_nodes(data: bytes, reader_address: str = "") -> HeardNodes:
     """Return the nodes that the node at ``reader_address`` learns of when it reads a message."""
     try:
         parts = outline(data, LARGEST_DECODED)
-        nodes: Collection[ChitchatId] = [*(parts.digest[0].heads if parts.digest else ()), *map(subject, parts.delta)]
+        in_digest = parts.digest[0].heads if parts.digest else ()
+        nodes: Collection[ChitchatId] = [*in_digest, *(subject(section, parts.version) for section in parts.delta)]
         if not may_have_host(b"".join(parts.delta)):
             return HeardNodes(nodes, any_elsewhere(nodes, reader_address))
     except ValueError:  # an unusual message, which a node may accept all the same

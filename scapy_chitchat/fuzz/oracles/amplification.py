@@ -13,12 +13,13 @@ from scapy_chitchat.net.udp import Line
 from scapy_chitchat.node import asking
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.codec import least_size
+from scapy_chitchat.wire.protocol import ProtocolVersion
 
 LARGEST_FACTOR = 500
 """How many times as large as its question an answer may be."""
 
-OPERATION_SIZE = least_size(KeyValueOp)
-"""Bytes of an operation beside its key and value."""
+OPERATION_SIZE = max(least_size(KeyValueOp, version) for version in ProtocolVersion)
+"""Bytes of an operation beside its key and value, at most."""
 
 PATIENCE, TRIES = 0.3, 3
 """How long to wait for the answer to a SynAck, in seconds, and how often to ask."""
