@@ -252,7 +252,7 @@ def check(data: bytes) -> str:
     message, outcome = outcome_of(data)
     if message is None:
         assert [each.code for each in found] == [outcome]
-        if Malformed in pkt and not {outcome, *trouble_codes(pkt)} & {"stream-limit"}:
+        if Malformed in pkt and "stream-limit" not in (outcome, *trouble_codes(pkt)):
             assert pkt[Malformed].code == outcome, "the layers and the records name different errors"
     else:
         assert not any(each.severity == "error" for each in found)

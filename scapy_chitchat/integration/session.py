@@ -31,7 +31,7 @@ from scapy_chitchat.net.interfaces import LOOPBACK_HARDWARE
 from scapy_chitchat.net.packets import PROTOCOL_UDP
 from scapy_chitchat.wire import binding  # noqa: F401  (it binds the layers)
 from scapy_chitchat.wire.layers import Chitchat
-from scapy_chitchat.wire.pickling import keep_layer
+from scapy_chitchat.wire.pickling import keep_messages
 
 _CHECK_SEQUENCES = (0x24000000, 0x44000000)
 """Upper bits of a capture's link type that say that two or four bytes follow each frame; Scapy leaves them in it."""
@@ -77,6 +77,7 @@ class ChitchatSession(DefaultSession):
     ) -> None:
         super().__init__(*args, **kwargs)
         _register_links()  # Scapy makes the session before it opens a capture
+        keep_messages(conf.l2types.layer2num)  # Scapy may have loaded further link types since the binding
         self.counters = Counters()
         self._reader = DatagramReader(self.counters)
         self._wanted = MessageFilter(ports, unwrap=unwrap, skip_bytes=skip_bytes)
@@ -101,7 +102,7 @@ class ChitchatSession(DefaultSession):
             return pkt
         data = pkt.original or bytes(pkt)
         datagrams = self._datagrams_in(type(pkt), data, float(pkt.time), pkt.wirelen or len(data))
-        packets = [keep_layer(_packet(pkt, datagram, self.payload)) for datagram in datagrams]
+        packets = [_packet(pkt, datagram, self.payload) for datagram in datagrams]
         self._joined = packets[1:]
         return packets[0] if packets else None
 

@@ -1,39 +1,53 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Keeps the Chitchat layer of a frame through pickling, also on a UDP port that is not bound.
 
-Scapy pickles a frame as its bytes, and dissects them again by their ports.
+Scapy pickles a frame as its bytes, and dissects them again by their ports. So the pickle also says where the message
+begins. Frames without a message are pickled as Scapy does it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from functools import partial
+import copyreg
+from collections.abc import Callable, Iterable
 from typing import Any
 
-from scapy.layers.inet import UDP
+from scapy.config import conf
 from scapy.packet import Packet
 
 from scapy_chitchat.wire.layers import Chitchat
 
 
-def keep_layer(frame: Packet) -> Packet:
-    """Return ``frame``, whose pickles then restore its Chitchat layer. Other frames of its class are not affected."""
-    vars(frame)["__reduce_ex__"] = partial(_reduce, frame)
-    return frame
+def keep_messages(first_layers: Iterable[type[Packet]]) -> None:
+    """Let frames that begin with one of these layers keep their message, unless a program pickles them its own way."""
+    for layer in first_layers:
+        if layer not in copyreg.dispatch_table:
+            copyreg.pickle(layer, _reduce)
 
 
-def _reduce(frame: Packet, protocol: int) -> tuple[Any, ...]:
-    """Return what Scapy pickles of a frame, with the bytes of its message."""
+def _reduce(frame: Packet) -> tuple[Any, ...]:
+    """Return what Scapy pickles of a frame. If it has a message, add the classes of its layers up to the header."""
     make, arguments, *state = frame.__reduce__()
-    message = frame.getlayer(Chitchat)
-    return _restore, (make, arguments, None if message is None else bytes(message)), *state
+    classes = []
+    for layer in frame.iterpayloads():
+        classes.append(type(layer))
+        if isinstance(layer, Chitchat):
+            return _restore, (make, arguments, classes), *state
+    return make, arguments, *state
 
 
-def _restore(make: Callable[..., Packet], arguments: tuple[Any, ...], message: bytes | None) -> Packet:
-    """Return the frame that Scapy unpickles, with ``message`` as its Chitchat layer."""
+def _restore(make: Callable[..., Packet], arguments: tuple[Any, ...], classes: list[type[Packet]]) -> Packet:
+    """Return the frame that Scapy unpickles, with its message dissected as on a bound port."""
     frame = make(*arguments)
-    udp = frame.getlayer(UDP)
-    if message is not None and udp is not None and Chitchat not in frame:
-        udp.remove_payload()
-        udp.add_payload(Chitchat(message))
-    return keep_layer(frame)
+    *below, header = classes
+    layers = list(frame.iterpayloads())[: len(below)]
+    udp = layers[-1]
+    if [type(layer) for layer in layers] != below or isinstance(udp.payload, header):
+        return frame
+    data, padding = udp.extract_padding(bytes(udp.payload))
+    udp.remove_payload()
+    if data:
+        message = header(data, _underlayer=udp, _internal=1)
+        udp.add_payload(message if isinstance(message, header) else header(data))  # a bad header looks foreign
+    if padding:
+        udp.add_payload(conf.padding_layer(padding))
+    return frame

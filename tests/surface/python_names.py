@@ -56,7 +56,7 @@ def python_names(released: Iterable[str]) -> Iterator[tuple[str, str]]:
             continue
         yield from _described(f"python {name}", thing)
     for source, record in RESULTS.items():
-        yield from ((f"python {source}.{name}", _kind(record, name)) for name in _attributes(record))
+        yield from _members(f"python {source}", record, _attributes(record))
         yield f"python {source}", "class"
         yield from _parameters(f"python {source}", record)
 
@@ -70,19 +70,28 @@ def _described(entry: str, thing: Any) -> Iterator[tuple[str, str]]:
     yield entry, "class"
     if issubclass(thing, Packet):
         yield from ((f"{entry} {field.name}", "field") for field in thing.fields_desc)
-        for name in _attributes(thing):
-            method = getattr(thing, name, None)
-            if inspect.isroutine(method) and not hasattr(Packet, name):
-                yield f"{entry}.{name}", "method"
-                yield from _parameters(f"{entry}.{name}", method)
+        yield from _members(entry, thing, _added_to_scapy(thing))
         return
     if not (issubclass(thing, Exception) and "__init__" not in vars(thing)):
         yield from _parameters(entry, thing)
-    for name in _attributes(thing):
-        yield f"{entry}.{name}", _kind(thing, name)
-        method = getattr(thing, name, None)
+    yield from _members(entry, thing, _attributes(thing))
+
+
+def _members(entry: str, of: type, names: Iterable[str]) -> Iterator[tuple[str, str]]:
+    """These attributes of a class, and the parameters of those that are methods."""
+    for name in names:
+        yield f"{entry}.{name}", _kind(of, name)
+        method = getattr(of, name, None)
         if inspect.isroutine(method):
             yield from _parameters(f"{entry}.{name}", method)
+
+
+def _added_to_scapy(layer: type[Packet]) -> Iterator[str]:
+    """The methods and properties of a layer that Scapy's packets lack."""
+    for name in _attributes(layer):
+        member = getattr(layer, name, None)
+        if (inspect.isroutine(member) or isinstance(member, property)) and not hasattr(Packet, name):
+            yield name
 
 
 def _attributes(of: type) -> list[str]:

@@ -6,6 +6,7 @@ from __future__ import annotations
 import pytest
 
 from tests.surface.collect import surface
+from tests.surface.python_names import python_names
 from tests.surface.released import broken, load
 
 
@@ -54,3 +55,10 @@ def test_the_surface_has_how_each_class_is_made() -> None:
     assert released["python scapy_chitchat.fuzz.Strategy different"] == "by name, default None"
     assert released["python read_messages() datagram"] == "argument 1, required"
     assert released["python scapy_chitchat.cluster.ReplicaState presumed"] == "argument 12, required"
+
+
+def test_the_surface_has_the_public_methods_of_layers() -> None:
+    names = dict(python_names([]))
+    assert names["python scapy_chitchat.KeyValueOp.pack"] == "method"
+    assert names["python scapy_chitchat.KeyValueOp.pack key"] == "by name, required"
+    assert "python scapy_chitchat.KeyValueOp.show" not in names, "that is Scapy's promise"

@@ -6,11 +6,15 @@ from __future__ import annotations
 import pickle
 
 import pytest
-from scapy.packet import Packet
+from scapy.layers.inet import IP, UDP
+from scapy.layers.l2 import Ether
+from scapy.layers.vxlan import VXLAN
+from scapy.packet import Packet, Padding
 from scapy.sendrecv import sniff
 
 from scapy_chitchat import (
     Chitchat,
+    ChitchatBadCluster,
     ChitchatSession,
     ChitchatSyn,
     KeyValueOp,
@@ -46,9 +50,32 @@ def test_packets_of_a_session_keep_their_layer_through_pickling() -> None:
     packets = list(sniff(offline=str(PCAPS / "v0-ipv6.pcap"), session=ChitchatSession))
     unbound = [each for each in packets if Chitchat not in type(each)(bytes(each))][:10]
     assert unbound
-    loaded = pickle.loads(pickle.dumps(pickle.loads(pickle.dumps(unbound))))
+    loaded = pickle.loads(pickle.dumps(pickle.loads(pickle.dumps([each.copy() for each in unbound]))))
     for before, after in zip(unbound, loaded, strict=True):
         assert (bytes(after), after.time, after[Chitchat]) == (bytes(before), before.time, before[Chitchat])
+
+
+ETHER = Ether(src="02:00:00:00:00:01", dst="02:00:00:00:00:02")
+LOCAL = IP(src="127.0.0.1", dst="127.0.0.1")
+SYN = Chitchat(version=1) / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id="n")])
+FRAMES = {
+    "udp": UDP(sport=9, dport=9) / SYN,
+    "port of DNS": LOCAL / UDP(sport=53, dport=53) / SYN,
+    "padding": ETHER / LOCAL / UDP(sport=9, dport=9) / Chitchat() / ChitchatBadCluster() / Padding(bytes(14)),
+    "tunnel": ETHER / LOCAL / UDP() / VXLAN() / ETHER / LOCAL / UDP(sport=9, dport=9) / SYN,
+    "bad header": LOCAL / UDP(sport=9, dport=9) / Chitchat(b"no message"),
+}
+
+
+@pytest.mark.parametrize("name", FRAMES)
+def test_a_built_frame_keeps_its_layers_through_pickling(name: str) -> None:
+    frame = FRAMES[name]
+    loaded = pickle.loads(pickle.dumps(frame))
+    assert (loaded.layers(), bytes(loaded), loaded.time) == (frame.layers(), bytes(frame), frame.time)
+
+
+def test_other_frames_are_pickled_without_this_package() -> None:
+    assert b"chitchat" not in pickle.dumps(ETHER / LOCAL / UDP(sport=9, dport=9) / b"data")
 
 
 @pytest.mark.parametrize(
