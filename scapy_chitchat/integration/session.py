@@ -77,7 +77,7 @@ class ChitchatSession(DefaultSession):
     ) -> None:
         super().__init__(*args, **kwargs)
         _register_links()  # Scapy makes the session before it opens a capture
-        keep_messages(conf.l2types.layer2num)  # Scapy may have loaded further link types since the binding
+        keep_messages()  # Scapy may have loaded further link types since the binding
         self.counters = Counters()
         self._reader = DatagramReader(self.counters)
         self._wanted = MessageFilter(ports, unwrap=unwrap, skip_bytes=skip_bytes)

@@ -13,7 +13,6 @@ from scapy.config import ScapyExt, conf
 from scapy.packet import Packet, bind_bottom_up, bind_layers
 
 from scapy_chitchat.wire.layers import Chitchat
-from scapy_chitchat.wire.pickling import keep_messages
 from scapy_chitchat.wire.protocol import UDP_PORTS
 
 
@@ -38,7 +37,6 @@ def bind_usual_ports(udp: type[Packet]) -> None:
     for port in UDP_PORTS:
         _bind_port(udp, port)
     bind_layers(udp, Chitchat, sport=UDP_PORTS[0], dport=UDP_PORTS[0])
-    keep_messages([udp, *conf.l2types.layer2num])
 
 
 def register(ext: ScapyExt) -> None:

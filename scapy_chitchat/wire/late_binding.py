@@ -18,12 +18,14 @@ from importlib.util import find_spec
 from typing import Any
 
 _UDP_MODULE, _BINDING = "scapy.layers.inet", "scapy_chitchat.wire.binding"
+_PICKLING = "scapy_chitchat.wire.pickling"
 
 
 def bind_now() -> None:
     """Import Scapy's UDP layer and bind the layers to the usual ports, unless that has been done."""
     udp = import_module(_UDP_MODULE).UDP
     import_module(_BINDING).bind_usual_ports(udp)
+    import_module(_PICKLING).keep_messages()
 
 
 def bind_with_scapy() -> None:

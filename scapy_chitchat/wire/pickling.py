@@ -8,19 +8,20 @@ begins. Frames without a message are pickled as Scapy does it.
 from __future__ import annotations
 
 import copyreg
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import Any
 
 from scapy.config import conf
+from scapy.layers.inet import UDP
 from scapy.packet import Packet
 
 from scapy_chitchat.wire.layers import Chitchat
 
 
-def keep_messages(first_layers: Iterable[type[Packet]]) -> None:
-    """Let frames that begin with one of these layers keep their message, unless a program pickles them its own way."""
-    for layer in first_layers:
-        if layer not in copyreg.dispatch_table:
+def keep_messages() -> None:
+    """Let frames keep their message if they begin with UDP, IP, IPv6 or a link layer that Scapy has loaded."""
+    for layer in (UDP, *conf.l2types.layer2num):
+        if layer not in copyreg.dispatch_table:  # a program may pickle them its own way
             copyreg.pickle(layer, _reduce)
 
 
