@@ -20,7 +20,8 @@ from scapy_chitchat.wire.layers import Chitchat
 
 def keep_messages() -> None:
     """Let frames keep their message if they begin with UDP, IP, IPv6 or a link layer that Scapy has loaded."""
-    for layer in (UDP, *conf.l2types.layer2num):
+    first_layers: list[type[Packet]] = [UDP, *conf.l2types.layer2num]
+    for layer in first_layers:
         if layer not in copyreg.dispatch_table:  # a program may pickle them its own way
             copyreg.pickle(layer, _reduce)
 
