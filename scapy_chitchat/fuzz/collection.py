@@ -88,8 +88,8 @@ class Findings:
         ``is_settled``: its case is as small as it gets, so that it is tried again at once.
         """
         findings = self.progress.findings
-        earlier = next((each for each in findings if finding.continues(each)), None)
-        if earlier and not finding.improves(earlier):
+        earlier = next((each for each in findings if finding._continues(each)), None)
+        if earlier and not finding._improves(earlier):
             earlier.seen += 1
             return False
         if earlier:

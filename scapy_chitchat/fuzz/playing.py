@@ -102,7 +102,7 @@ class Player:
         self._draw = Draw(seed, Context())
         self._captured = list({op.key: op for op in keys_in(target.context.captured)}.values())
         self._others = [member for member in target.view.generations if not _is_forged(member)]
-        self._first_keys = target.own_keys()
+        self._first_keys = target._own_keys()
         """The node's keys with the ids that they had when they were first seen, which ``real`` has too."""
         self._watch = StartupWatch(target.startup, self._first_keys)
         self._cast = Cast(target.context.receiver, target.view.generations)
@@ -117,7 +117,7 @@ class Player:
     def learn(self) -> None:
         """Learn the keys that real members have set by now. The node's own values count more than the capture's."""
         target = self._target
-        own, self._oldest = target.own_keys(), max(self._oldest, target.age)
+        own, self._oldest = target._own_keys(), max(self._oldest, target.age)
         has_changed = self._watch.see(own, target.age)
         as_first = translator(own, self._first_keys)
         own = {as_first(key): as_first(value) for key, value in own.items()}
@@ -165,7 +165,7 @@ class Player:
     def play(self, test: Test) -> Hit | None:
         """Play the members of a test, on a fresh node if that is needed. Return how the node failed, if it did."""
         self._prepare(test)
-        target, node_keys = self._target, self._target.own_keys()
+        target, node_keys = self._target, self._target._own_keys()
         members = self._members_of(test, node_keys)
         self._held += generations_of(members)
         self.members += len(members)
@@ -270,7 +270,7 @@ class Player:
         """Give the application the time of a step. Return how it has failed, if it has."""
         target = self._target
         if step is LifeStep.CHECK:
-            return target.check_failure()
+            return target._check_failure()
         failure = await_failure(target, seconds)
         if failure is None and step in _WITH_ROUND:
             failure = await_round(target)

@@ -223,7 +223,7 @@ class Target(TargetLook):
         """Seconds since the present node first answered."""
         return time.monotonic() - self._first_answered
 
-    def own_keys(self) -> dict[str, str]:
+    def _own_keys(self) -> dict[str, str]:
         """Return the node's own keys and values, by its last answer to a probe."""
         ops = self.view.keys(self.context.receiver).values()
         return {op.key: op.value for op in ops if op.status != "Delete"}
@@ -253,7 +253,7 @@ class Target(TargetLook):
             self.start()
         finally:
             self.oracles = oracles
-        while self.command and not self.startup.is_over(self.own_keys(), self.age) and not self.has_crashed():
+        while self.command and not self.startup.is_over(self._own_keys(), self.age) and not self._has_crashed():
             self.while_starting()
             time.sleep(10 * START_ASK)
             self.ask_all()
@@ -279,7 +279,7 @@ class Target(TargetLook):
     def _run_check(self, seconds: float) -> str:
         return run_check(fill_placeholders(self.check, self.address_text, self.name, self.address_text), seconds)
 
-    def check_failure(self) -> Failure | None:
+    def _check_failure(self) -> Failure | None:
         """Run the user's check. Return a failure if it fails twice or more, and for as long as the patience."""
         until, times = time.monotonic() + self.patience, 0
         while self.check and (why := self._run_check(max(self.patience, self.start_timeout))):
@@ -505,7 +505,7 @@ class Target(TargetLook):
             times += 1
             try:
                 wait = min(pause, left)
-                data = asking.ask(self._probe_line, self.question(), wait, self._accept, give_up=self.has_crashed)
+                data = asking.ask(self._probe_line, self.question(), wait, self._accept, give_up=self._has_crashed)
             except OSError:  # no program listens, or not yet
                 data = None
                 time.sleep(min(pause, left, asking.LOOK_UP))
@@ -514,7 +514,7 @@ class Target(TargetLook):
                     self._renew_probe_line()
                 self.view = View(data)
                 return data
-            if self.has_crashed():
+            if self._has_crashed():
                 return None
             self._version = next(self._versions)
             pause = min(pause * 2, 1.0)
@@ -558,7 +558,7 @@ class Target(TargetLook):
         question = asking.syn(self._version, self.context.cluster_id, digest)
         with suppress(OSError):
             for times in range(1, ANSWER_TRIES + 1):
-                answer = asking.ask(self._probe_line, question, ASK_AGAIN, self._accept, give_up=self.has_crashed)
+                answer = asking.ask(self._probe_line, question, ASK_AGAIN, self._accept, give_up=self._has_crashed)
                 if answer is not None:
                     if times > 1:
                         self._renew_probe_line()
@@ -582,7 +582,7 @@ class Target(TargetLook):
             self.begin_oracles()
         return [failure for group, failure in failures.items() if wanted(group)]
 
-    def has_crashed(self) -> bool:
+    def _has_crashed(self) -> bool:
         """Return True if the process has ended or panicked, so that waiting for an answer is useless."""
         return self.process is not None and (self.process.exit_code is not None or self.process.log.has_panic())
 

@@ -279,7 +279,7 @@ class Trial:
         if failure is None and costs and finding.kind in ("growth", "slow"):
             failure = costs.failure()
         if failure is None and finding.kind == "check":
-            failure = target.check_failure()
+            failure = target._check_failure()
         verdicts = [] if failure or not self._checks_state else target.verdicts(finding.is_like)
         failure = failure or target.seen_panic() or next(iter(verdicts), None)
         self.took = time.monotonic() - started
@@ -290,7 +290,7 @@ class Trial:
         finding, target = self.finding, self.target
         messages = readdress(messages, finding, target.context)
         if finding.node_keys:
-            renewed = translator(finding.node_keys, target.own_keys())
+            renewed = translator(finding.node_keys, target._own_keys())
             messages = with_texts(messages, lambda key, value: (renewed(key), renewed(value)))
         if finding.deviations and not target.command:
             messages = as_new_generations(messages, target.view.generations, target.context.receiver)

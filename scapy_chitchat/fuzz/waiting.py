@@ -37,7 +37,7 @@ def await_round(target: Target) -> Failure | None:
 def await_failure(target: Target, seconds: float, patience: float | None = None) -> Failure | None:
     """Wait for so many seconds, or until the node has panicked or ended. Then return how it has failed, if it has."""
     until = time.monotonic() + seconds
-    while (left := until - time.monotonic()) > 0 and not target.has_crashed():
+    while (left := until - time.monotonic()) > 0 and not target._has_crashed():
         time.sleep(min(left, POLL))
     return target.failure(patience)
 
@@ -62,7 +62,7 @@ class CostWatch:
         while True:
             before = target.cpu_seconds()
             time.sleep(SAMPLE)
-            if target.has_crashed():
+            if target._has_crashed():
                 return target.failure()
             if target.cpu_seconds() - before < BUSY * SAMPLE:
                 break

@@ -67,5 +67,17 @@ def list_bytes(items: Sequence[Any], writers: Mapping[type, Callable[[Any, int],
         return b"".join([writers[type(item)](item, protocol) for item in items])
     except KeyError:
         return b"".join(
-            item.item_bytes() if hasattr(item, "item_bytes") else writers[type(item)](item, protocol) for item in items
+            _packet_bytes(item, protocol) if hasattr(item, "item_bytes") else writers[type(item)](item, protocol)
+            for item in items
         )
+
+
+def _packet_bytes(item: Any, protocol: int) -> bytes:
+    """Return the bytes of an item that is a Scapy packet. It may come from a message of another protocol version."""
+    from scapy_chitchat.wire.conditions import versioned_fields  # records alone need no Scapy
+    from scapy_chitchat.wire.layers import Chitchat
+
+    if versioned_fields(type(item)):
+        item = item.copy()
+        item.parent, item.guards = Chitchat(version=protocol), ()
+    return bytes(item.item_bytes())
