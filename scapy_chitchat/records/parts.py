@@ -77,7 +77,8 @@ def _packet_bytes(item: Any, protocol: int) -> bytes:
     from scapy_chitchat.wire.conditions import versioned_fields  # records alone need no Scapy
     from scapy_chitchat.wire.layers import Chitchat
 
-    if versioned_fields(type(item)):
+    layer: type = type(item)
+    if versioned_fields(layer):
         item = item.copy()
         item.parent, item.guards = Chitchat(version=protocol), ()
     return bytes(item.item_bytes())
