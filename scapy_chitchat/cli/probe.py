@@ -20,6 +20,7 @@ from scapy_chitchat.formatting.nodes import EARLIER
 from scapy_chitchat.net.targets import TargetError
 from scapy_chitchat.net.text import harmless_json, matches, printable
 from scapy_chitchat.node.answers import ToldMember
+from scapy_chitchat.node.asking import VERSIONS
 from scapy_chitchat.node.members import FORMAT, KeyValue
 from scapy_chitchat.node.probe import Answer, ProbeError
 from scapy_chitchat.node.probe import probe as ask
@@ -34,6 +35,8 @@ MOST_NAMES = 5
 
 PROTOCOLS = ["auto", *(str(version.value) for version in ProtocolVersion)]
 """The values of ``--protocol``."""
+
+_TRIED = ", then ".join(str(version.value) for version in reversed(VERSIONS))
 
 
 def check_protocol(value: str) -> str:
@@ -52,7 +55,7 @@ class Asking:
         str,
         Option(
             f"--protocol {'|'.join(PROTOCOLS)}",
-            "Protocol version; auto tries 1, then 0 for nodes before 0.12.",
+            f"Protocol version; auto tries {_TRIED} for nodes before 0.12.",
             callback=check_protocol,
             autocompletion=PROTOCOLS.copy,
         ),
@@ -72,7 +75,7 @@ class Asking:
 
     @property
     def version(self) -> int | None:
-        """Return the version of the protocol in which the node is asked; None to try both."""
+        """Return the version of the protocol in which the node is asked; None to try all."""
         return None if self.protocol == "auto" else int(self.protocol)
 
 

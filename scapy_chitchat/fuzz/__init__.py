@@ -34,7 +34,7 @@ From Python, a campaign against a node that is started for it:
 
 from __future__ import annotations
 
-from scapy_chitchat.fuzz import keys, liar, lives, malformed, structured, traps, variation
+from scapy_chitchat.fuzz import keys, liar, lives, malformed, new_versions, structured, traps, variation  # noqa: F401
 from scapy_chitchat.fuzz.campaign import Campaign, CampaignProgress, Plan
 from scapy_chitchat.fuzz.draw import Context
 from scapy_chitchat.fuzz.finding import CampaignFinding, read_finding

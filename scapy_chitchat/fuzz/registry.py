@@ -46,6 +46,9 @@ STRATEGIES: dict[str, Strategy] = {}
 KEYS = "keys"
 """The strategy that needs the keys of a real member: from a capture, or in a campaign also from the target."""
 
+NEW_VERSIONS = "new-versions"
+"""The strategy for protocol versions after V1. ``cases`` uses it only on request, so that a seed keeps its series."""
+
 
 def strategy(
     *, share: int, structured: bool = False, learns: bool = False, single_cases: int = 0
@@ -94,7 +97,8 @@ def case(strategy: str, seed: int, number: int, context: Context) -> Case:
 
 def cases(seed: int, strategies: Sequence[str] = (), context: Context = ANY_NODE, first: int = 0) -> Iterator[Case]:
     """Yield cases without end, of these strategies or of all. ``first``: the number of cases to skip."""
-    usable = [name for name in STRATEGIES if name != KEYS or context.captured]
+    left_out = (NEW_VERSIONS,) if context.captured else (NEW_VERSIONS, KEYS)
+    usable = [name for name in STRATEGIES if name not in left_out]
     chosen = [STRATEGIES[name] for name in strategies or usable]
     # in each round, a strategy has as many turns as its share says, and they are spread evenly
     turns = sorted(

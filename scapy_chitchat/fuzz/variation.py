@@ -28,7 +28,7 @@ from scapy_chitchat.records.codec import decode, encode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import delta_of, digest_of, joined, sections, with_ids
 from scapy_chitchat.replay.rewrite import LoopbackAddresses
-from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64, STREAM_LIMIT, ProtocolVersion
+from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64, STREAM_LIMIT
 
 Variation = Callable[[Draw, list[bytes]], list[bytes]]
 """Changes one thing in a sequence of messages."""
@@ -108,9 +108,9 @@ def _change_records(
 
 
 def _change_version(draw: Draw, messages: list[bytes]) -> list[bytes]:
-    """Use the next protocol version from a random message on, as after an update. V0 follows the newest version."""
-    start, versions = draw.below(len(messages)), len(ProtocolVersion)
-    return _change_records(lambda old: structs.replace(old, version=(old.version + 1) % versions), messages, start)
+    """Change V0 to V1, and any other protocol version to V0, from a random message on, as after an update."""
+    start = draw.below(len(messages))
+    return _change_records(lambda old: structs.replace(old, version=0 if old.version else 1), messages, start)
 
 
 def _restart_nodes(draw: Draw, messages: list[bytes]) -> list[bytes]:

@@ -20,7 +20,7 @@ from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.wire.protocol import ProtocolVersion
 
-VERSIONS = (ProtocolVersion.V0, ProtocolVersion.V1)
+VERSIONS = tuple(sorted(ProtocolVersion))
 """The protocol versions to try on a node, the oldest first. A node may answer only one of them."""
 
 LOOK_UP = 0.005
