@@ -16,6 +16,7 @@ from scapy_chitchat.wire.conditions import OnlyIf, inner
 from scapy_chitchat.wire.fields import StringField, TagField
 from scapy_chitchat.wire.layers import CHITCHAT_ID, DELTA, Chitchat, ChitchatMessage, ChitchatSyn, NodeDigest, NodeOp
 from scapy_chitchat.wire.packet import WirePacket
+from scapy_chitchat.wire.protocol import ProtocolVersion
 from scapy_chitchat.wireshark import dissector
 from scapy_chitchat.wireshark.generic import dissector_of
 from scapy_chitchat.wireshark.stock.dissector import Ports
@@ -24,7 +25,8 @@ from tests.support.tools import want
 from tests.support.toys import PORT, toy
 from tests.support.tsharks import DISSECTOR, Tshark, both_dissectors, every_tshark, write_capture
 
-V2 = OnlyIf("version", 2)
+NEXT = max(ProtocolVersion) + 1
+"""A protocol version that does not exist."""
 
 
 class ForgetOp(WirePacket):
@@ -45,14 +47,14 @@ class ChitchatLeave(ChitchatMessage):
 
 @pytest.fixture
 def changed_layers(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    """Chitchat's layers with fields of a version 2, a message type 4 and an operation 3."""
+    """Chitchat's layers with fields of another version, a message type 4 and an operation 3."""
     Tshark.home.cache_clear()
     _, version, kind = map(inner, Chitchat.fields_desc)
-    monkeypatch.setitem(version.i2s, 2, "V2")
+    monkeypatch.setitem(version.i2s, NEXT, f"V{NEXT}")
     monkeypatch.setitem(kind.i2s, 4, "Leave")
     monkeypatch.setattr(Chitchat, "payload_guess", [*Chitchat.payload_guess, ({"type": 4}, ChitchatLeave)])
-    for layer, name in ((NodeDigest, "zone"), (ChitchatSyn, "term")):
-        new = ConditionalField(LELongField(name, 0), V2)
+    for layer, name in ((NodeDigest, "rack"), (ChitchatSyn, "term")):
+        new = ConditionalField(LELongField(name, 0), OnlyIf("version", NEXT))
         monkeypatch.setattr(layer, "fields_desc", [*layer.fields_desc, new])
     delta = inner(DELTA[1])
     monkeypatch.setattr(delta, "layers", (*delta.layers, ForgetOp))
@@ -70,13 +72,13 @@ def test_what_is_added_to_the_layers_is_in_wireshark(tshark: Tshark, tmp_path: P
     delta = bytes(NodeOp(node_id="a")) + b"\x03\x03\0old"
     sent = [
         syn(1, b"".join(entries), b""),
-        syn(2, b"".join(entry + pack("<Q", zone) for zone, entry in enumerate(entries, 8)), pack("<Q", 5)),
+        syn(NEXT, b"".join(entry + pack("<Q", rack) for rack, entry in enumerate(entries, 8)), pack("<Q", 5)),
         b"\x53\xb0\0\x04" + bytes(NodeDigest(node_id="a"))[:-24],
         b"\x53\xb0\0\x02\x02" + pack("<H", len(delta)) + delta + b"\0",
     ]
     script = tmp_path / "changed.lua"
     script.write_text(dissector.lua())
-    names = ["node_digest.zone", "term", "node_id_len", "forget_op.key", "forget_op.node_id", "type"]
+    names = ["node_digest.rack", "term", "node_id_len", "forget_op.key", "forget_op.node_id", "type"]
     columns = [word for name in names for word in ("-e", f"chitchat.{name}")]
     capture = write_capture(tmp_path / "changed.pcap", sent)
     shown = tshark.run(capture, "-T", "fields", *columns, "-e", "_ws.expert.message", script=script)
@@ -87,7 +89,7 @@ def test_what_is_added_to_the_layers_is_in_wireshark(tshark: Tshark, tmp_path: P
         ["", "", "", "old", "a", "2", ""],
     ]
     found = tshark.run(
-        capture, "-Y", "chitchat.node_digest.zone == 9", "-T", "fields", "-e", "frame.number", script=script
+        capture, "-Y", "chitchat.node_digest.rack == 9", "-T", "fields", "-e", "frame.number", script=script
     )
     assert found.split() == ["2"]
 
