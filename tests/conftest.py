@@ -28,6 +28,9 @@ from tests.support.peers import NoPeer, peer_program
 NOT_INSTALLABLE = ("on this processor", NOT_IN_KERNEL)
 """How the reason of a skip names the processor, or the kernel, as what is missing."""
 
+_FORCE_COLOURS = ("GITHUB_ACTIONS", "FORCE_COLOR", "PY_COLORS", "TTY_COMPATIBLE")
+"""With these variables, typer or rich write colours even into a pipe."""
+
 
 @pytest.fixture(scope="session")
 def captures() -> list[Path]:
@@ -97,10 +100,13 @@ def pytest_configure() -> None:
     """Undo what is inherited and slows or stops tests.
 
     Tests start hundreds of commands, each of which would compile the package anew. Background jobs of a shell ignore
-    SIGINT, those of nohup SIGHUP, and tests stop commands by both.
+    SIGINT, those of nohup SIGHUP, and tests stop commands by both. The variables in ``_FORCE_COLOURS`` put
+    escape sequences into the output that tests compare.
     """
     sys.dont_write_bytecode = False
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+    for name in _FORCE_COLOURS:
+        os.environ.pop(name, None)
     signal.signal(signal.SIGINT, signal.default_int_handler)
     if hasattr(signal, "SIGHUP"):
         signal.signal(signal.SIGHUP, signal.SIG_DFL)

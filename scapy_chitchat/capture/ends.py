@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from functools import lru_cache, partial
 
@@ -34,3 +35,11 @@ class End:
             or self.means(address_and_port)
             or address_and_port in self._addresses
         )
+
+
+def names_a_node(patterns: Patterns) -> bool:
+    """Return True if a pattern can only be a node_id, because no IP address or port looks like it."""
+    return not all(map(_LIKE_ADDRESS.fullmatch, each_of(patterns)))
+
+
+_LIKE_ADDRESS = re.compile(r"[0-9.*?]+|[0-9a-fA-F.*?\[\]]*:[0-9a-fA-F.:*?\[\]]*")

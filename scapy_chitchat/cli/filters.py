@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from scapy_chitchat.capture import CapturedMessage
-from scapy_chitchat.capture.ends import End
+from scapy_chitchat.capture.ends import End, names_a_node
 from scapy_chitchat.cli.options import MessageOptions, MessageSubjects, Period
 from scapy_chitchat.formatting.moments import TimeRange
 from scapy_chitchat.net.text import Patterns, matches
@@ -114,6 +114,13 @@ def _node_ids(_: MessageOptions, captured: CapturedMessage) -> Iterator[str]:
     yield from (op.node_id for op in delta_of(captured.message) if isinstance(op, NodeOp))
 
 
+def _names_or_address(asked: Patterns, captured: CapturedMessage, address: str) -> list[str]:
+    """Return one end of a message in the form that the user asked for: the node_ids at its address, or the address."""
+    if not names_a_node(asked):
+        return [address]
+    return [entry.node_id for entry in digest_of(captured.message) if entry.gossip_advertise_addr == address]
+
+
 def _key_values(captured: CapturedMessage, node: Patterns = "") -> Iterator[KeyValueOp]:
     key_values = (op for op in delta_of(captured.message) if isinstance(op, KeyValueOp))
     return (op for op in key_values if not node or matches(node, op.node_id))
@@ -139,13 +146,13 @@ FILTERS = (
         ("sender",),
         lambda selection, captured: selection.sender.is_at(captured.datagram.source, captured.source),
         "senders",
-        lambda _, captured: [captured.source],
+        lambda options, captured: _names_or_address(options.sender, captured, captured.source),
     ),
     Filter(
         ("receiver",),
         lambda selection, captured: selection.receiver.is_at(captured.datagram.destination, captured.destination),
         "receivers",
-        lambda _, captured: [captured.destination],
+        lambda options, captured: _names_or_address(options.receiver, captured, captured.destination),
     ),
     Filter(
         ("types",),

@@ -60,7 +60,7 @@ def follow(key: Key, files: Files, options: FollowOptions) -> int:
     sys.stdout.flush()
     if len(steps) > options.last:
         complain(f"only the last {counted(options.last, 'version')}; --last shows more")
-    code = reader.finish("" if steps else f"no match for key {key!r}")
+    code = reader.finish("" if steps else f"no match for key {key!r}", options.node)
     for state in reader.states(None, options.cluster):
         for gap in gaps([node for node in state.nodes if matches(options.node or "*", node.node_id)]):
             complain(f"there may be later versions: {gap}")

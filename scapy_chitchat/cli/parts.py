@@ -112,7 +112,7 @@ class Part:
             return f"no match for cluster {either(absent)}: the messages are of {known}"
         if self._judged(cluster_ids):
             return ""
-        return f"{self._extent()} do not show which nodes are alive: capture for a minute"
+        return f"{self._extent()} do not show which nodes are alive: capture for 130 s"
 
     def all_clear(self, cluster_ids: Sequence[str], zone: Zone, *, has_notes: bool) -> tuple[str, list[str]]:
         """Return the all-clear for clusters without a problem or a warning, and a sentence for each of its caveats."""

@@ -74,7 +74,7 @@ def state(files: Files, options: StateOptions) -> int:
     if reader.messages and period and not reader.stopped_early and not options.json:
         last = reader.clock(options.zone).text(reader.last_time)
         complain(f"no messages after {last}: from then on, all nodes count as silent")
-    return reader.finish("" if states else _why_nothing(options))
+    return reader.finish("" if states else _why_nothing(options), [*options.node, *options.observer])
 
 
 def _print_clusters(

@@ -115,7 +115,7 @@ def timeline(files: Files, options: TimelineOptions) -> int:
     printer.finish()
     for line in lacks(reader.cluster.coverage(), options.cluster):
         complain(line)
-    return reader.finish("" if has_events else "no event that passes the filters")
+    return reader.finish("" if has_events else "no event that passes the filters", [*options.node, *options.observer])
 
 
 def _is_selected(event: Event, options: TimelineOptions) -> bool:

@@ -22,6 +22,7 @@ from scapy.utils import RawPcapReader, RawPcapWriter, rdpcap, wrpcap
 
 from scapy_chitchat import Chitchat, ChitchatSession, ChitchatSyn, NodeDigest, read_messages
 from scapy_chitchat.integration.session import BytesSession
+from scapy_chitchat.net.udp import udp_socket
 from tests.support import PCAPS
 from tests.support.peers import PATIENCE, eventually, free_port
 from tests.support.systems import IS_ROOT
@@ -120,7 +121,7 @@ def test_a_session_counts_what_it_meets() -> None:
 
 
 def test_messages_from_a_socket_need_no_root() -> None:
-    with socket.socket(type=socket.SOCK_DGRAM) as receiver, socket.socket(type=socket.SOCK_DGRAM) as sender:
+    with udp_socket(socket.AF_INET) as receiver, udp_socket(socket.AF_INET) as sender:
         receiver.bind(("127.0.0.1", 0))
         sniffer = AsyncSniffer(opened_socket=StreamSocket(receiver, Chitchat), session=ChitchatSession, count=2)
         sniffer.start()

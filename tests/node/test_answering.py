@@ -21,6 +21,7 @@ from scapy.packet import Packet, Raw
 from scapy.supersocket import SuperSocket
 
 from scapy_chitchat import Chitchat, ChitchatSyn, ChitchatSynAck, KeyValueOp, NodeDigest, NodeOp, decode, layers
+from scapy_chitchat.net.udp import udp_socket
 from scapy_chitchat.node.answering import ChitchatNode_am, GossipSocket
 from scapy_chitchat.records import classes
 from tests.node.test_peer import needs_peer, needs_root
@@ -176,7 +177,7 @@ def test_the_machine_survives_what_it_cannot_answer(caplog: pytest.LogCaptureFix
         machine = ChitchatNode_am(cluster=ghosts(), opened_socket=listening, verbose=False)
         machine.reply(IP(src="127.0.0.9", dst="127.0.0.1") / UDP(sport=0, dport=7280) / Raw(SYN))
         assert "no answer to 127.0.0.9:0" in caplog.text or IS_WINE  # which sends even to port 0
-        with answering(machine), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as asking:
+        with answering(machine), udp_socket(socket.AF_INET) as asking:
             asking.connect(listening.ins.getsockname())
             for data in (bomb, b"\x53\xb0", b"", SYN):
                 asking.send(data)
