@@ -48,7 +48,7 @@ TWO_MEANINGS = {
     "--timeout": "for an answer to a probe; until a fuzzed node has failed",
     "--findings": "messages with findings; the folder of the fuzzer's",
     "--cluster": "a filter; another name of --cluster-id",
-    "--cluster-id": "a filter; another name of --cluster-id",
+    "--cluster-id": "as --cluster",
     "--to": "who gets it; the node to speak to",
     "-o": "a folder for findings; one for tables; a file for the dissector; a page",
     "--force": "a file that is none of ours; a folder with an earlier export",
