@@ -25,7 +25,7 @@ from scapy_chitchat.fuzz.variation import readdress
 from scapy_chitchat.records.identity import ChitchatId
 from tests.fuzz.commands import CONTEXT, run
 from tests.support.peers import free_port
-from tests.support.systems import needs_spawn
+from tests.support.systems import needs_linux, needs_spawn
 from tests.support.tools import want
 
 SOURCE = """\
@@ -99,6 +99,7 @@ def line(text: str) -> int:
     return SOURCE.split("\n").index(text) + 1
 
 
+@needs_linux("/proc and ELF")
 def test_the_lines_of_a_program_that_runs(program: Path, port: int) -> None:
     with closing(CodeCoverage()) as coverage, socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as opened:
         opened.settimeout(5)
@@ -146,6 +147,7 @@ def answered(opened: socket.socket, data: bytes) -> None:
     raise AssertionError("no answer")
 
 
+@needs_linux("/proc and ELF")
 def test_a_campaign_keeps_what_reaches_new_code(program: Path, port: int, tmp_path: Path) -> None:
     target = ("--to", f"127.0.0.1:{port}", "--spawn", f"{program} 127.0.0.1:{port}")
     folder = tmp_path / "corpus"

@@ -3,7 +3,7 @@
 
 A program built with ``-C instrument-coverage`` counts how often each region of its code ran. With ``%c`` in
 LLVM_PROFILE_FILE, the counters are in a file that the program maps into its memory. This process maps the same file, so
-nothing is lost if the program is killed. The file begins with sixteen 64-bit numbers that say where the counters are.
+nothing is lost if the program is killed. The file begins with 64-bit numbers that say where the counters are.
 """
 
 from __future__ import annotations
@@ -11,16 +11,31 @@ from __future__ import annotations
 import mmap
 import struct
 from pathlib import Path
+from typing import NamedTuple
 
 MAGIC = 0xFF6C70726F667281
 """The first number of a raw profile, for a 64-bit program on a little-endian machine."""
 
-VERSION = 10
-"""The only version of raw profiles that can be read: that of LLVM 22, and of some versions before."""
 
-_HEADER = struct.Struct("<16Q")
-_RECORD = struct.Struct("<QQQ24xI12x")
-"""The record of a function: a checksum of its name, another checksum, the place of its counters, and their number."""
+class _Layout(NamedTuple):
+    """The parts of a raw profile that are read here, as LLVM's InstrProfData.inc declares them."""
+
+    header: struct.Struct
+    """BinaryIdsSize, NumData, PaddingBytesBeforeCounters, NumCounters and CountersDelta."""
+    record: struct.Struct
+    """Of each function: NameRef (a checksum of its name), CounterPtr and NumCounters."""
+
+
+_LAYOUTS = {
+    10: _Layout(struct.Struct("<16x4Q32xQ40x"), struct.Struct("<Q8xQ24xI12x")),  # LLVM 19 to 22
+    11: _Layout(struct.Struct("<16x4Q56xQ40x"), struct.Struct("<Q8xQ32xI12x")),  # LLVM 23
+}
+
+RUST_RELEASES = "1.82 to 1.100"
+"""The releases of Rust that are known to write one of these versions."""
+
+_START = struct.Struct("<QI")
+"""The magic number and the version. The upper half of the version's 64 bits has flags."""
 
 
 class ProfileError(Exception):
@@ -31,23 +46,25 @@ class Profile:
     """The counters of an instrumented program, which can be read while the program runs."""
 
     def __init__(self, path: Path) -> None:
-        """Open the file with the counters. Raises OSError, and ProfileError if it is no profile, or not of VERSION."""
+        """Open the file with the counters. Raises OSError, and ProfileError if it is no profile of a known version."""
         with path.open("rb") as file:
             self._data = mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
-        if len(self._data) < _HEADER.size:
+        if len(self._data) < _START.size:
             raise ProfileError(f"{path} is no profile")
-        magic, version, id_bytes, functions, padding, counters, *_ = numbers = _HEADER.unpack_from(self._data)
+        magic, version = _START.unpack_from(self._data)
         if magic != MAGIC:
             raise ProfileError(f"{path} is no profile of a 64-bit program")
-        if version & 0xFFFFFFFF != VERSION:
+        if version not in _LAYOUTS:
             raise ProfileError(
-                f"the target writes profiles of version {version & 0xFFFFFFFF}, and only {VERSION} is known here: "
-                "build it with another Rust"
+                f"the node writes coverage profiles of version {version}, which cannot be read: "
+                f"build it with Rust {RUST_RELEASES}"
             )
-        self._records = _HEADER.size + id_bytes
-        self._functions = functions
-        self._delta = numbers[10]
-        start = self._records + functions * _RECORD.size + padding
+        header, self._record = _LAYOUTS[version]
+        if len(self._data) < header.size:
+            raise ProfileError(f"{path} is no profile")
+        id_bytes, self._functions, padding, counters, self._delta = header.unpack_from(self._data)
+        self._records = header.size + id_bytes
+        start = self._records + self._functions * self._record.size + padding
         self._counters = slice(start, start + counters * 8)
 
     def counters(self) -> memoryview:
@@ -61,8 +78,8 @@ class Profile:
         """
         indexes: dict[int, list[int]] = {}
         for index in range(self._functions):
-            offset = index * _RECORD.size
-            name, _, relative, count = _RECORD.unpack_from(self._data, self._records + offset)
+            offset = index * self._record.size
+            name, relative, count = self._record.unpack_from(self._data, self._records + offset)
             if count:
                 # the number is relative to the place of the record
                 indexes.setdefault(name, []).append((relative + offset - self._delta) % 2**64 // 8)
