@@ -43,7 +43,7 @@ from scapy_chitchat.fuzz.view import View
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.queues import listens_for_all, sockets_at
 from scapy_chitchat.net.targets import stays_here
-from scapy_chitchat.net.udp import Address, Line, connected_to
+from scapy_chitchat.net.udp import Address, Line, connected_to, udp_socket
 from scapy_chitchat.node import asking
 from scapy_chitchat.node.belonging import answer_to, other_than
 from scapy_chitchat.records.classes import NodeDigest, Syn
@@ -640,7 +640,7 @@ def _learn_cluster_id(node: Address, local_address: Address) -> str | None:
     To get a Syn, the fuzzer plays a member at ``local_address``, which the node must be able to reach.
     """
     host, _, *zone = local_address
-    with socket.socket(socket.AF_INET6 if zone else socket.AF_INET, socket.SOCK_DGRAM) as member_socket:
+    with udp_socket(socket.AF_INET6 if zone else socket.AF_INET) as member_socket:
         member_socket.setblocking(False)
         member_socket.bind((host, 0, *zone))
         member = ChitchatId(OBSERVER, time.time_ns(), join_address(host, member_socket.getsockname()[1]))

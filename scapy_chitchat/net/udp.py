@@ -6,9 +6,10 @@ from __future__ import annotations
 import errno
 import socket
 import sys
+from collections.abc import Callable
 from contextlib import suppress
 from types import TracebackType
-from typing import TypeAlias
+from typing import Any, TypeAlias, TypeVar
 
 Address: TypeAlias = tuple[str, int] | tuple[str, int, int, int]
 """An address of ``socket``: host and port, and two more items for IPv6."""
@@ -17,6 +18,33 @@ LARGEST_DATAGRAM = 65535
 """The most bytes that a datagram can have."""
 BUFFER_SIZE = 4 * 1024 * 1024
 """The requested size of the buffers for sending and receiving, in bytes. The system may give less."""
+
+
+_Result = TypeVar("_Result")
+
+
+def _with_unix_error(call: Callable[..., _Result], *arguments: Any) -> _Result:
+    """Return the result of a socket's method. Raise ConnectionRefusedError in place of Windows' WSAECONNRESET."""
+    try:
+        return call(*arguments)
+    except ConnectionResetError:
+        raise ConnectionRefusedError(errno.ECONNREFUSED, "Connection refused") from None
+
+
+class _UdpSocket(socket.socket):
+    """A socket that raises ConnectionRefusedError on every system if an earlier datagram reached a closed port."""
+
+    def recv(self, *arguments: Any) -> bytes:
+        return _with_unix_error(super().recv, *arguments)
+
+    def recvfrom(self, *arguments: Any) -> tuple[bytes, Any]:
+        return _with_unix_error(super().recvfrom, *arguments)
+
+    def send(self, *arguments: Any) -> int:
+        return _with_unix_error(super().send, *arguments)
+
+    def sendto(self, *arguments: Any) -> int:
+        return _with_unix_error(super().sendto, *arguments)
 
 
 def connected_to(address: Address) -> socket.socket:
@@ -37,8 +65,11 @@ def connected_to(address: Address) -> socket.socket:
 
 
 def udp_socket(family: int) -> socket.socket:
-    """Return a new UDP socket with large buffers. Without them, macOS sends no datagram of more than 9,216 bytes."""
-    opened = socket.socket(family, socket.SOCK_DGRAM)
+    """Return a new UDP socket with large buffers. Without them, macOS sends no datagram of more than 9,216 bytes.
+
+    Use it for everything that sends or receives: it reports a closed port as ConnectionRefusedError on every system.
+    """
+    opened = _UdpSocket(family, socket.SOCK_DGRAM)
     opened.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, BUFFER_SIZE)
     opened.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, BUFFER_SIZE)
     return opened
@@ -78,8 +109,6 @@ class Line:
         except ConnectionRefusedError:
             self._forget_errors()
             raise
-        except ConnectionResetError:
-            raise ConnectionRefusedError(errno.ECONNREFUSED, "Connection refused") from None
 
     def receive(self) -> tuple[bytes, Address] | None:
         """Return the next datagram and its sender, or None if none is waiting. Raises OSError, as ``send`` does."""
@@ -88,8 +117,6 @@ class Line:
         except BlockingIOError:
             self._forget_errors()
             return None
-        except ConnectionResetError:  # Windows' name for it (WSAECONNRESET in the manual of recvfrom)
-            raise ConnectionRefusedError(errno.ECONNREFUSED, "Connection refused") from None
         except OSError as error:
             self._forget_errors()
             if error.errno == errno.EMSGSIZE:  # a smaller MTU on the way has become known: what comes next is cut to it

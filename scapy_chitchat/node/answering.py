@@ -63,7 +63,7 @@ class GossipSocket(SuperSocket):
         """Return the next datagram as a packet: IP, UDP and Raw. ``x``: the largest number of bytes to receive."""
         try:
             data, (host, port, *_) = self.ins.recvfrom(x)
-        except ConnectionResetError:  # Windows reports here that an earlier answer reached a closed port
+        except ConnectionRefusedError:  # an earlier answer reached a closed port
             return None
         own_host, own_port, *_ = self.ins.getsockname()
         ip = IPv6 if ":" in host else IP

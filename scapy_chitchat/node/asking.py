@@ -88,6 +88,6 @@ def next_datagram(opened: socket.socket, until: float) -> bytes | None:
     """Return the next datagram that a socket receives; None after the time ``until``, as ``time.monotonic`` counts."""
     while (left := until - time.monotonic()) > 0:
         opened.settimeout(left)
-        with suppress(TimeoutError, ConnectionResetError):  # the second: on Windows, after sending to a closed port
+        with suppress(TimeoutError, ConnectionRefusedError):
             return opened.recv(LARGEST_DATAGRAM)
     return None

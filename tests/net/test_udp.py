@@ -1,11 +1,20 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Sockets to a node, where the system gives ports as unluckily as it can."""
+"""Sockets to a node: unlucky port numbers, and closed ports."""
 
+import socket
 import subprocess
 import sys
+from contextlib import closing
+from unittest.mock import Mock
 
 import pytest
 
+from scapy_chitchat.fuzz.target import Target, _learn_cluster_id
+from scapy_chitchat.net.udp import udp_socket
+from scapy_chitchat.records.classes import Syn
+from scapy_chitchat.records.codec import encode
+from scapy_chitchat.replay.channels import ToNode
+from scapy_chitchat.replay.messages import Tally
 from tests.support.namespaces import namespace
 
 FEW_PORTS = """
@@ -36,3 +45,35 @@ def test_a_socket_is_never_connected_to_itself() -> None:
             [*within, sys.executable, "-c", FEW_PORTS], capture_output=True, text=True, check=True, timeout=60
         )
     assert done.stdout == "True 0\nTrue 0\n"
+
+
+@pytest.mark.parametrize("method", ["recv", "recvfrom", "send", "sendto"])
+def test_a_closed_port_is_the_same_error_on_windows(monkeypatch: pytest.MonkeyPatch, method: str) -> None:
+    monkeypatch.setattr(socket.socket, method, Mock(side_effect=ConnectionResetError))
+    with udp_socket(socket.AF_INET) as opened, pytest.raises(ConnectionRefusedError):
+        getattr(opened, method)()
+
+
+@pytest.mark.parametrize("error", [ConnectionRefusedError, ConnectionResetError])
+def test_fuzzer_and_replay_go_on_after_a_closed_port(monkeypatch: pytest.MonkeyPatch, error: type[OSError]) -> None:
+    def fail_once(method: str, then: object) -> Mock:
+        monkeypatch.setattr(socket.socket, method, mock := Mock(side_effect=[error, then]))
+        return mock
+
+    with udp_socket(socket.AF_INET) as node:
+        node.bind(("127.0.0.1", 0))
+        address = node.getsockname()
+        sent, _ = fail_once("send", 1), fail_once("recv", BlockingIOError)
+        with closing(Target(address)) as target:
+            target.send([b"x"])
+        assert sent.call_count == 2
+
+        fail_once("recv", BlockingIOError)
+        channel = ToNode(address, Tally())
+        channel.wait(0)
+        channel.finish(0)
+        assert channel.tally.nobody == 1
+
+        fail_once("sendto", 1)
+        fail_once("recv", encode(Syn(0, cluster_id="c", digest=())))
+        assert _learn_cluster_id(address, address) == "c"
