@@ -15,6 +15,8 @@ from typing import Any
 from scapy_chitchat.net import shell
 
 _SCHEME = re.compile(r"[a-z][a-z0-9+.-]+(::|://)")
+_OTHER_LINK = re.compile(r"https?://.*/([?#]|mailto:)")
+"""A link to something other than a file, such as Apache's ``?C=N;O=D``. fsspec lists every link of an index page."""
 
 
 def is_remote(source: object) -> bool:
@@ -42,7 +44,9 @@ def remote_files(name: str) -> list[str]:
 
 
 def _is_file(listed: dict[str, Any]) -> bool:
-    """Return False for a folder, a hidden file, or the empty object that S3's console makes for a folder."""
+    """Return False for a folder, a hidden file, a link to no file, or the marker object of a folder in S3."""
+    if _OTHER_LINK.match(listed["name"]):
+        return False
     name = listed["name"].rpartition("/")[2]
     return listed["type"] != "directory" and name != "" and not name.startswith(".")
 

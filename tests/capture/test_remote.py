@@ -25,7 +25,7 @@ class _Quiet(SimpleHTTPRequestHandler):
 def served() -> Iterator[str]:
     """The captures of the repository, on this machine's own web."""
     with ThreadingHTTPServer(("127.0.0.1", 0), partial(_Quiet, directory=PCAPS)) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         yield f"http://127.0.0.1:{server.server_port}"
         server.shutdown()
 
@@ -40,6 +40,19 @@ def test_a_capture_on_the_web_is_read_as_one_here(served: str) -> None:
 def test_one_that_is_not_there_is_told_in_a_line(served: str) -> None:
     done = run("read", f"{served}/missing.pcap")
     assert done == (1, "", f"scapy-chitchat: {served}/missing.pcap: No such file\n")
+
+
+def test_only_links_to_files_count_in_a_folder_on_the_web(served: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    links = ("?C=N;O=D", "#top", "/", "a.pcap", "b.pcap?raw=1", "mailto:root@localhost")
+    page = "".join(f'<a href="{link}">link</a>' for link in links).encode()
+
+    def index(handler: _Quiet) -> None:
+        handler.send_response(200)
+        handler.end_headers()
+        handler.wfile.write(page)
+
+    monkeypatch.setattr(_Quiet, "do_GET", index)
+    assert expand([f"{served}/"]) == [f"{served}/a.pcap", f"{served}/b.pcap?raw=1"]
 
 
 def test_patterns_and_folders_elsewhere() -> None:
