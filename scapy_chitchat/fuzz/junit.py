@@ -2,16 +2,14 @@
 """Writes the result of a campaign as JUnit XML, which continuous integration shows as tests.
 
 Each strategy that found nothing is a passed test. Each finding is a failed test, or a skipped one if the run does not
-fail because of it.
+fail because of it. GitLab shows only an element's text, so the text repeats the attribute ``message``.
 """
 
 from __future__ import annotations
 
 from xml.etree import ElementTree
 
-from scapy_chitchat.fuzz.finding import minimize_command, repetitions
-from scapy_chitchat.fuzz.report import Report, ReportedFinding
-from scapy_chitchat.net import shell
+from scapy_chitchat.fuzz.report import Report, ReportedFinding, describe_finding, why_accepted
 from scapy_chitchat.net.text import one_line, printable
 
 
@@ -38,7 +36,8 @@ def as_junit(report: Report) -> bytes:
         _add_finding(suite, finding, has_command=bool(report.spawn))
     if report.trouble:
         case = _case(suite, "target", "answers")
-        ElementTree.SubElement(case, "error", {"message": printable(report.trouble)})
+        trouble = printable(report.trouble)
+        ElementTree.SubElement(case, "error", {"message": trouble}).text = trouble
     ElementTree.indent(suites)
     xml: bytes = ElementTree.tostring(suites, encoding="utf-8", xml_declaration=True)
     return xml + b"\n"
@@ -51,15 +50,10 @@ def _case(suite: ElementTree.Element, strategy: str, name: str) -> ElementTree.E
 def _add_finding(suite: ElementTree.Element, finding: ReportedFinding, *, has_command: bool) -> None:
     case = _case(suite, finding.strategy, printable(finding.title))
     symptom = one_line(finding.details or finding.title)
+    text = describe_finding(finding, has_command=has_command)
     if not finding.fails:
-        why = "known" if finding.known else "allowed by the protocol"
-        ElementTree.SubElement(case, "skipped", {"message": f"{why}: {symptom}"})
+        ElementTree.SubElement(case, "skipped", {"message": f"{why_accepted(finding)}: {symptom}"}).text = text
         return
-    failure = ElementTree.SubElement(case, "failure", {"type": finding.kind, "message": symptom})
-    tried = repetitions(finding.reproduced, finding.tries, has_command=has_command)
-    command = f"scapy-chitchat fuzz reproduce --trust {one_line(shell.quote(finding.folder))}"
-    if finding.unconfirmed:
-        command = one_line(minimize_command(finding.folder, has_command=has_command))
-    failure.text = f"{tried}, {finding.messages} messages of {finding.bytes} bytes\n{command}"
+    ElementTree.SubElement(case, "failure", {"type": finding.kind, "message": symptom}).text = text
     if finding.stderr:
         ElementTree.SubElement(case, "system-err").text = "\n".join(map(printable, finding.stderr.splitlines()))

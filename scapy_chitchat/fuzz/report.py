@@ -10,8 +10,10 @@ import msgspec
 
 from scapy_chitchat import __version__
 from scapy_chitchat.fuzz.campaign import Campaign
-from scapy_chitchat.fuzz.finding import CampaignFinding, Kind
+from scapy_chitchat.fuzz.finding import CampaignFinding, Kind, minimize_command, repetitions
 from scapy_chitchat.fuzz.log import caller_in, excerpt
+from scapy_chitchat.net import shell
+from scapy_chitchat.net.text import counted, one_line
 
 
 class SourceLine(NamedTuple):
@@ -80,12 +82,14 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
 
     @property
     def details(self) -> str:
-        """The text of a panic and the cause, as far as the finding has them."""
+        """The text of a panic, its caller and the cause, as far as the finding has them."""
         parts = []
         if self.symptom and self.symptom != self.group:
             parts.append(self.symptom)
+        if self.file and not self.group.endswith(f"{self.file}:{self.line}"):
+            parts.append(f"called at {self.path}:{self.line}")
         if self.cause:
-            parts.append(self.cause)
+            parts.append(f"cause: {self.cause}")
         return "; ".join(parts)
 
     @classmethod
@@ -123,6 +127,30 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
             path=caller.path if caller else finding.path,
             subject=finding.subject,
         )
+
+
+def why_accepted(finding: ReportedFinding) -> str:
+    """Return why a finding that does not fail the run is accepted."""
+    return "known" if finding.known else "allowed by the protocol"
+
+
+def describe_finding(finding: ReportedFinding, *, has_command: bool) -> str:
+    """Return the lines that tell a person about a finding. ``has_command``: the fuzzer can start the node."""
+    lines = [": ".join(filter(None, (finding.title, finding.details)))]
+    found = f"found by strategy {finding.strategy}; the case is in {finding.folder}"
+    if not finding.fails:
+        lines += [f"{why_accepted(finding)}, so it does not fail the run", found]
+    else:
+        size = f"{counted(finding.messages, 'message')}, {counted(finding.bytes, 'byte')}"
+        tried = repetitions(finding.reproduced, finding.tries, has_command=has_command)
+        lines += [f"{size}; {tried}; seen {counted(finding.seen, 'time')}", found]
+        if finding.of_crate:
+            lines.append("it is a known failure of the chitchat crate: accept it with --known crate")
+        if finding.unconfirmed:
+            lines.append(f"finish the test with: {minimize_command(finding.folder, has_command=has_command)}")
+        else:
+            lines.append(f"reproduce it with: scapy-chitchat fuzz reproduce --trust {shell.quote(finding.folder)}")
+    return "\n".join(map(one_line, lines))
 
 
 MOST_STDERR = 4000

@@ -1,21 +1,22 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Writes the result of a campaign as SARIF 2.1.0, which code hosts show beside the code.
 
-A panic is at its line of source code. Code hosts need a file for every result, so any other finding is at
-the README of its folder.
+A panic is at its line of source code. GitHub needs a path for every result, and opens a new alert whenever the path
+changes. Any other finding is therefore at the constant path NO_FILE.
 """
 
 from __future__ import annotations
 
+import hashlib
 import re
 from pathlib import Path
 from urllib.parse import quote
 
 import msgspec
 
-from scapy_chitchat.fuzz.report import Report, ReportedFinding
+from scapy_chitchat.fuzz.report import Report, ReportedFinding, describe_finding
 from scapy_chitchat.fuzz.titles import with_subject
-from scapy_chitchat.net.text import one_line, printable
+from scapy_chitchat.net.text import printable
 from scapy_chitchat.records.base import JsonObject
 
 SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"
@@ -36,20 +37,23 @@ RULES = {
 }
 """A sentence for each kind of finding."""
 
+HELP = (
+    "Each result names a folder with the messages that cause it. The README.txt there says how to reproduce it. "
+    "To accept a finding, add its title to the file that you give to scapy-chitchat fuzz run --known."
+)
+"""The advice that GitHub shows below each alert."""
+
+NO_FILE = "no-source-file"
+"""The path of the findings that have no line of source code."""
+
 
 def as_sarif(report: Report) -> bytes:
-    """Return the report as SARIF. Known findings are suppressed, and those that the protocol allows are notes."""
+    """Return the report as SARIF. Findings that do not fail the run are notes, and known ones are also suppressed."""
     ids = list(RULES)
-    driver = {
-        "name": "scapy-chitchat",
-        "semanticVersion": report.version,
-        "rules": [
-            {"id": name, "name": name.capitalize(), "shortDescription": {"text": text}} for name, text in RULES.items()
-        ],
-    }
+    driver = {"name": "scapy-chitchat", "semanticVersion": report.version, "rules": [_rule(name) for name in ids]}
     invocation: JsonObject = {"executionSuccessful": not report.trouble}
     if report.trouble:
-        invocation["toolExecutionNotifications"] = [{"level": "error", "message": {"text": printable(report.trouble)}}]
+        invocation["toolExecutionNotifications"] = [{"level": "error", "message": _message(printable(report.trouble))}]
     run = {
         "tool": {"driver": driver},
         "invocations": [invocation],
@@ -59,47 +63,64 @@ def as_sarif(report: Report) -> bytes:
     return msgspec.json.format(msgspec.json.encode(log), indent=2) + b"\n"
 
 
+def _message(text: str) -> JsonObject:
+    """Return a text as a SARIF message. Braces are doubled, because single ones are placeholders (SARIF 3.11.5)."""
+    return {"text": text.replace("{", "{{").replace("}", "}}")}
+
+
+def _rule(kind: str) -> JsonObject:
+    return {
+        "id": kind,
+        "name": kind.capitalize(),
+        "shortDescription": _message(RULES[kind]),
+        "fullDescription": _message(f"{RULES[kind]} The fuzzer saw this in a running chitchat node."),
+        "help": _message(HELP),
+    }
+
+
 def _result(finding: ReportedFinding, rule: int, spawn: str) -> JsonObject:
-    what = one_line(": ".join(filter(None, (finding.title, finding.details))))
-    how = f"Found by strategy {finding.strategy}; the case is in {one_line(finding.folder)}."
-    if finding.unconfirmed:
-        how += " It is unconfirmed: fuzz minimize tries it on a fresh node."
-    result: JsonObject = {
+    identity = with_subject(finding.group, finding.subject)
+    fingerprints = {"group/v1": identity}
+    path = _path_in_repository(finding, spawn)
+    if not path:
+        path = _other_path(finding)
+        # GitHub identifies an alert by this hash. For a file of the repository, its upload action computes a better
+        # one, which stays the same if the line moves.
+        fingerprints["primaryLocationLineHash"] = hashlib.sha256(identity.encode()).hexdigest()[:16]
+    location = {"artifactLocation": {"uri": quote(path)}, "region": {"startLine": finding.line or 1}}
+    return {
         "ruleId": finding.kind,
         "ruleIndex": rule,
-        "level": "note" if finding.by_design else "error",
-        "message": {"text": f"{what}. {how}"},
-        "locations": [{"physicalLocation": _location(finding, spawn)}],
-        "partialFingerprints": {"group/v1": with_subject(finding.group, finding.subject)},
+        "level": "error" if finding.fails else "note",  # GitHub ignores suppressions
+        "message": _message(describe_finding(finding, has_command=bool(spawn))),
+        "locations": [{"physicalLocation": location}],
+        "partialFingerprints": fingerprints,
+        "suppressions": [{"kind": "external", "justification": "known"}] if finding.known else [],
     }
-    if finding.known:
-        result["suppressions"] = [{"kind": "external", "justification": "known"}]
-    return result
 
 
-def _source_path(finding: ReportedFinding, spawn: str) -> str:
-    """Return the source file of a panic, relative to the root of the user's repository if it is in there.
+def _path_in_repository(finding: ReportedFinding, spawn: str) -> str:
+    """Return the source file of a panic, relative to the root of the user's repository; empty if it is not in there.
 
     Cargo logs such a file relative to its workspace. That is this folder, or one above a file in the command ``spawn``.
     """
+    if not finding.file or finding.crate_version:
+        return ""
     here = Path.cwd()
     root = next((folder for folder in (here, *here.parents) if (folder / ".git").exists()), here)
     named = [here / word.strip("'\"") for word in re.split(r"[\s=]+", spawn) if "/" in word]
     for workspace in (*(folder for path in named for folder in path.parents), here, *here.parents):
         source = (workspace / finding.path).resolve()
-        if source.is_file() and source.is_relative_to(root) and not finding.crate_version:
+        if source.is_file() and source.is_relative_to(root):
             return source.relative_to(root).as_posix()
-    is_relative = finding.path and not finding.path.startswith("/")
-    return finding.path if is_relative else finding.group.rpartition(":")[0]
+    return ""
 
 
-def _location(finding: ReportedFinding, spawn: str) -> JsonObject:
-    """Return where SARIF shows a finding: at its line of source code, or else at the README of its folder."""
-    if finding.file:
-        uri, line = quote(_source_path(finding, spawn)), finding.line
-    else:
-        readme = Path(finding.folder, "README.txt").resolve()
-        here = Path.cwd()
-        uri = quote(readme.relative_to(here).as_posix()) if readme.is_relative_to(here) else readme.as_uri()
-        line = 1
-    return {"artifactLocation": {"uri": uri}, "region": {"startLine": line}}
+def _other_path(finding: ReportedFinding) -> str:
+    """Return the path of a finding outside the repository. It is the same in every run, and on every machine."""
+    if not finding.file:
+        return NO_FILE
+    if finding.path and not finding.path.startswith("/"):
+        return finding.path
+    crate = "-".join(filter(None, (finding.crate, finding.crate_version)))
+    return "/".join(filter(None, (crate, finding.file)))

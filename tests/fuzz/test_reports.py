@@ -5,19 +5,22 @@ from __future__ import annotations
 
 import json
 import sys
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree
 
 import pytest
 
+from scapy_chitchat.cli.common import WrongUsage
+from scapy_chitchat.cli.fuzz.options import RetryOptions
 from scapy_chitchat.cli.fuzz.summary import _about_finding
 from scapy_chitchat.fuzz.campaign import Campaign, Plan
 from scapy_chitchat.fuzz.finding import CampaignFinding, write_finding
 from scapy_chitchat.fuzz.junit import as_junit
 from scapy_chitchat.fuzz.known import Known
 from scapy_chitchat.fuzz.report import Report, ReportedFinding, SourceLine, source_of
-from scapy_chitchat.fuzz.sarif import as_sarif
+from scapy_chitchat.fuzz.sarif import NO_FILE, as_sarif
 from scapy_chitchat.fuzz.target import Target
 from tests.fuzz.commands import CONTEXT, run
 from tests.fuzz.test_fuzz import FAKE
@@ -121,14 +124,82 @@ def test_sarif_has_a_file_and_a_line_for_each_finding(report: Report) -> None:
         (location,) = result["locations"]
         where = location["physicalLocation"]
         places.append((where["artifactLocation"]["uri"], where["region"]["startLine"], result["level"]))
-    readme = "findings/01-x/README.txt"
     assert places == [
         ("chitchat-0.13.0/src/state.rs", 237, "error"),
-        ("chitchat-0.13.0/src/delta.rs", 1, "error"),
-        (readme, 1, "note"),
-        (readme, 1, "error"),
+        ("chitchat-0.13.0/src/delta.rs", 1, "note"),
+        (NO_FILE, 1, "note"),
+        (NO_FILE, 1, "error"),
     ]
-    assert ["suppressions" in result for result in sarif_run["results"]] == [False, True, False, False]
+    assert [len(result["suppressions"]) for result in sarif_run["results"]] == [0, 1, 0, 0]
+    for rule in sarif_run["tool"]["driver"]["rules"]:
+        assert all(rule[name]["text"] for name in ("shortDescription", "fullDescription", "help"))
+
+
+def sarif_results(report: Report, *findings: CampaignFinding) -> list[dict[str, Any]]:
+    report.findings = [ReportedFinding.of(finding) for finding in findings]
+    return json.loads(as_sarif(report))["runs"][0]["results"]
+
+
+def test_an_alert_stays_the_same_in_the_next_run(report: Report) -> None:
+    first, again, other = sarif_results(
+        report,
+        a_finding("fails its check", folder="findings/1/01-x", subject="key a"),
+        a_finding("fails its check", folder="findings/2/03-x", subject="key a", seed=2),
+        a_finding("fails its check", subject="key b"),
+    )
+    assert first["locations"] == again["locations"]
+    hashes = [result["partialFingerprints"]["primaryLocationLineHash"] for result in (first, again, other)]
+    assert hashes[0] == hashes[1] != hashes[2]
+
+
+def test_github_computes_the_fingerprint_for_a_file_of_the_repository(report: Report, tmp_path: Path) -> None:
+    (tmp_path / "main.rs").touch()
+    (result,) = sarif_results(report, a_finding("main.rs:2", kind="panic", path="main.rs"))
+    assert result["partialFingerprints"] == {"group/v1": "main.rs:2"}
+
+
+def test_a_panic_in_rusts_library_is_shown_at_its_caller(report: Report) -> None:
+    log = "panicked at library/std/src/time.rs:7:1:\noverflow\n   at /cargo/timer-1.0.0/src/lib.rs:3:1\n"
+    (result,) = sarif_results(report, a_finding("std/src/time.rs:7", kind="panic", stderr=log))
+    assert result["locations"][0]["physicalLocation"]["artifactLocation"]["uri"] == "timer-1.0.0/src/lib.rs"
+    assert "called at /cargo/timer-1.0.0/src/lib.rs:3" in result["message"]["text"]
+
+
+def test_both_reports_have_the_panic_and_its_cause_in_the_text(report: Report) -> None:
+    more = {"symptom": "panicked: Error { kind: Empty }", "deviations": {"m": 'the key "port" = ""'}}
+    finding = a_finding("src/main.rs:2", kind="panic", messages=(b"x",), reproduced=5, tries=5, **more)
+    (result,) = sarif_results(report, finding)
+    text = ElementTree.fromstring(as_junit(report)).findtext(".//failure", "")
+    assert text.splitlines() == [
+        'The node panics at src/main.rs:2: panicked: Error { kind: Empty }; cause: the key "port" = ""',
+        "1 message, 1 byte; reproduced 5 of 5; seen 1 time",
+        "found by strategy order; the case is in findings/01-x",
+        "reproduce it with: scapy-chitchat fuzz reproduce --trust findings/01-x",
+    ]
+    assert result["message"]["text"] == text.replace("{ kind: Empty }", "{{ kind: Empty }}")
+
+
+def test_junit_says_in_the_text_why_a_test_is_skipped_or_broken(report: Report) -> None:
+    suites = ElementTree.fromstring(as_junit(report))
+    assert [(skipped.text or "").splitlines()[1] for skipped in suites.iter("skipped")] == [
+        "known, so it does not fail the run",
+        "allowed by the protocol, so it does not fail the run",
+    ]
+    assert suites.findtext(".//error") == "nothing answers"
+    assert "--known crate" in suites.findtext(".//failure", "")
+
+
+def test_a_node_that_runs_already_needs_no_trust(tmp_path: Path) -> None:
+    write_finding(a_finding("x", spawn="node"), tmp_path)
+    options = RetryOptions(to="127.0.0.1:7280")
+    with closing(options.target(options.read(tmp_path))) as target:
+        assert not target.command
+    write_finding(a_finding("x", spawn="node", check="curl"), tmp_path)
+    with pytest.raises(WrongUsage, match=r"--check \S\S for no check"):
+        options.read(tmp_path)
+    options = RetryOptions(to="127.0.0.1:7280", check="")
+    with closing(options.target(options.read(tmp_path))) as target:
+        assert not target.check
 
 
 @pytest.mark.parametrize("known", ["", "ended with exit code *\n", "something else\n"])
