@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from scapy_chitchat.fuzz.coverage.profile import MAGIC, Profile, ProfileError
+from scapy_chitchat.fuzz.coverage.reached import CodeCoverage
 
 FLAG, DELTA, UNUSED = 1 << 60, 4096, 99
 
@@ -47,3 +48,10 @@ def test_other_files_are_refused(tmp_path: Path, data: bytes, error: str) -> Non
     (path := tmp_path / "a.profraw").write_bytes(data)
     with pytest.raises(ProfileError, match=error):
         Profile(path)
+
+
+def test_an_empty_profile_means_that_a_build_option_is_missing() -> None:
+    with closing(CodeCoverage()) as coverage:
+        Path(coverage.environment["LLVM_PROFILE_FILE"]).touch()
+        with pytest.raises(ProfileError, match="-runtime-counter-relocation"):
+            coverage.begin()

@@ -68,7 +68,8 @@ class CodeCoverage:
     def begin(self) -> None:
         """Open the profile of a target that was just started. Raises ProfileError if there is none that can be read."""
         self._close_profile()
-        profiles = list(Path(self._folder.name).iterdir())
+        # without the relocation of its counters, a program leaves an empty file
+        profiles = [path for path in Path(self._folder.name).iterdir() if path.stat().st_size]
         if not profiles:
             raise ProfileError(f"the node does not write its coverage: {HOW_TO_BUILD}")
         newest = max(profiles, key=lambda path: path.stat().st_mtime_ns)
