@@ -17,7 +17,7 @@ MAGIC = 0xFF6C70726F667281
 """The first number of a raw profile, for a 64-bit program on a little-endian machine."""
 
 
-class _Layout(NamedTuple):
+class _ProfileLayout(NamedTuple):
     """The parts of a raw profile that are read here, as LLVM's InstrProfData.inc declares them."""
 
     header: struct.Struct
@@ -27,8 +27,8 @@ class _Layout(NamedTuple):
 
 
 _LAYOUTS = {
-    10: _Layout(struct.Struct("<16x4Q32xQ40x"), struct.Struct("<Q8xQ24xI12x")),  # LLVM 19 to 22
-    11: _Layout(struct.Struct("<16x4Q56xQ40x"), struct.Struct("<Q8xQ32xI12x")),  # LLVM 23
+    10: _ProfileLayout(struct.Struct("<16x4Q32xQ40x"), struct.Struct("<Q8xQ24xI12x")),  # LLVM 19 to 22
+    11: _ProfileLayout(struct.Struct("<16x4Q56xQ40x"), struct.Struct("<Q8xQ32xI12x")),  # LLVM 23
 }
 
 RUST_RELEASES = "1.82 to 1.100"
