@@ -6,7 +6,7 @@ zstd needs spare room in the buffer, so the sizes alone do not show whether it f
 ``ZSTD_decompressDCtx`` into 65,535 bytes. Other functions of zstd read special frames in another way.
 
 The cffi bindings of python-zstandard have both calls. Its version 0.25 has the libzstd of the nodes, 1.5.7. With 0.26,
-only crafted blocks are read differently (docs/protocol.md).
+some crafted blocks are rejected that nodes accept; the blocks that nodes write are read the same.
 
 Each thread has its own contexts and output buffer, because the calls release the interpreter lock.
 """
