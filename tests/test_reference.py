@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from typing import NamedTuple
 
@@ -14,7 +15,7 @@ from scapy_chitchat.metrics.tally import Tally
 from tests.support import ROOT
 from tests.surface.released import load
 from tools import examples, reference
-from tools.reference import exit_codes, json_keys, metrics
+from tools.reference import exit_codes, json_keys, json_samples, metrics, options
 from tools.reference.markdown import OutOfStepError, table
 
 RELEASED = load()
@@ -55,6 +56,28 @@ def test_every_printed_key_is_described(command: str) -> None:
 def test_keys_that_no_class_has_are_printed(command: str) -> None:
     keys, _ = json_keys.COMMANDS[command]
     assert set(keys()) <= released(f"json {command} ")
+
+
+def test_the_recorded_sample_of_probe_has_the_present_keys() -> None:
+    recorded = json.loads(json_samples.PROBED.read_text("utf-8"))
+    keys = {*recorded, *(f"members[].{key}" for key in recorded["members"][0])}
+    assert keys == {key for key in json_keys.probe() if key.count(".") < 2}
+
+
+def test_the_samples_are_json() -> None:
+    blocks = re.findall(r"(?s)```json\n(.*?)```", (reference.FOLDER / "json.md").read_text("utf-8"))
+    assert len([json.loads(block) for block in blocks]) == len(json_samples.ARGUMENTS) + 1
+
+
+def test_each_option_is_listed_with_its_command_or_in_a_linked_group() -> None:
+    page = (reference.FOLDER / "options.md").read_text("utf-8")
+    sections = dict(re.findall(r"(?ms)^##+ ([^\n]+)\n(.*?)(?=^##|\Z)", page))
+    for name, command in options.commands():
+        own = sections[name or "scapy-chitchat"]
+        text = own + "".join(sections[group] for group in options.SHARED if f"[{group}]" in " ".join(own.split()))
+        listed = set(re.findall(r"-[\w-]+", " ".join(re.findall(r"(?m)^\| `([^`]+)`", text))))
+        assert {word for each in command.params if not each.hidden for word in each.opts if word[0] == "-"} <= listed
+    assert page.count("| `--stream-limit") == 1
 
 
 def test_every_additional_key_of_events_belongs_to_a_kind() -> None:

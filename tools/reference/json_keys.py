@@ -24,6 +24,7 @@ from scapy_chitchat.node.members import FORMAT, KeyValue
 from scapy_chitchat.records.checks import Finding
 from scapy_chitchat.records.classes import DeltaItem, Message, NodeDigest
 from scapy_chitchat.wire.protocol import DeletionStatus
+from tools.reference.json_samples import sample
 from tools.reference.markdown import check_keys, code, paragraph, table
 
 Keys = dict[str, str]
@@ -82,7 +83,7 @@ def read() -> Keys:
         detail="The values, names and numbers of this finding; absent if there are none.",
     )
     keys = {
-        "frame": "The number of the frame, as in Wireshark. A fragmented datagram has that of its last fragment.",
+        "frame": "The number of the frame, as in Wireshark. For IP fragments, the last fragment's frame counts.",
         "time": "When the message was captured.",
         "source": "The address and port of the sender.",
         "destination": "The address and port of the receiver.",
@@ -129,7 +130,7 @@ def probe() -> Keys:
         "size": "The size of all answers in bytes.",
         "watched": "The seconds between the first and the last digest of the node.",
         "complete": "True if the node sent all its members and keys.",
-        "trouble": "Why the node did not send everything. It is empty if it did, or if a `stuck` member is the reason.",
+        "trouble": "Why the node did not send everything. Empty if it did, or if a `stuck` member is the reason.",
         "cluster_id": "The name of the cluster.",
         "members": "The nodes that the probed node knows, including itself.",
         **described(
@@ -138,8 +139,8 @@ def probe() -> Keys:
             key_values="The list of the member's keys.",
             told_up_to="The probed node has sent all changes of the member up to this version.",
             complete="True if it has sent all changes: `told_up_to` equals `max_version`.",
-            state="""`alive` if the heartbeat rose. `ghost` if it did not, and another generation of the node is newer
-                or alive. Otherwise `silent`, or null if there was only one digest.""",
+            state="""`alive` if the heartbeat rose. If it did not rise: `ghost` if another generation of the node is
+                newer or alive, and otherwise `silent`. Null if the probed node sent only one digest.""",
         ),
         **described(KeyValue, "members[].key_values[]."),
         "untold": "Deprecated: use `told_up_to`. The node_ids of members that have keys, of which none was sent.",
@@ -149,15 +150,15 @@ def probe() -> Keys:
 def state() -> Keys:
     key_values = {
         "since": "When the key-value was first seen in the capture; null if that is unknown.",
-        "certain": "True if no version that the capture lacks can have replaced the value.",
+        "certain": "True if the value is current. False if a change that was not captured may have replaced it.",
     }
     return {
         **described(
             ClusterState,
             time="The time of this state.",
             messages="The number of messages from which the state was inferred.",
-            nodes="""Each generation of each node, as the node knows itself. If it sent no message, the values are those
-                of the best informed observer.""",
+            nodes="""Each generation of each node, as the node knows itself. For a node that sent no message, the
+                values are those of the best informed observer.""",
             observers="Each generation of a node that sent messages, with what it knows about all nodes.",
         ),
         **described(
@@ -173,7 +174,9 @@ def state() -> Keys:
                 is null if the node did nothing in which the versions differ.""",
         ),
         **described(KeyValueState, "nodes[].key_values.*.", **key_values),
-        **described(ObserverState, "observers[].", replicas="The observer's copies of all nodes' states, its own too."),
+        **described(
+            ObserverState, "observers[].", replicas="The observer's copy of each node's state, including its own."
+        ),
         **described(
             ReplicaState,
             "observers[].replicas[].",
@@ -256,7 +259,9 @@ EVENTS = {
     "dead": EventKind("An observer starts to consider the node dead.", "phi"),
     "dropped": EventKind("An observer no longer names a dead node in its digests."),
     "forgotten": EventKind("An observer has forgotten a dead node."),
-    "changed": EventKind("A new value of a key is seen for the first time.", _CHANGE),
+    "changed": EventKind(
+        "A value of a key is seen for the first time. That includes the first value of a new key.", _CHANGE
+    ),
     "deleted": EventKind("The deletion of a key is seen for the first time.", _CHANGE),
     "collected": EventKind("A node garbage-collects one of its deleted or expired keys.", "key value version status"),
     "propagated": EventKind("The last live observer has received a version.", "version seconds first last"),
@@ -425,9 +430,14 @@ def page() -> Iterator[str]:
         `a[].b` is the key `b` of each item of the list `a`, and `*` stands for any name."""
     )
     yield "Later versions may add keys and kinds. jq before 1.7 rounds numbers of 64 bits, such as a generation_id."
+    yield paragraph(
+        """The samples are shortened: a list has only one item of each shape, long texts are cut, and fractions are
+        rounded. A real object is on one line."""
+    )
     for name, (keys, introduction) in COMMANDS.items():
         yield f"## {name}"
         yield paragraph(introduction)
+        yield from sample(name)
         yield table(("key", "meaning"), ((code(key), text) for key, text in keys().items()))
     yield "### Kinds of events"
     yield "An event that says that something did not happen is reported only if the capture proves it."

@@ -1,36 +1,67 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes link-types.md. The supported rows are the frames that tests/capture/test_wrapped.py reads."""
+"""Writes link-types.md, with one row for each family.
+
+The families are checked against the reader's link types and against the frames that tests/capture/test_wrapped.py
+reads. ``UNREAD`` in capture/links.py says for each unsupported link type why it is.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from scapy_chitchat.capture.links import LINKS, UNREAD
+from scapy_chitchat.capture.links import LINKS
 from tests.support.wrapped import links, tunnels
-from tools.reference.markdown import code, paragraph, table
+from tools.reference.markdown import check_keys, code, paragraph, table
+
+LINK_FAMILIES = {
+    "Ethernet, also with VLAN, QinQ, VN-tag, HSR, Cisco metadata, LLC/SNAP or unencrypted MACsec": (1,),
+    "Linux cooked (`-i any`), NFLOG": (113, 239, 276),
+    "Raw IP": (12, 14, 101, 228, 229),
+    "BSD, macOS and Solaris: loopback, IPsec, PF log, PKTAP, IPNET": (0, 108, 109, 117, 149, 226, 258),
+    "IEEE 802.11, also with radiotap or Prism headers": (105, 119, 127),
+    "PPP, PPPoE, HDLC, frame relay": (9, 50, 51, 104, 107, 112, 166, 204, 205, 206),
+    "Juniper": (167, 178, 179, 180, 181),
+    "Capture devices: TZSP, PPI, ERF, netANALYZER": (128, 192, 197, 240, 241),
+    "MPLS": (219,),
+    "IP over InfiniBand, Fibre Channel, FireWire, ATM, FDDI or token ring": (6, 10, 11, 100, 106, 122, 123, 138, 242),
+}
+"""The link types of each family. A link type that is in none gets a row of its own."""
+
+TUNNEL_FAMILIES = {
+    "VXLAN on any port, VXLAN-GPE, Geneve": ("vxlan", "vxlan-gpe", "geneve"),
+    "GRE, NVGRE, PPTP": ("gre", "nvgre", "pptp"),
+    "Traffic mirrors: ERSPAN I to III, TZSP": ("erspan", "tzsp"),
+    "IPv4, IPv6 or Ethernet in IP, also behind an IPsec AH header": ("ipip", "6in4", "4in6", "ip6ip6", "etherip"),
+    "FOU, GUE, GTP-U, Teredo, LISP": ("fou", "gue", "gtp-u", "teredo", "lisp"),
+    "MPLS, also in UDP, in IP and with pseudowires": ("mpls",),
+    "L2TP 2 and 3, PPPoE, PBB": ("l2tp", "pppoe", "pbb"),
+}
+"""The names by which the output shows the tunnels of each family."""
 
 
 def page() -> Iterator[str]:
+    listed = {number for numbers in LINK_FAMILIES.values() for number in numbers}
+    others = {row.linktype: row.name for row in links() if row.linktype not in listed}
+    check_keys("link_types.py, LINK_FAMILIES", map(str, listed | others.keys()), map(str, LINKS))
+    check_keys(
+        "link_types.py, TUNNEL_FAMILIES",
+        (name for names in TUNNEL_FAMILIES.values() for name in names),
+        (shown.split()[0] for row in tunnels() for shown in row.tunnel),
+    )
     yield "# Link types and tunnels"
     yield paragraph(
         """All commands that read captures, `read_messages` and `ChitchatSession` find messages behind these link-layer
-        headers and inside these tunnels. Wireshark decapsulates packets with its own dissectors, and with its default
-        preferences misses some of them, such as VXLAN on port 8472, FOU and GUE."""
+        headers and inside these tunnels."""
     )
-    yield "## Supported link types"
-    yield table(("header", "link type"), ((row.name, str(row.linktype)) for row in links()))
-    others = sorted(LINKS.keys() - {row.linktype for row in links()})
-    yield paragraph(f"These link types are supported, too: {', '.join(map(str, others))}.")
-    yield "## Supported tunnels"
-    yield "The second column is an example of what `read -v` prints for the tunnel."
-    yield table(("tunnel", "shown as"), ((row.name, code(*row.tunnel)) for row in tunnels()))
-    yield "## Unsupported link types"
+    rows = [(family, ", ".join(map(str, numbers))) for family, numbers in LINK_FAMILIES.items()]
+    yield table(("headers", "link types"), [*rows, *((name, str(number)) for number, name in others.items())])
     yield paragraph(
         """Frames of other link types are skipped, and a line at the end of the output names the link type. If a file
-        has no other frames, the exit code is 1. The names are those of the IETF's list
-        (draft-ietf-opsawg-pcaplinktype)."""
+        has only such frames, the exit code is 1. Capture on an interface that carries IP instead, such as the IPoIB
+        device of an InfiniBand card, or a port of a DSA switch."""
     )
-    numbers: dict[tuple[str, str], list[str]] = {}
-    for linktype, about in sorted(UNREAD.items()):
-        numbers.setdefault(about, []).append(str(linktype))
-    yield table(("link type", "name", "reason"), ((", ".join(same), *about) for about, same in numbers.items()))
+    yield table(("tunnels", "names in `read -v`"), ((name, code(*shown)) for name, shown in TUNNEL_FAMILIES.items()))
+    yield paragraph(
+        """Tunnels may be nested. Wireshark decapsulates packets with its own dissectors. With its default preferences,
+        it misses some tunnels, such as VXLAN on port 8472, FOU and GUE."""
+    )

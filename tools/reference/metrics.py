@@ -14,13 +14,13 @@ LABELS = {
     "cluster": "The cluster_id.",
     "node_id": "The name of the node.",
     "type": f"The type of the message: {code(*(each.name for each in MessageType))}, or `unreadable`.",
-    "code": "The code of a [finding](findings.md) with the severity `error`.",
+    "code": "The code of a [decoder finding](findings.md) with the severity `error`.",
     "reason": "Why something was lost or skipped; see the next table.",
     "event": f"The [kind of event](json.md#kinds-of-events): {code(*TROUBLES)}.",
     "kind": f"The kind of problem, as `diagnose` names it: {code(*KINDS)}.",
     "severity": "`problem` or `warning`. Notes and problems that are over are not counted.",
-    "state": """`dead` if at least half of the nodes that can judge consider the member dead, `alive` if most consider
-        it alive, and `unknown` if no node can judge.""",
+    "state": """`unknown` if no peer's opinion of the member is known. `dead` if the member's heartbeat has stopped, and
+        at least half of the peers with a known opinion consider the member dead. Otherwise `alive`.""",
     "verdict": "`alive` or `dead`.",
     "version": "The version of scapy-chitchat.",
 }
@@ -39,7 +39,7 @@ REASONS = {
     },
     "chitchat_passed_over_total": {
         "no-message": "The datagram is other traffic on the same port.",
-        "doubled": "The message is a copy of one that was captured before.",
+        "doubled": "The message is a duplicate of an earlier captured message.",
     },
 }
 """The values of the label ``reason`` of each metric that has it."""

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 from itertools import takewhile
 from typing import Any
@@ -18,6 +19,14 @@ COMPLETION = {
 }
 """The help of the options that typer adds. Its own texts depend on its version."""
 
+SHARED = ("Capture", "Reading", "Settings of the nodes", "As in tcpdump")
+"""The headings of ``-h`` whose options the page lists once, for all commands that have them."""
+
+_HEAD = ("argument or option", "default", "meaning")
+
+Row = tuple[str, str, str]
+"""The cells of one argument or option."""
+
 
 def commands(command: Any = None, name: str = "") -> Iterator[tuple[str, Any]]:
     """Yield the program, its commands and their subcommands, each with its name, such as ``fuzz run``."""
@@ -30,18 +39,51 @@ def commands(command: Any = None, name: str = "") -> Iterator[tuple[str, Any]]:
 
 def page() -> Iterator[str]:
     everything = dict(commands())
+    groups = {heading: _usual_rows(everything, heading) for heading in SHARED}
     yield "# Commands and options"
     yield paragraph(
         """This page lists every command with its arguments and options. `scapy-chitchat COMMAND -h` prints the same,
-        with examples. Options that take `SECONDS` also take a unit: `500ms`, `40s`, `10m` or `1h`."""
+        with examples. Options that take `SECONDS` also take a unit: `500ms`, `40s`, `10m` or `1h`. Groups of options
+        that several commands share are listed [once, at the end](#shared-options)."""
     )
     yield paragraph(" · ".join(f"[{name}](#{name})" for name in everything if name and " " not in name))
     for name, command in everything.items():
         yield f"{'###' if ' ' in name else '##'} {name or 'scapy-chitchat'}"
         yield from map(paragraph, takewhile(lambda text: not text.startswith("Example"), command.help.split("\n\n")))
-        if visible := [each for each in command.params if not each.hidden]:
-            yield table(("argument or option", "default", "meaning"), map(_row, _by_heading(visible)))
+        yield from _options(command, groups)
+    yield "## Shared options"
+    for heading, rows in groups.items():
+        yield f"### {heading}"
+        yield table(_HEAD, rows)
     yield from _former_names(everything)
+
+
+def _rows_under(command: Any, heading: str) -> tuple[Row, ...]:
+    return tuple(_row(each) for each in command.params if each.rich_help_panel == heading and not each.hidden)
+
+
+def _usual_rows(everything: dict[str, Any], heading: str) -> tuple[Row, ...]:
+    """Return the rows that most commands with this heading have under it."""
+    variants = Counter(filter(None, (_rows_under(command, heading) for command in everything.values())))
+    return variants.most_common(1)[0][0]
+
+
+def _options(command: Any, groups: dict[str, tuple[Row, ...]]) -> Iterator[str]:
+    """Yield the table of a command's own options, and the links to its shared groups.
+
+    A shared option with another default or meaning is in the command's table, and the link names it as an exception.
+    """
+    visible = _by_heading([each for each in command.params if not each.hidden])
+    if own := [_row(each) for each in visible if _row(each) not in groups.get(each.rich_help_panel, ())]:
+        yield table(_HEAD, own)
+    links = []
+    for heading, usual in groups.items():
+        if rows := _rows_under(command, heading):
+            lacking = ", ".join(row[0] for row in usual if row not in rows)
+            link = f"[{heading}](#{heading.lower().replace(' ', '-')})"
+            links.append(f"{link} (except {lacking})" if lacking else link)
+    if links:
+        yield paragraph(f"Shared options: {', '.join(links)}.")
 
 
 def _by_heading(parameters: list[Any]) -> list[Any]:
@@ -50,7 +92,7 @@ def _by_heading(parameters: list[Any]) -> list[Any]:
     return sorted(parameters, key=lambda each: headings.index(each.rich_help_panel))
 
 
-def _row(parameter: Any) -> tuple[str, str, str]:
+def _row(parameter: Any) -> Row:
     if parameter.opts[0] in COMPLETION:
         return code(parameter.opts[0]), "", COMPLETION[parameter.opts[0]]
     if parameter.param_type_name == "argument":
