@@ -52,7 +52,7 @@ def _first_line(words: str) -> str:
         line = run(*words.split()).stdout.splitlines()[0]
     finally:
         os.chdir(before)
-    return line.replace('\\"', "").replace("\\\\", "/")  # on Windows, a suggested command has quotes and backslashes
+    return line.replace("\\\\", "/")  # on Windows, a suggested command may have backslashes
 
 
 def _block(line: str) -> str:
