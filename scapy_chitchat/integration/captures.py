@@ -31,7 +31,9 @@ class CaptureSocket(SuperSocket):  # type: ignore[misc,no-any-unimported,unused-
     nonblocking_socket = True
 
     def __init__(self, source: Source) -> None:
+        self.closed = True  # Scapy's __del__ calls close(), also if the next line raises
         self._capture = CaptureFile(source)
+        self.closed = False
         self._frames = iter(self._capture)
 
     @staticmethod
@@ -51,4 +53,6 @@ class CaptureSocket(SuperSocket):  # type: ignore[misc,no-any-unimported,unused-
 
     def close(self) -> None:
         """Close the capture, unless the caller opened the file."""
-        self._capture.close()
+        if not self.closed:
+            self.closed = True
+            self._capture.close()
