@@ -13,7 +13,7 @@ from contextlib import suppress
 BLOCKED_AFTER = 2.0
 """Seconds after the signal from which an output that takes nothing is discarded."""
 DEADLINE = 8.0
-"""Seconds after the signal at which a live capture ends in any case. Docker kills after ten."""
+"""Seconds after the signal at which a live capture or ``watch`` ends in any case. Docker kills after ten."""
 
 _ENDING = [getattr(signal, name) for name in ("SIGTERM", "SIGHUP", "SIGBREAK") if hasattr(signal, name)]
 _has_deadline = False

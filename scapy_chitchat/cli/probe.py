@@ -276,8 +276,8 @@ A second later the node is asked again: members whose heartbeat has risen are al
 gossip interval above a second, use a longer --watch.
 """,
     examples=(
-        "scapy-chitchat probe 127.0.0.1:7280 --cluster prod",
-        "scapy-chitchat probe '[::1]:7280' --cluster prod --json | jq .members",
-        "scapy-chitchat probe indexer-0:7280 --cluster prod --allow-remote --node 'indexer-*' --key readiness",
+        "scapy-chitchat probe 127.0.0.1:7280 --cluster-id prod",
+        "scapy-chitchat probe '[::1]:7280' --cluster-id prod --json | jq .members",
+        "scapy-chitchat probe indexer-0:7280 --cluster-id prod --allow-remote --node 'indexer-*' --key readiness",
     ),
 )

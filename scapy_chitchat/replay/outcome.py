@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
 
+from scapy_chitchat.capture.ends import names_a_node
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.text import counted, printable
 from scapy_chitchat.node.belonging import ClusterGuard
@@ -94,7 +95,9 @@ def _why_nothing_was_sent(messages: Messages) -> str:
         advice = f"; {_LOOPBACK_ADVICE}" if skipped[NAMES_ELSEWHERE] else ""
         return f"nothing to send, all messages were skipped: {_counts(skipped)}{advice}"
     if messages.senders and not any(map(messages.sender.means, messages.senders)):
-        senders = ", ".join(printable(name) for name in sorted(messages.senders)[:20])
+        by_name = names_a_node(messages.sender.patterns)
+        alike = sorted(name for name in messages.senders if names_a_node(name) == by_name)
+        senders = ", ".join(map(printable, (alike or sorted(messages.senders))[:20]))
         return f"{printable(', '.join(messages.sender.patterns))} sent nothing in {names}; there are {senders}"
     if captures.counters.datagrams > captures.counters.other:
         return f"nothing to send: no message in {names} passes the filters"
