@@ -16,6 +16,7 @@ from scapy_chitchat.cli.fitting import Fit, Row
 from scapy_chitchat.cli.options import CLUSTER_ID, AllowRemote, Json, Key, Node
 from scapy_chitchat.cli.tables import KEYS_FIT, print_table
 from scapy_chitchat.deprecated import untold
+from scapy_chitchat.diagnosis.problem import names
 from scapy_chitchat.formatting.nodes import EARLIER
 from scapy_chitchat.net.targets import TargetError
 from scapy_chitchat.net.text import harmless_json, matches, printable
@@ -120,7 +121,8 @@ def probe(
     else:
         _print_tables(answer, shown, limit)
     if answer.members and not shown:
-        complain("no member or key matches --node and --key")
+        known = names(sorted({member.node_id for member in answer.members}), most=20)
+        complain(f"no member or key matches --node and --key; the members are {known}")
     return _report_missing(answer, [member for member in chosen if not member.complete])
 
 

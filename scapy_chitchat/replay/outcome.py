@@ -46,11 +46,19 @@ def _counts(counter: Counter[str]) -> str:
     return ", ".join(words) or "none"
 
 
+def _first_names(names: set[str]) -> str:
+    """Return the first 20 node_ids or addresses, for a line that says which there are."""
+    return ", ".join(map(printable, sorted(names)[:20]))
+
+
 def remarks(messages: Messages) -> Iterator[str]:
     """Yield a line for each thing that the user may not have expected, but that is no failure."""
     if messages.tally.sent and messages.unused:
         unused = ", ".join(map(printable, sorted(messages.unused)))
-        yield f"not found in {', '.join(messages.captures.arguments)}: {unused}; check --map-node and --map-addr"
+        line = f"not found in {', '.join(messages.captures.arguments)}: {unused}; check --map-node and --map-addr"
+        if names := messages._names_instead():
+            line += f"; the nodes are {_first_names(names)}"
+        yield line
     if messages.tally.sent and (skipped := messages.tally.skipped[NAMES_ELSEWHERE]):
         yield f"skipped {counted(skipped, 'message')} {NAMES_ELSEWHERE}: {_LOOPBACK_ADVICE}"
 
@@ -96,8 +104,8 @@ def _why_nothing_was_sent(messages: Messages) -> str:
         return f"nothing to send, all messages were skipped: {_counts(skipped)}{advice}"
     if messages.senders and not any(map(messages.sender.means, messages.senders)):
         by_name = names_a_node(messages.sender.patterns)
-        alike = sorted(name for name in messages.senders if names_a_node(name) == by_name)
-        senders = ", ".join(map(printable, (alike or sorted(messages.senders))[:20]))
+        alike = {name for name in messages.senders if names_a_node(name) == by_name}
+        senders = _first_names(alike or messages.senders)
         return f"{printable(', '.join(messages.sender.patterns))} sent nothing in {names}; there are {senders}"
     if captures.counters.datagrams > captures.counters.other:
         return f"nothing to send: no message in {names} passes the filters"

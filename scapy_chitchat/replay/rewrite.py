@@ -189,6 +189,8 @@ class Rewriter:
         self._new_ids: dict[ChitchatId, ChitchatId] = {}
         self.unused = {*rewriting.nodes, *rewriting.addresses}
         """The names and addresses to replace that have not occurred yet."""
+        self._node_ids: set[str] = set()
+        """The captured node_ids that have occurred, if anything is renamed."""
         self._renames = bool(rewriting.nodes or rewriting.addresses or rewriting.loopback or rewriting.new_generation)
 
     def next_pass(self) -> None:
@@ -258,6 +260,7 @@ class Rewriter:
             return old
         new = self._new_ids.get(old)
         if new is None:
+            self._node_ids.add(old.node_id)
             self.unused -= {old.node_id, old.gossip_advertise_addr, split_address(old.gossip_advertise_addr)[0]}
             new = self._new_ids[old] = ChitchatId(
                 self.rewriting.nodes.get(old.node_id, old.node_id),

@@ -333,4 +333,4 @@ def test_tables_end_at_a_limit_and_say_so() -> None:
     assert "more key" not in whole.stdout
     assert whole.stdout.count("Q") == 5000
     assert (none.returncode, none.stderr.count("\n")) == (0, 1)
-    assert "no member or key matches --node and --key" in none.stderr
+    assert "no member or key matches --node and --key; the members are " in none.stderr

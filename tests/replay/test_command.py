@@ -46,6 +46,19 @@ def test_a_file_is_written_without_pauses(tmp_path: Path) -> None:
     assert "due" not in done.stderr
 
 
+@pytest.mark.parametrize(
+    ("option", "ending"),
+    [
+        (("--map-node", "nobody=a"), "the nodes are node-0, node-1, node-2"),
+        (("--map-addr", "10.9.9.9=10.0.0.1"), "check --map-node and --map-addr"),
+        (("--from", "nobody"), "there are node-0, node-1, node-2"),
+        (("--from", "10.9.9.9"), "there are 127.0.0.1:7280, 127.0.0.2:7280, 127.0.0.3:7280"),
+    ],
+)
+def test_an_unknown_name_is_answered_with_names(option: tuple[str, str], ending: str, tmp_path: Path) -> None:
+    assert run("-w", tmp_path / "out.pcapng", *option, THREE).stderr.strip().endswith(ending)
+
+
 def test_packets_and_their_fragments_carry_right_checksums() -> None:
     from scapy.layers.inet import IP, UDP
     from scapy.layers.inet6 import IPv6
