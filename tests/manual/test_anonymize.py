@@ -1,0 +1,182 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""examples/anonymize.py leaves no name, key, value or address in a capture, and the capture is still of use."""
+
+import json
+import re
+import runpy
+import sys
+from ipaddress import ip_address
+
+import pytest
+import zstandard
+from scapy.layers.inet import IP, UDP
+from scapy.layers.inet6 import IPv6
+from scapy.layers.l2 import Ether
+from scapy.layers.vxlan import VXLAN
+
+from scapy_chitchat import encode, read_messages
+from scapy_chitchat.capture.writing import CaptureWriter
+from scapy_chitchat.records.classes import Ack, BadCluster, KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
+from tests.support import PCAPS, ROOT
+from tests.support.commands import run
+
+QUICKWIT = PCAPS / "quickwit-rolling-restart.pcap.gz"
+RECORDED = ROOT / "tests" / "diagnosis" / "captures"
+TEXTS = ("cluster_id", "node_id", "key", "value")
+ZSTD_MAGIC = b"\x28\xb5\x2f\xfd"
+SECRET = b"top-secret"
+MAC, TUNNEL_END = "02:a1:b2:c3:d4:e5", "172.29.171.93"
+
+
+@pytest.fixture
+def anonymize(tmp_path, monkeypatch):
+    """A function that runs the script in this process, and returns the new capture."""
+
+    def call(*arguments, output=tmp_path / "public.pcapng"):
+        monkeypatch.setattr(sys, "argv", ["anonymize.py", *map(str, arguments), "-o", str(output)])
+        runpy.run_path(str(ROOT / "examples" / "anonymize.py"), run_name="__main__")
+        return output
+
+    return call
+
+
+@pytest.fixture
+def ipv6(tmp_path):
+    """A capture of an IPv6 cluster, with a secret in each place of the file that is no part of a valid message."""
+    hosts = ["fd12:3456:789a::51", "fd12:3456:789a::52", "::ffff:10.91.92.93", "10.91.92.93", "ff05::abcd:1234"]
+    nodes = [(f"billing-{n:02}", 7, f"[{ip}]:7280" if ":" in ip else f"{ip}:7280") for n, ip in enumerate(hosts * 3)]
+    digest = tuple(NodeDigest(*node, 1, 0, 0) for node in nodes)
+    delta = (NodeOp(*nodes[0], 0, 0), KeyValueOp("pässword", "hunter2-" * 40, 1, "Set"))
+    syn = encode(Syn(cluster_id="payments", digest=digest))
+    payloads = [
+        syn + SECRET,
+        encode(SynAck(version=1, digest=digest, delta=delta)),
+        encode(Ack(delta=delta)),
+        encode(BadCluster()),
+        syn[:60] + SECRET,
+        SECRET,
+    ]
+    outer = Ether(src=MAC, dst=MAC) / IP(src=TUNNEL_END, dst=TUNNEL_END) / UDP(dport=4789) / VXLAN(flags=8)
+    inner = Ether(src=MAC, dst=MAC) / IPv6(src=hosts[0], dst=hosts[1]) / UDP(sport=7280, dport=7280)
+    path = tmp_path / "ipv6.pcapng"
+    with CaptureWriter(path, linktype=1) as writer:
+        for second, payload in enumerate(payloads):
+            writer.write(bytes(outer / inner / payload), second * 10**9, comment=SECRET.decode())
+        writer.write(bytes(outer / inner / syn)[:-30], 9 * 10**9)
+    return path
+
+
+def items(captured):
+    """Return a message, its digest entries and its operations, as dicts."""
+    values = captured.values()
+    return [values, *values.get("digest", ()), *values.get("delta", ())]
+
+
+def texts_and_ips(capture):
+    """Return the texts and the IP addresses of all valid messages."""
+    texts, ips = set(), set()
+    for captured in read_messages(capture):
+        ips |= {captured.datagram.source, captured.datagram.destination}
+        for item in items(captured) if captured.message else ():
+            texts |= {item[name] for name in TEXTS if item.get(name)}
+            if address := item.get("gossip_advertise_addr"):
+                ips.add(address.rpartition(":")[0].strip("[]"))
+    return texts, ips
+
+
+def decompressed(data):
+    """Return the bytes of a file, followed by the contents of each zstd frame in it."""
+    starts = [found.start() for found in re.finditer(re.escape(ZSTD_MAGIC), data)]
+    zstd = zstandard.ZstdDecompressor()
+    return data + b"".join(zstd.decompressobj().decompress(data[start : start + 70_000]) for start in starts)
+
+
+def leaks(original, public):
+    """Return what the original has and the other capture has, too: as a field, as text or as packed bytes."""
+    (texts, ips), (new_texts, new_ips) = texts_and_ips(original), texts_and_ips(public)
+    # Shorter texts, such as the value "0", occur in any file by chance, so they are compared only as whole fields.
+    needles = {text.encode() for text in texts | ips if len(text) > 3} | {ip_address(ip).packed for ip in ips}
+    haystack = decompressed(public.read_bytes())
+    return (texts & new_texts) | (ips & new_ips) | {needle for needle in needles if needle in haystack}
+
+
+def kinds(capture):
+    return {json.loads(line)["kind"] for line in run("diagnose", "--json", capture).stdout.splitlines()}
+
+
+def test_nothing_of_a_quickwit_cluster_is_left(anonymize):
+    public = anonymize(QUICKWIT)
+    assert leaks(QUICKWIT, public) == set()
+    assert not re.search(rb"quickwit|app-logs|indexer|10\.42\.", decompressed(public.read_bytes()))
+
+
+def test_nothing_of_an_ipv6_cluster_or_around_its_messages_is_left(anonymize, ipv6, capsys):
+    public = anonymize(ipv6)
+    assert leaks(ipv6, public) == set()
+    for secret in (SECRET, bytes.fromhex(MAC.replace(":", "")), ip_address(TUNNEL_END).packed):
+        assert secret in ipv6.read_bytes()
+        assert secret not in decompressed(public.read_bytes())
+    counts = "Wrote 4 messages. Dropped 2 that could not be rebuilt, 0 with missing fragments, and 1 other datagrams.\n"
+    assert capsys.readouterr().out.endswith(counts)
+    assert [captured.findings for captured in read_messages(public)] == [[]] * 4, "node10 is sorted before node2"
+
+
+def test_the_search_finds_compressed_texts_and_packed_addresses(ipv6):
+    value = b"hunter2-" * 40
+    assert value not in ipv6.read_bytes()
+    assert {value, b"payments", ip_address("fd12:3456:789a::52").packed} <= leaks(ipv6, ipv6)
+
+
+def test_replay_does_not_make_a_capture_anonymous(tmp_path):
+    rewritten = tmp_path / "rewritten.pcapng"
+    assert run("replay", "-w", rewritten, "--cluster-id", "x", "--to-loopback", QUICKWIT).returncode == 0
+    assert {"quickwit-indexer-0", "10.42.3.21:7281"} <= leaks(QUICKWIT, rewritten)
+
+
+def test_aliases_are_consistent_and_times_ports_and_numbers_stay(anonymize):
+    def generation_of(item):
+        return item.get("generation_id", 0)
+
+    pairs = set()
+    for old, new in zip(read_messages(QUICKWIT), read_messages(anonymize(QUICKWIT)), strict=True):
+        assert (old.time, old.datagram.source_port, []) == (new.time, new.datagram.source_port, new.findings)
+        assert old.message.type != "Syn" or len(old.data) == len(new.data)
+        pairs |= {("address", old.source, new.source), ("address", old.destination, new.destination)}
+        for before, after in zip(
+            sorted(items(old), key=generation_of), sorted(items(new), key=generation_of), strict=True
+        ):
+            for name in before.keys() - {"digest", "delta"}:
+                if name in TEXTS or name == "gossip_advertise_addr":
+                    pairs.add((name if name in TEXTS else "address", before[name], after[name]))
+                else:
+                    assert before[name] == after[name]
+    assert len(pairs) == len({(name, old) for name, old, _ in pairs}) == len({(name, new) for name, _, new in pairs})
+
+
+def test_only_the_key_that_is_kept_is_published(anonymize):
+    found = leaks(QUICKWIT, anonymize(QUICKWIT, "--keep", "readiness"))
+    assert {each for each in found if isinstance(each, str)} == {"readiness", "READY", "NOT_READY"}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("capture", "lost"),
+    [(PCAPS / "story.pcap.gz", {"not-ready"}), (RECORDED / "quickwit-advertises-loopback-pod.pcap.xz", set())],
+    ids=["story", "loopback"],
+)
+def test_diagnose_finds_the_problems_that_need_no_key(anonymize, capture, lost):
+    assert kinds(anonymize(capture)) == kinds(capture) - lost != set()
+
+
+def test_no_file_is_overwritten(anonymize, ipv6):
+    before = ipv6.read_bytes()
+    with pytest.raises(SystemExit, match="exists"):
+        anonymize(ipv6, output=ipv6)
+    assert ipv6.read_bytes() == before
+
+
+def test_a_damaged_capture_leaves_no_file(anonymize, ipv6, tmp_path):
+    ipv6.write_bytes(ipv6.read_bytes()[:-9])
+    with pytest.raises(SystemExit, match="Nothing was written"):
+        anonymize(ipv6)
+    assert list(tmp_path.iterdir()) == [ipv6]
