@@ -105,7 +105,7 @@ def test_each_failure_is_explained() -> None:
     known += failures.SPREADS.values()
     assert len(known) > 20
     kinds = {one: one.kind + ", by design" * one.by_design + ", crate" * Known("crate").has(one.group) for one in known}
-    rows = {f"| {kinds[one]} | {TITLES[one.group]} | `{one.group}` |" for one in known}
+    rows = {f"| {kinds[one]} | {TITLES[one.group]} |" for one in known}
     assert not {row for row in rows if row not in text}
 
 

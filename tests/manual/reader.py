@@ -53,12 +53,19 @@ def blocks(page: str) -> Iterator[Block]:
             yield Block(found["language"], found["text"], found["file"] or "")
 
 
+def is_unfinished(command: str) -> bool:
+    """Return whether a command ends inside quotes or inside a here-document."""
+    if "<<'END'" in command:
+        return not command.endswith("\nEND")
+    return re.search("['\"]", re.sub(r"""'[^']*'|"[^"]*"|\s#.*""", "", command)) is not None
+
+
 def commands(text: str) -> Iterator[tuple[str, list[str]]]:
     """Yield the commands of a block, each with the lines that the page shows as its output."""
     lines, has_prompts = text.splitlines(), text.startswith("$ ")
     while lines:
         command = lines.pop(0).removeprefix("$ ")
-        while command.endswith("\\") or command.count('"') % 2 or ("<<'END'" in command and command[-4:] != "\nEND"):
+        while command.endswith("\\") or is_unfinished(command):
             command += f"\n{lines.pop(0)}"
         shown = []
         while has_prompts and lines and not lines[0].startswith("$ "):

@@ -161,8 +161,14 @@ def test_only_the_key_that_is_kept_is_published(anonymize):
 @pytest.mark.long
 @pytest.mark.parametrize(
     ("capture", "lost"),
-    [(PCAPS / "story.pcap.gz", {"not-ready"}), (RECORDED / "quickwit-advertises-loopback-pod.pcap.xz", set())],
-    ids=["story", "loopback"],
+    [
+        (PCAPS / "guide.pcapng.gz", set()),
+        (PCAPS / "v0-bad-cluster.pcap", set()),
+        (RECORDED / "split-in-two.pcap.gz", set()),
+        (RECORDED / "unsteady.pcap.xz", {"not-ready"}),
+        (RECORDED / "quickwit-advertises-loopback-pod.pcap.xz", set()),
+    ],
+    ids=["dead", "other-cluster", "split", "paused", "bad-address"],
 )
 def test_diagnose_finds_the_problems_that_need_no_key(anonymize, capture, lost):
     assert kinds(anonymize(capture)) == kinds(capture) - lost != set()

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from scapy_chitchat.fuzz.crate import PANICS, is_of_crate
 from scapy_chitchat.fuzz.titles import TITLES
-from tools.reference.markdown import check_keys, code, paragraph, table
+from tools.reference.markdown import check_keys, paragraph, table
 
 MEANINGS = {
     "a node's own keys are written from outside": (
@@ -149,15 +149,20 @@ OUTCOMES = (
         "A finding of your own",
         "yes",
         "`01-…`",
-        "The node panicked, ended, was silent for `--timeout`, or kept failing its `--check`.",
+        "The node panicked, ended, gave no answer for `--timeout`, or kept failing its `--check`.",
     ),
     (
-        "One that is *unconfirmed*",
+        "An unconfirmed finding",
         "yes",
         "`01-…`",
-        "It was not tried on a fresh node, for lack of time or of `--spawn`.",
+        "The case was not tried on a fresh node, for lack of time or of `--spawn`.",
     ),
-    ("A known failure of the crate", "unless `--known crate`", "`crate-01-…`", "The tables below list them."),
+    (
+        "A known failure of the crate",
+        "unless `--known crate`",
+        "`crate-01-…`",
+        "The sections below describe these failures.",
+    ),
     ("A known finding", "no", "`known-01-…`", "`--known` lists it. It is counted, but not minimized."),
     ("Allowed by the protocol", "no", "`allowed-01-…`", "The attack works because chitchat has no authentication."),
     ("Not reproduced on a fresh node", "no", "none", "A state check failed, but not in every try on a fresh node."),
@@ -167,63 +172,76 @@ FIXED = (
     ("`fuzz generate`", "Every byte, on every machine."),
     (
         "`fuzz run --count`",
-        """The number of cases of each strategy, and their contents apart from the node's own identity. Their order is
-        not fixed, nor are the cases of `liar` and `variation`, which build on what the node holds. The cases of `keys`
-        follow from the node's keys; if these differ, the other strategies may get more or fewer cases.""",
+        """The number and contents of each strategy's cases, but not their order. The cases of `liar` and `variation`
+        differ, because they build on the node's answers. If the node's identity differs, so do the cases that name it.
+        If the node's keys differ, so do the cases of `keys` and the number of all other cases.""",
     ),
-    ("`fuzz run --seconds`", "The sequence of each strategy's cases. How far each gets depends on the machine."),
+    (
+        "`fuzz run --seconds`",
+        "The sequence of each strategy's cases. How many of them are sent depends on the machine.",
+    ),
+)
+
+BLIND_SPOTS = (
+    "No message says which members a node considers live. The checks infer that from the node's stored heartbeats.",
+    "A tombstone that is dropped too early goes unnoticed if its grace period ends before the next check.",
+    "A forged update goes unnoticed if the node writes the same update at that moment.",
+    "Memory and CPU time are measured for the whole process, so the checks cannot tell chitchat from the application.",
+    "Except during `keys`, `--known crate` therefore also accepts the memory and CPU time of your application.",
+    "During the strategy `keys`, only memory and CPU time are checked.",
 )
 
 
 def page() -> Iterator[str]:
     check_keys("fuzzing.py", MEANINGS, TITLES.keys() - _NOT_OF_CHECKS)
     yield "# The fuzzer's rules"
+    yield paragraph("On this page, a finding is a failure of the tested node, and not a finding of the decoder.")
     yield "## What fails a run"
     yield table(("Outcome", "Fails the run", "Folder", "Meaning"), OUTCOMES)
     yield paragraph(
-        """A panic counts even if it cannot be reproduced. Crashes with different reasons in the log, such as a stack
-        overflow and a failed allocation, are different findings; a line in `--known` without the reason accepts all.
-        A failure without a line of the application's own, such as a panic in Rust's library, is one finding for each
-        key that causes it."""
+        """A panic fails the run even if it cannot be reproduced. Crashes with different reasons in the log, such as a
+        stack overflow and a failed allocation, are different findings. To accept all of them, write the title without
+        the reason into the `--known` file."""
+    )
+    yield paragraph(
+        """Some failures name no line of the application, such as a panic in Rust's library. Such a failure is a
+        separate finding for each key that causes it."""
     )
     yield "## How the time is divided"
     yield paragraph(
-        """The application comes first, with the strategy `keys`, and gets up to four fifths of the time. It leaves the
-        rest to chitchat once its planned tests are done, unless `--known crate` is given: then it goes on with random
-        values. A new finding gets up to a third of the time that is left, to be minimized."""
+        """The strategy `keys`, which tests the application, runs first. With `--seconds`, it uses up to 4/5 of the
+        time. When its planned tests are done, the strategies that test chitchat get the rest. With `--known crate`,
+        `keys` instead uses its whole share, and continues with random values."""
     )
     yield paragraph(
-        """A run without an end repeats this plan every five minutes. With `--count`, the application gets up to half
-        of the cases, and the fuzzer does not wait for an application that polls its members on a timer. A test that
-        has begun is finished, so a run may take some seconds longer than `--seconds`."""
+        """If your application checks its members on a timer, use `--seconds`: with `--count`, the fuzzer does not wait
+        for that timer. With `--count`, `keys` gets at most half of the cases. Without either option, the fuzzer repeats
+        the plan of a five-minute run until you stop it."""
+    )
+    yield paragraph(
+        """Minimizing a new finding takes up to a third of the remaining time. The fuzzer finishes a test that has
+        begun, so a run may take some seconds longer than `--seconds`."""
     )
     yield "## What a seed fixes"
     yield table(("Command", "What the same `--seed` repeats"), FIXED)
     yield "## Panics of the published crate"
+    releases = {place.removeprefix("chitchat-").partition("/")[0] for place in PANICS}
+    first, *_, last = sorted(releases, key=lambda release: tuple(map(int, release.split("."))))
     yield paragraph(
-        """A panic is the crate's only at one of these lines. A patched copy of the crate counts as yours. For a copy
-        from `cargo vendor` or Git, the release is read from its `Cargo.toml`, which must be on this machine."""
+        f"""The fuzzer knows the lines at which chitchat {first} to {last} can panic, and `--known crate` accepts only
+        panics at those lines. A panic in a patched copy of the crate counts as your own finding. If your copy is from
+        `cargo vendor` or Git, keep its `Cargo.toml` on this machine, because the fuzzer reads the release from that
+        file."""
     )
-    places = sorted(place.removeprefix("chitchat-").split("/src/") for place in PANICS)
-    releases = sorted(
-        {release for release, _ in places}, key=lambda release: int(release.split(".")[1]) + int(release[-1]) / 10
-    )
-    rows = ((release, code(*(line for each, line in places if each == release))) for release in releases)
-    yield table(("Release", "Lines"), rows)
     yield "## Findings of the state checks"
     yield paragraph(
-        """People read the title, and the group identifies the finding in JSON and SARIF. "By design" marks what the
-        protocol allows, and "crate" what `--known crate` accepts. The last seven can occur only with `--nodes`."""
+        """In the first column, "by design" marks what the protocol allows, and "crate" marks what `--known crate`
+        accepts. To accept another finding, copy its title into the `--known` file. The last seven can occur only with
+        `--nodes`."""
     )
     checks = (
-        (kind + ", crate" * is_of_crate(group), TITLES[group], code(group), meaning)
-        for group, (kind, meaning) in MEANINGS.items()
+        (kind + ", crate" * is_of_crate(group), TITLES[group], meaning) for group, (kind, meaning) in MEANINGS.items()
     )
-    yield table(("Kind", "Title", "Group", "Meaning"), checks)
-    yield paragraph(
-        """The checks have blind spots. No message says whom a node considers live, so such findings rest on its stored
-        heartbeats. A tombstone that is dropped too early goes unnoticed if its grace period ends before the next check,
-        and so does a forged update if the node happens to write the same one at that moment. Memory and CPU time are
-        those of the whole process, so for the other strategies, `--known crate` also accepts what your application
-        spends. The strategy `keys` has no state checks, apart from memory and CPU time."""
-    )
+    yield table(("Kind", "Title", "Meaning"), checks)
+    yield "The checks have these blind spots:"
+    yield "\n".join(f"- {spot}" for spot in BLIND_SPOTS)
