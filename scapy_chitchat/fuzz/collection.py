@@ -7,6 +7,7 @@ import math
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from copy import copy
 from pathlib import Path
 
 from scapy_chitchat.fuzz.draw import Context
@@ -108,9 +109,16 @@ class Findings:
         )
 
     def withdraw(self, finding: CampaignFinding) -> None:
-        """Remove a finding that further tries have not confirmed, with its folder."""
+        """Remove a finding that further tries have not confirmed, with its folder. Later folders move up."""
         self.progress.findings.remove(finding)
         remove_finding(finding)
+        of_section = [each for each in self.progress.findings if each.section == finding.section]
+        for number, each in enumerate(of_section, 1):
+            folder = self._folder / folder_name(number, each)
+            if folder != Path(each.folder):
+                before = copy(each)
+                write_finding(each, folder)
+                remove_finding(before)
 
     def confirm(self, finding: CampaignFinding) -> None:
         """Try the case of a finding on fresh nodes: once, or several times if that is quick or time does not count.
