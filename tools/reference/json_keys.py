@@ -207,7 +207,8 @@ def timeline() -> Keys:
         earlier="The previous value of the key; null if it is unknown, or if there was none.",
         version="The version of the change that the event is about.",
         seconds="""How long the change took to reach all nodes, or how long the node was silent. For `restarted`, it is
-            the time since the earlier generation was last heard.""",
+            the time from the last sign of the earlier generation to this event, which waits until that generation has
+            surely ended. So it is longer than the downtime, which `diagnose` prints.""",
         first="The first observer that had the version.",
         last="The last observer that had the version.",
         from_version_excluded="The section of the delta has the changes after this version.",
