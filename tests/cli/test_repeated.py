@@ -24,7 +24,7 @@ FILTER_USES = [
     and use.parameter.kind is not bool
     and use.option not in (["--since"], ["--until"])
 ]
-MATCHING = {"--cluster": "prod", "--node": "node-0", "--observer": "node-0", "--from": "node-0", "--to": "127.0.0.1"}
+MATCHING = {"--cluster-id": "prod", "--node": "node-0", "--observer": "node-0", "--from": "node-0", "--to": "127.0.0.1"}
 MATCHING |= {"--key": "key*", "--not-key": "key*"}
 
 
@@ -51,7 +51,7 @@ def node() -> Iterator[str]:
 )
 def test_the_first_value_of_a_filter_is_not_dropped(use: Use, short: str, node: str, tmp_path: Path) -> None:
     words = {
-        "probe": [node, "--cluster", "prod", "--watch", "0"],
+        "probe": [node, "--cluster-id", "prod", "--watch", "0"],
         "follow": ["*", short],
         "report": ["-o", "-", short],
         "replay": ["-w", tmp_path / "out", short],
@@ -81,4 +81,4 @@ def test_elsewhere_the_last_value_wins() -> None:
 
 
 def test_an_empty_value_filters_nothing() -> None:
-    assert run("read", "--key", "", "--cluster", "", "-c", "1", THREE).stdout == run("read", "-c", "1", THREE).stdout
+    assert run("read", "--key", "", "--cluster-id", "", "-c", "1", THREE).stdout == run("read", "-c", "1", THREE).stdout

@@ -236,7 +236,7 @@ def test_what_one_node_sent() -> None:
     node_id = next(entry.node_id for entry in syn_ack.digest if entry.gossip_advertise_addr == "127.0.0.2:7280")
     for name in ("127.0.0.2:7280", "127.0.0.2", node_id):
         assert [message.data for message in Messages([THREE], choice=Choice(sender=name))] == expected
-    assert "127.0.0.2:7280" in run("-w", os.devnull, "--from", "nobody", THREE).stderr
+    assert node_id in run("-w", os.devnull, "--from", "nobody", THREE).stderr
 
 
 def test_types_are_chosen() -> None:
