@@ -226,10 +226,10 @@ def test_a_key_and_a_node_are_looked_for_in_one_section() -> None:
         (["--from", "nobody"], "--from nobody: senders here are node-0, node-1, node-2"),
         (["--to", "nobody"], "--to nobody: receivers here are node-0, node-1, node-2"),
         (["--to", "1.2.3.4"], "--to 1.2.3.4: receivers here are 127.0.0.1:"),
-        (["--since", "2100-01-01Z"], "--since 2100-01-01Z: times here are 17"),
+        (["--since", "2100-01-01Z"], "--since 2100-01-01Z: times here are 2026-"),
         (
             ["--until", "0", "--node", "*"],
-            "--until 0 --node *: times here are 17",
+            "--until 0 --node *: times here are 2026-",
         ),
         (["--node", "*"], None),
     ],

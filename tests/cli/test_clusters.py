@@ -210,7 +210,7 @@ def test_of_a_node_that_is_not_known_nothing_is_shown() -> None:
     for arguments in (["state", "--node"], ["state", "--observer"], ["timeline", "--node"]):
         done = run(*arguments, "nobody", THREE)
         assert (done.returncode, done.stdout) == (0, "")
-        assert re.fullmatch(r"scapy-chitchat: no.* in 564 messages\n", done.stderr)
+        assert re.fullmatch(r"scapy-chitchat: no.* in 564 messages; there is no node .nobody., but .*\n", done.stderr)
 
 
 # --- what goes wrong ---
