@@ -165,6 +165,14 @@ class Process:
         """Return the memory and processor time that the node has used, or None if the system does not report them."""
         return _usage(self._node_pid)
 
+    def _wants_cpu(self) -> bool:
+        """Return True if a thread of the node is running or waiting for a CPU, as far as /proc shows it."""
+        for stat in Path(f"/proc/{self._node_pid}/task").glob("*/stat"):
+            with suppress(OSError):  # the thread has ended
+                if stat.read_text().rpartition(")")[2].split()[:1] == ["R"]:
+                    return True
+        return False
+
     def forget_peak(self) -> None:
         """Measure the peak of the node's memory from now on, and forget higher values from before."""
         with suppress(OSError):

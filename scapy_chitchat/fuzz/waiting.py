@@ -64,7 +64,9 @@ class CostWatch:
             time.sleep(SAMPLE)
             if target._has_crashed():
                 return target.failure()
-            if target.cpu_seconds() - before < BUSY * SAMPLE:
+            # on a busy machine, a node that spins gets less CPU time, but it always waits for more
+            is_waiting = target.process is not None and target.process._wants_cpu()
+            if target.cpu_seconds() - before < BUSY * SAMPLE and not is_waiting:
                 break
             if time.monotonic() > until:
                 return SPINS
