@@ -63,6 +63,13 @@ def has_packet_socket(process: subprocess.Popen[Any]) -> bool:
     return any(f"socket:[{row.split()[8]}]" in sockets and row.split()[3] != "0000" for row in rows)
 
 
+def handles_signals(process: subprocess.Popen[Any]) -> bool:
+    """Whether ``sniff`` has set its signal handlers, which it does a moment after it has opened its socket."""
+    lines = Path(f"/proc/{process.pid}/status").read_text().splitlines()
+    caught = next(int(line.split()[1], 16) for line in lines if line.startswith("SigCgt:"))
+    return bool(caught & 1 << (signal.SIGUSR2 - 1))
+
+
 @contextmanager
 def sniffing(
     *arguments: str,
@@ -76,6 +83,7 @@ def sniffing(
     process = subprocess.Popen(command, stdout=output, stderr=subprocess.PIPE, text=text)
     try:
         assert eventually(lambda: has_packet_socket(process) or process.poll() is not None)
+        eventually(lambda: process.poll() is not None or handles_signals(process), 5)  # its output may be blocked
         yield process
     finally:
         if process.poll() is None:

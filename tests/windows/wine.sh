@@ -6,12 +6,13 @@
 #     tests/windows/wine.sh FOLDER                  the README's tests, and a walk through the commands (walk.py)
 #     tests/windows/wine.sh FOLDER -m pytest -x     Python with these arguments instead
 #
+# WINE_TESTS names the folders of the README's tests to run after the walk; by default, all.
 # FOLDER gets a Debian sid with Wine, because the Wine of Debian 12 cannot load pydantic_core. It may be the folder of
 # tests/wireshark/get_tshark.sh. Needs root, debootstrap, micromamba, uv and a built tests/peer. Everything runs in a
 # network namespace, on a copy of the project, beside two real nodes.
 set -euo pipefail
 if [ $# -lt 1 ]; then
-    sed -n '4,11s/^# \{0,1\}//p' "$0"
+    sed -n '4,12s/^# \{0,1\}//p' "$0"
     exit 2
 fi
 project=$(cd "$(dirname "$0")/../.." && pwd)
@@ -73,6 +74,6 @@ else
     in_folder script -qec 'wine /opt/python/python.exe -m pytest -q tests/windows/walk.py >/walk.out 2>&1' /dev/null \
         </dev/null >/dev/null && walk=0 || walk=$?
     cat "$folder/walk.out"
-    windows_python -m pytest -q -n auto --dist worksteal </dev/null
+    windows_python -m pytest -q -n auto --dist worksteal ${WINE_TESTS:-} </dev/null
     exit $walk
 fi
