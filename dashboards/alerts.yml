@@ -62,7 +62,7 @@ groups:
         annotations:
           summary: "A node of {{ or $labels.exported_cluster $labels.cluster }} stops and goes on again and again, so the others consider it dead each time. scapy-chitchat diagnose names it: check its CPU limits and its memory."
       - alert: ChitchatRestarting
-        expr: max by (cluster, exported_cluster) (chitchat_problems{kind="restarted"}) > 0
+        expr: max by (cluster, exported_cluster) (chitchat_problems{kind=~"restarted|removed"}) > 0
         labels:
           severity: warning
         annotations:

@@ -8,8 +8,7 @@
 A scenario is one of tools/recording/scenarios.py, or a JSON file of the same form (tools/recording/scenario.py says
 what it may have). Nodes at one end are on a loopback of MTU 1500, captured there; at two they are joined by a veth pair
 and captured on it: what nodes of one end say to each other is not seen. Where they talk through a tunnel, ``.inside``
-beside the capture is what tcpdump saw in it. At three ends or more, each end is a host at a switch. The capture has all
-that the hosts send, also what the switch drops; beside it, ``.NODE`` is what the host of a node sent and received.
+beside the capture is what tcpdump saw in it.
 ``judged`` makes, one after the other, all captures by which the cluster engine is judged. Beside a capture, ``.jsonl``
 is the truth, compressed where the capture is; tools/recording/recorder.py describes it.
 """
@@ -23,7 +22,7 @@ import shutil
 import sys
 import tempfile
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import NamedTuple
@@ -31,16 +30,12 @@ from typing import NamedTuple
 import msgspec
 
 from scapy_chitchat import read_messages
-from tests.support.namespaces import SWITCH, TUNNEL, VETH, NoNamespaces, add_tunnel, linked, namespace, switched
+from tests.support.namespaces import TUNNEL, VETH, NoNamespaces, add_tunnel, linked, namespace
 from tests.support.peers import PATIENCE, NoPeer
 from tools.live import tcpdump
 from tools.recording.recorder import Recorder
-from tools.recording.scenario import Scenario, host_of, name_of
+from tools.recording.scenario import Scenario, host_of
 from tools.recording.scenarios import JUDGED, SCENARIOS, STORIES
-from tools.recording.switched import SWITCHED
-
-NAMED = {**SCENARIOS, **SWITCHED}
-"""All scenarios that can be asked for by name."""
 
 OUTER = ("10.78.0.1", "10.78.0.2")
 """The addresses between which a tunnel leads."""
@@ -53,8 +48,6 @@ class Network(NamedTuple):
     """The namespace of each end."""
     captures: dict[str, tuple[str, list[str]]]
     """The interface and the namespace of each capture, by the suffix of its file. The main one has no suffix."""
-    switch: Sequence[str] = ()
-    """The namespace of the switch, if there is one."""
 
 
 @contextmanager
@@ -66,11 +59,7 @@ def network(scenario: Scenario) -> Iterator[Network]:
             yield Network([within], {"": ("lo", within)})
         return
     addresses = [sorted({f"{host_of(node)}/{64 if ':' in host_of(node) else 24}" for node in nodes}) for nodes in ends]
-    if len(ends) > 2:
-        with switched(*addresses) as (switch, inside):
-            hosts = {name_of(nodes[0]): ("any", within) for nodes, within in zip(ends, inside, strict=True)}
-            yield Network(inside, {"": (SWITCH, switch), **hosts}, switch)
-    elif scenario.tunnel:
+    if scenario.tunnel:
         with linked(*([f"{each}/24"] for each in OUTER)) as inside:
             add_tunnel(inside, scenario.tunnel, OUTER, addresses)
             yield Network(inside, {"": (VETH, inside[0]), "inside": (TUNNEL, inside[0])})
@@ -89,7 +78,7 @@ def record(scenario: Scenario, capture: Path, seconds: float) -> None:
                 path = beside(capture, f"{suffix}.pcap") if suffix else capture
                 raw[path] = Path(folder) / f"{len(raw)}.pcap"
                 opened.enter_context(tcpdump(interface, raw[path], within, mebibytes=8 if suffix else 64))
-            recorder = Recorder(scenario, made.inside, made.switch)
+            recorder = Recorder(scenario, made.inside)
             opened.callback(settled, list(raw.values()))
             opened.callback(recorder.stop)
             recorder.run(seconds)
@@ -132,8 +121,8 @@ def wanted(name: str, place: Path) -> Iterator[tuple[Scenario, Path]]:
     if name == "judged":
         place.mkdir(parents=True, exist_ok=True)
         yield from ((scenario, place / f"{each}.pcap.gz") for each, scenario in {**JUDGED, **STORIES}.items())
-    elif name in NAMED:
-        yield NAMED[name], place
+    elif name in SCENARIOS:
+        yield SCENARIOS[name], place
     else:
         try:
             yield msgspec.json.decode(Path(name).read_bytes(), type=Scenario), place
@@ -143,7 +132,7 @@ def wanted(name: str, place: Path) -> Iterator[tuple[Scenario, Path]]:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("scenario", help=f"a JSON file, ``judged``, or one of {', '.join(NAMED)}")
+    parser.add_argument("scenario", help=f"a JSON file, ``judged``, or one of {', '.join(SCENARIOS)}")
     parser.add_argument("capture", type=Path, help="where to write it, .gz compresses it; with ``judged``, the folder")
     parser.add_argument("--seconds", type=float, help="instead of the scenario's own")
     options = parser.parse_args()

@@ -5,8 +5,8 @@
     python -m tools.trust 17 --keep wrong
 
 Each seed gives four diagnoses: of the whole network, of one host, of three hosts with their own clocks and rotated
-files, and of a part. Each wrong one is printed with the truth and with a command that repeats it. tests/trust/stories.py
-makes the stories, and tests/trust/judge.py says what is right. Exits with 1 if a diagnosis is wrong.
+files, and of a part. Each wrong one is printed with the truth and with a command that repeats it, and the exit code is
+1. tests/trust/stories.py makes the stories, and tests/trust/judge.py says what is right.
 """
 
 from __future__ import annotations

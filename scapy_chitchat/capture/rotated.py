@@ -1,26 +1,33 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Recognizes rotated files, as ``tcpdump -G`` and ``-C`` write them: those of a period, and the newest.
 
-Their names differ only in digits. So do those of several hosts' captures, but these overlap in time.
+Their names differ only in a date or in the last number. So may those of several hosts' captures, but these overlap in
+time.
 """
 
 from __future__ import annotations
 
 import os
 import re
+import time
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 
 from scapy_chitchat.capture.frames import CaptureFile, first_time
 from scapy_chitchat.capture.sources import CaptureError
 
-_VARYING = re.compile(r"[0-9]+|\.(gz|xz|zst|lz4|bz2)$")
-"""What differs between the names of rotated files. With ``tcpdump -z``, all but the newest are compressed."""
+_COMPRESSED = re.compile(r"\.(gz|xz|zst|lz4|bz2)$")
+"""With ``tcpdump -z``, all but the newest file are compressed."""
+_COUNTER = re.compile(r"[0-9]{4}.*|[0-9]+(?!.*[0-9])")
+"""The part of a name that changes from file to file: all from a long number on, or else the last number."""
+_LONGEST_PAUSE = 10
+"""The most seconds between the end of a rotated file and the start of the next."""
 
 
-def _series_of(file: str) -> tuple[str, str]:
+def series_of(file: str) -> tuple[str, str]:
+    """Return what the paths of all files of one rotation have in common."""
     folder, name = os.path.split(file)
-    return folder, _VARYING.sub("", name)
+    return folder, _COUNTER.sub(lambda found: re.sub("[0-9]+", "", found[0]), _COMPRESSED.sub("", name))
 
 
 def last_time(file: str) -> float:
@@ -40,21 +47,28 @@ def within(files: Sequence[str], start: float, end: float) -> list[str]:
     by_series: dict[tuple[str, str], list[str]] = {}
     for file in sorted(files, key=first.__getitem__):
         if first[file] <= start:
-            by_series.setdefault(_series_of(file), []).append(file)
-    for series in by_series.values():
-        for place in reversed(range(len(series) - 1)):
+            by_series.setdefault(series_of(file), []).append(file)
+    continued = {series_of(file) for file in files if first[file] > start}
+    for name, series in by_series.items():
+        for place in reversed(range(len(series) - (name in continued))):
             ended = last_time(series[place])
-            if ended <= first[series[place + 1]]:  # the files are rotated, so the earlier ones have ended, too
-                needed.difference_update(series[: place + 1])
+            if any(0 <= first[following] - ended <= _LONGEST_PAUSE for following in series[place + 1 : place + 2]):
+                needed.difference_update(series[: place + 1])  # they are rotated, so the earlier ones have ended, too
                 break
             if ended < start:
                 needed.discard(series[place])
     return [file for file in files if file in needed] or [min(files, key=first.__getitem__)]
 
 
-def is_newest(file: str, files: Iterable[str]) -> bool:
-    """Return whether a file is the newest of several rotated ones among ``files``, which may still be written."""
-    earlier = [other for other in files if other != file and _series_of(other) == _series_of(file)]
-    if not earlier or not all(map(os.path.isfile, (file, *earlier))):
+def is_being_written(file: str, files: Iterable[str], *, was_named: bool) -> bool:
+    """Return whether a file among ``files`` is the newest of rotated ones, or may be the first and is fresh.
+
+    ``was_named``: the user gave the file by its name, and not by a folder or a pattern.
+    """
+    earlier = [other for other in files if other != file and series_of(other) == series_of(file)]
+    if not all(map(os.path.isfile, (file, *earlier))):
         return False
-    return 0 < last_time(max(earlier, key=first_time)) <= first_time(file)
+    if earlier and 0 < last_time(max(earlier, key=first_time)) <= first_time(file):
+        return True
+    is_last = all(first_time(other) < last_time(file) for other in earlier)
+    return is_last and not was_named and time.time() - os.path.getmtime(file) < 60

@@ -3,14 +3,13 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Collection, Iterable, Iterator
-from os import PathLike, fspath, path
+from os import PathLike, fspath
 
 from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.frame import Frame
 from scapy_chitchat.capture.frames import CaptureFile, in_time
-from scapy_chitchat.capture.rotated import is_newest
+from scapy_chitchat.capture.rotated import is_being_written
 from scapy_chitchat.capture.sources import CaptureError, CutOff, Source, expand, is_pipe, name_of
 from scapy_chitchat.net.text import counted, one_line
 
@@ -99,15 +98,11 @@ class CaptureSet:
                         self.show_progress(self._bytes_read)
                 self._bytes_read += (frames.size or 0) - position
         except CaptureError as error:
-            if not (isinstance(error, CutOff) and self._is_being_written(str(file))):
+            was_named = file in self.arguments
+            if not (isinstance(error, CutOff) and is_being_written(str(file), self._all_files, was_named=was_named)):
                 self._fail(error)
         self._ended.add(file)
         self.failed |= has_frames and not is_readable
-
-    def _is_being_written(self, file: str) -> bool:
-        """Return whether a file is the newest of rotated ones, or the first of them and was written just now."""
-        is_first = self._all_files == [file] != self.arguments and path.isfile(file)
-        return time.time() - path.getmtime(file) < 60 if is_first else is_newest(file, self._all_files)
 
     def _fail(self, error: CaptureError) -> None:
         self.failed = True

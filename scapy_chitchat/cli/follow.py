@@ -14,10 +14,10 @@ from scapy_chitchat.cli.declaring import Argument, Command, Option
 from scapy_chitchat.cli.fitting import PAGER, SHORTEST_TEXT, cut, terminal_width, wrapped
 from scapy_chitchat.cli.options import FILTERS, OUTPUT, ClusterId, FileOptions, Files, Json, Node
 from scapy_chitchat.cluster import Step
-from scapy_chitchat.diagnosis.views import WHY_BEHIND
 from scapy_chitchat.formatting.events import quoted
 from scapy_chitchat.formatting.moments import SECOND, Clock
 from scapy_chitchat.formatting.nodes import EARLIER, gaps, start_text
+from scapy_chitchat.formatting.views import WHY_BEHIND
 from scapy_chitchat.net.text import literal, matches, printable
 from scapy_chitchat.records.identity import ChitchatId
 

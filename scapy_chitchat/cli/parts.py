@@ -2,7 +2,7 @@
 """The diagnosis of a capture, or of the part that ``--since`` and ``--until`` select, and its all-clear.
 
 A part has the episodes that overlap it. The engine also gets the messages before the part, which show how an episode
-began, and those after it until the episodes have ended.
+began, and those after it until the episodes have ended, and until it is known whether a short one repeats.
 """
 
 from __future__ import annotations
@@ -67,7 +67,9 @@ class Part:
         if time < max(self._next_check, self.period.end + _UNTIL_VERDICT):
             return True
         self._next_check = time + 10 * SECOND
-        return time < self.period.end + READS_ON and any(each.until is None for each in self.problems())
+        return time < self.period.end + READS_ON and any(
+            each.until is None or each.severity == "note" for each in self.problems()
+        )
 
     def problems(self) -> list[Problem]:
         """Return the problems that overlap the part, the worst first."""
@@ -129,8 +131,10 @@ class Part:
         if not doubts:
             line += f": {'apart from the notes, ' if has_notes else ''}{caveats.proof(judged)}"
         asked = [reach for name, reach in self._reach_at_end().items() if name in cluster_ids or not cluster_ids]
-        if unjudged := [reach.cluster_id for reach in asked if reach not in judged and reach.started]:
+        if unjudged := [reach.cluster_id for reach in asked if reach not in judged and reach.living]:
             doubts.append(f"Cluster {names(unjudged)} has too few messages for a verdict.")
+        if reader.began - reader.origin > NEAR:
+            doubts.append("Earlier files were not read, so a node that had left the digests by then is not counted.")
         return f"{line}.", [*doubts, *filter(None, [caveats.unknown_readiness(judged)])]
 
     def _judged(self, cluster_ids: Sequence[str]) -> list[Reach]:

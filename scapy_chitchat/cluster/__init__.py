@@ -42,7 +42,7 @@ Theory of operation:
    the observer has read. An observer that sends nothing any more judges nobody.
 5. **Who is alive** (lifetimes.py). Every digest repeats the heartbeats of all nodes. A generation is alive if its
    heartbeat rises in any digest. If two claim the same node_id or address, it belongs to the live one.
-6. **Who reaches whom** (outages.py, exchanges.py, reachability.py). A node does not hear another one if the other's
+6. **Who reaches whom** (splits.py, exchanges.py, reachability.py). A node does not hear another one if the other's
    heartbeat stops in its digests and rises elsewhere. And each request was answered, was lost, or that is unknown.
 
 An event that something did not happen needs a proof, because a capture rarely has all messages:
@@ -62,7 +62,7 @@ Limits:
 
 - Which of several waiting messages was read is a guess until an answer proves it. If the capture lacks messages, one
   that it has may count as read instead.
-- If the capture lacks a node's traffic, a node that stands still looks like one that is cut off.
+- If the capture lacks a node's traffic, a node that stalls looks like one that is cut off.
 - A node that restarts with the same generation_id within ten seconds looks like late datagrams for a second.
 - No message has the settings of the failure detector. They are estimated (estimates.py), or those of the crate.
 - Two nodes with the same ChitchatId, including generation_id and address, are one generation here.

@@ -10,12 +10,14 @@ smaller than an empty deque.
 
 from __future__ import annotations
 
-from collections import Counter, deque
+from collections import deque
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from math import inf
 from statistics import median_low
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
+
+import msgspec
 
 from scapy_chitchat.cluster.inbox import Delivered
 from scapy_chitchat.cluster.liveness import MILLISECOND, SECOND
@@ -39,122 +41,39 @@ _MOST_TIMES = 15
 """The number of response times that are kept."""
 _ENOUGH = 5
 """The number of last answers that show how far a node is. A link may become slow."""
-MOST_LOSSES = 64
-"""The number of lost requests that are remembered. After so many answers without a loss, a new series begins."""
+_MOST_OUTCOMES = 128
+"""The number of requests of a pair whose outcomes are remembered."""
 FITS_ALWAYS = 1200
 """The bytes up to which no network drops a message for its size. IPv6 demands 1,280 with the headers."""
-_PROMPT = SECOND // 2
-"""The response time up to which an answer is prompt, however far the node is."""
 RECENT = 120 * SECOND
 """The time after which a loss or a late answer belongs to an earlier incident."""
+SLOW = 50 * MILLISECOND
+"""The shortest response time of a slow link. A gossip round takes a second."""
 LATE_AFTER = 100 * MILLISECOND
-"""The delay above which an answer is late, in addition to four times the shortest response time of its link."""
+"""The delay above which a single answer is late, in addition to four times the usual response time."""
 
 
-class Loss(NamedTuple):
-    """A request that a live node has not read, or whose answer was lost."""
+class Outcome(msgspec.Struct, gc=False):
+    """What became of a request."""
 
     time: int
-    kind: str
-    version: int
-    """The version of the protocol."""
-    receiver: int
-    """The generation that should have answered."""
-    answered: int
-    """The number of requests of this pair that had been answered before."""
+    response_time: int | None
+    """None if the capture has no answer."""
+    is_timed: bool
+    """Whether the answer certainly belongs to this request."""
+    is_large: bool
+    """Whether some networks would split or drop the request for its size."""
+    is_v1_syn: bool
     returned: int
-    """The number of messages in the other direction that the capture had before."""
-    is_unread: bool
+    """The number of messages in the other direction that the capture had by then."""
+    is_lost: bool = False
+    """Whether it is proven that a live node has not read the request, or that its answer was lost."""
+    is_unread: bool = False
     """Whether the heartbeat of the receiver proves that it has not read the request."""
 
-
-@dataclass(slots=True, eq=False)
-class Outcomes:
-    """Counts the requests from one address to another by what became of them, such as answered or lost.
-
-    A *large* request has more than 1,200 bytes: some networks split or drop it. A *prompt* answer takes at most half a
-    second. A *late* answer takes much longer than the fastest, and a normal one follows: the link is not always slow.
-    """
-
-    total: int = 0
-    total_large: int = 0
-    answered: int = 0
-    prompt_large_at: int = 0
-    """The time of the last large request with a prompt answer; 0 if there is none."""
-    blocked: Counter[str] | None = None
-    """What became of the requests since the next large one: ``lost`` or ``late`` if large, ``small``, ``prompt``."""
-    blocked_during: tuple[int, int] = (0, 0)
-    late: int = 0
-    """The number of late answers in the present series. Two minutes without one end a series."""
-    late_during: tuple[int, int] = (0, 0)
-    answered_before: int = 0
-    """The number of answers that came long before this series."""
-    delayed: int = 0
-    """The number of answers in a row that will count as late when a normal one follows."""
-    fastest: float = inf
-    syns: int = 0
-    """The number of Syns that were answered."""
-    v1_syns: int = 0
-    """The number of Syns of protocol V1 that were answered."""
-    first_answered_at: int = 0
-    answered_at: int = 0
-    """The time of the last request that was answered."""
-    losses: list[Loss] = field(default_factory=list)
-    since: int = 0
-    """The time of the first loss in the present series, even if that loss is no longer remembered."""
-
-    def add_loss(self, loss: Loss) -> None:
-        """Add a lost request. It begins a new series of losses if many answers came since the last loss."""
-        if not self.losses or self.answered - self.losses[-1].answered > MOST_LOSSES:
-            self.losses.clear()
-            self.since = loss.time
-        self.losses.append(loss)
-        del self.losses[:-MOST_LOSSES]
-
-    def _begin_late_series(self, time: int) -> None:
-        """Begin to count late answers again. Of the answers before ``time``, about half a minute's count as well."""
-        self.late, self.late_during = 0, (0, 0)
-        before = time - self.first_answered_at
-        self.answered_before = self.answered * max(0, before - RECENT // 4) // max(1, before)
-
-    def add(self, request: Delivered) -> bool:
-        """Count a request that was answered, or that has waited too long for an answer.
-
-        Return whether it may prove a loss: the answer came late, or a large request has no prompt one.
-        """
-        is_large = request.length > FITS_ALWAYS
-        self.total += 1
-        self.total_large += is_large
-        response_time = request.read_at - request.time
-        is_prompt = request.read_at > 0 and response_time <= _PROMPT
-        if is_large and is_prompt:
-            self.prompt_large_at, self.blocked = request.time or 1, None
-        elif is_large:
-            self.blocked_during = (self.blocked_during[0] if self.blocked else request.time), request.time
-            self.blocked = self.blocked or Counter()
-            self.blocked["late" if request.read_at else "lost"] += 1
-        elif self.blocked:
-            self.blocked.update(small=1, prompt=is_prompt)
-        if not request.read_at:
-            return is_large
-        self.answered += 1
-        self.first_answered_at = self.first_answered_at or request.time
-        self.answered_at = request.time
-        if request.kind == "Syn":
-            self.syns += 1
-            self.v1_syns += request.version > 0
-        if request.is_timed and response_time != SECOND:  # time stamps in whole seconds round a short time up to it
-            if response_time < self.fastest:
-                self.fastest = max(0, response_time)
-            if response_time > LATE_AFTER + 4 * self.fastest:
-                self.delayed += 1
-                if not self.late_during[0] or request.time - self.late_during[1] > RECENT:
-                    self._begin_late_series(request.time)
-                self.late_during = self.late_during[0] or request.time, request.time
-            elif self.delayed:
-                self.late, self.delayed = self.late + self.delayed, 0
-                return True
-        return is_large and not is_prompt
+    def took(self, nanoseconds: int) -> bool:
+        """Return whether the answer certainly took at least this long."""
+        return self.is_timed and (self.response_time or 0) >= nanoseconds
 
 
 @dataclass(slots=True, eq=False)
@@ -178,7 +97,14 @@ class Pair:
     """The number of SynAcks that were captured more than once."""
     unmatched_answers: list[int] = field(default_factory=list)
     """The times of answers without a known request."""
-    requests: Outcomes = field(default_factory=Outcomes)
+    outcomes: list[Outcome] = field(default_factory=list)
+    """What became of the latest requests, oldest first."""
+    troubled_at: int = 0
+    """The time of the last request without a quick answer."""
+    answered_at: int = 0
+    """The time of the last request that was answered."""
+    answered_syns: int = 0
+    lost_syns: int = 0
     open_requests: list[Delivered] = field(default_factory=list)
     """The requests that wait for an answer, oldest first."""
     response_times: list[int] = field(default_factory=list)
@@ -284,6 +210,29 @@ class Pair:
                 fastest = min(times[-_ENOUGH:])
                 self.delay = fastest if _FAR < fastest < _FARTHEST and len(times) >= _ENOUGH else 0
         return request
+
+    def settle(self, request: Delivered) -> Outcome:
+        """Remember and return the outcome of a request that was answered, or that has waited too long for that."""
+        time, is_syn = request.time, request.kind == "Syn"
+        response_time = request.read_at - time if request.read_at else None
+        is_timed = request.is_timed and response_time != SECOND  # time stamps in whole seconds round a short time up
+        outcome = Outcome(
+            time,
+            response_time,
+            is_timed,
+            request.length > FITS_ALWAYS,
+            is_syn and request.version > 0,
+            self.back.messages,
+        )
+        self.outcomes.append(outcome)
+        if len(self.outcomes) > _MOST_OUTCOMES or self.outcomes[0].time < time - RECENT:
+            del self.outcomes[0]
+        if response_time is None or response_time >= SLOW:
+            self.troubled_at = time
+        if response_time is not None:
+            self.answered_at = time
+            self.answered_syns += is_syn
+        return outcome
 
     # --- requests without an answer ---
 

@@ -71,13 +71,15 @@ def figures(tracker: Tracker, syn_bytes: Mapping[int, int], time: int) -> Cluste
 
 def speaking_observers(tracker: Tracker, time: int) -> list[Observer]:
     """Return the observers that are current generations and sent a digest shortly before ``time``, in nanoseconds."""
-    patience = max(_LEAST_PATIENCE, ROUNDS_UNTIL_SILENT * tracker.interval)
     current = tracker.owners.current()
-    return [
-        observer
-        for observer in tracker.observers.values()
-        if observer.has_stated and time - observer.last_digest_at <= patience and observer.generation in current
-    ]
+    return still_speaking(tracker, (generation for generation in tracker.observers if generation in current), time)
+
+
+def still_speaking(tracker: Tracker, generations: Iterable[int], time: int) -> list[Observer]:
+    """Return the observers of those ``generations`` that sent a digest shortly before ``time``, in nanoseconds."""
+    since = time - max(_LEAST_PATIENCE, ROUNDS_UNTIL_SILENT * tracker.interval)
+    observers = (tracker.observers[each] for each in generations if each in tracker.observers)
+    return [observer for observer in observers if observer.has_stated and observer.last_digest_at >= since]
 
 
 def generations_named_by(observers: Iterable[Observer]) -> set[int]:

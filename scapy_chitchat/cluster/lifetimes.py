@@ -11,74 +11,45 @@ there are two live nodes.
 
 from __future__ import annotations
 
-from collections import defaultdict, deque
-from collections.abc import Iterator
+from collections import defaultdict
 from dataclasses import dataclass, field
-from typing import Literal, NamedTuple
+from typing import NamedTuple
 
 from scapy_chitchat.cluster.exchanges import LATEST
+from scapy_chitchat.cluster.idle import IdlePeriods
 from scapy_chitchat.cluster.inbox import Inbox
 from scapy_chitchat.cluster.liveness import SECOND
-from scapy_chitchat.cluster.lulls import Lulls
 from scapy_chitchat.cluster.replicas import Numbers, Places
 from scapy_chitchat.cluster.troubles import ROUNDS_UNTIL_SILENT, Emit, why_unreachable
 from scapy_chitchat.records.identity import ChitchatId
 
 _LEAST_SILENCE = 5 * SECOND
-"""The time for which networks and machines may stand still without a problem, as gossip repeats everything."""
+"""The time for which networks and machines may stall without a problem, as gossip repeats everything."""
 _ROUNDS_UNTIL_GONE = 10
 """The rounds without a higher heartbeat after which a node is gone. A heartbeat reaches all nodes in about three."""
 _LEAST_PAUSE = 3 * SECOND
-"""The shortest pause of a node that is remembered, if its heartbeat proves that it stood still."""
-_MOST_ABSENCES = 1000
-"""The number of past absences that are remembered."""
+"""The shortest pause of a node that is remembered, if its heartbeat proves that it stalled."""
 
 
 def longest_silence(interval: int) -> int:
-    """Return for how many nanoseconds a heartbeat may stand still before the node counts as gone."""
+    """Return for how many nanoseconds a heartbeat may stop before the node counts as gone."""
     return max(_LEAST_SILENCE, _ROUNDS_UNTIL_GONE * interval)
 
 
 def longest_pause(interval: int) -> int:
-    """Return for how many nanoseconds a living node's heartbeat may stand still before the node counts as paused."""
+    """Return for how many nanoseconds a live node's heartbeat may stop before the node counts as paused."""
     return max(ROUNDS_UNTIL_SILENT * interval, SECOND)
 
 
-Ending = Literal["came-back", "restarted", "forgotten"]
-"""How an absence ended: the same generation went on, the node started again, or the digests stopped naming it."""
-
-
 class Absence(NamedTuple):
-    """A time in which a node was gone: it gave no sign of life, or none reached the capture."""
+    """A time in which a generation gave no sign of life, or none reached the capture, and after which it went on."""
 
-    node_id: str
     since: int
-    until: int | None
-    """None if the node is still gone."""
-    stood_still: bool = False
+    until: int
+    has_stalled: bool = False
     """Whether the next heartbeat proves that the node did nothing in this time. Otherwise it may have been cut off."""
-    is_captured: bool = False
-    """Whether the capture would have shown the messages of the node."""
-    lived: bool = True
-    """Whether the node gave a sign of life in the capture before."""
-    address: str = ""
-    started: int = 0
-    """When the node had started; 0 if that is unknown."""
-    was_told_to_end: bool = False
-    """Whether the node announced its end. An indexer of Quickwit does so after SIGTERM; other nodes never do."""
-    is_metastore: bool = False
-    fatal: str = ""
-    """The finding and the frame of a message that makes nodes panic, if the node got one as it fell silent."""
-    ending: Ending = "came-back"
-    """How the absence ended, if it has."""
-    generation_step: int = 1
-    """After a restart: by how much the generation_id rose."""
-    unwatched: int = 0
-    """The nanoseconds of the absence in which the capture has a gap."""
-
-    def length(self, now: int) -> int:
-        """Return for how many nanoseconds the capture shows that the node was gone, up to the time ``now``."""
-        return (self.until or now) - self.since - self.unwatched
+    has_restarted: bool = False
+    """Whether the node started again with the same generation_id."""
 
 
 class _Pause(NamedTuple):
@@ -109,12 +80,13 @@ class Life:
     """The highest heartbeat that any node has stated."""
     lives_since: int = 0
     """The time of the first sign of life; 0 if there was none."""
-    stood_still: tuple[int, int] = (0, 0)
+    absences: list[Absence] = field(default_factory=list)
+    was_captured: bool = False
+    """Whether the capture had the traffic of the generation, when its ``Observer`` was forgotten."""
+    stalled: tuple[int, int] = (0, 0)
     """The beginning and the end of the last pause that the heartbeat proves."""
     pause: _Pause | None = None
     """The last pause, until the generation's own next digest shows whether it stalled."""
-    dropped_at: int = 0
-    """The last time at which an observer stopped naming the generation."""
     first_statement: tuple[int, int] | None = None
     """The time and the heartbeat of the generation's first digest since its last start."""
     low_statement: tuple[int, int] | None = None
@@ -169,9 +141,7 @@ class Owners:
         """The generations that the last digest named."""
         self._active: set[int] = set()
         """All generations whose heartbeat rose recently, and maybe some others."""
-        self.absences: deque[tuple[int, Absence]] = deque(maxlen=_MOST_ABSENCES)
-        """The absences that have ended, each with the generation that was gone."""
-        self.lulls = Lulls()
+        self.idle = IdlePeriods()
 
     def add_generations(self, named: Places, now: int) -> None:
         """Add the generations that no digest has named before. ``named`` are all generations of the last digest."""
@@ -202,17 +172,13 @@ class Owners:
             del self.lives[generation]
         self._owner_of = {name: each for name, each in self._owner_of.items() if each not in generations}
 
-    def generations_at_work(self, since: int) -> Iterator[tuple[int, Life]]:
-        """Yield each generation whose heartbeat has risen since this time, with its ``Life``, unless it was replaced.
-
-        ``since`` must be at least a second ago: a generation that was left out stays out until its next heartbeat.
-        """
-        for generation in list(self._active):
-            life = self.lives.get(generation)
-            if life is None or life.last_rise < since:
-                self._active.discard(generation)  # the next heartbeat adds it again
-            elif not life.replaced_at:
-                yield generation, life
+    def live(self, interval: int) -> dict[int, Life]:
+        """Return the generations that are not replaced, and whose heartbeats rose about as late as any other."""
+        lives = {generation: self.lives[generation] for generation in sorted(self._active) if generation in self.lives}
+        since = max((life.last_rise for life in lives.values()), default=0) - longest_silence(interval)
+        # the next heartbeat adds a generation again
+        self._active = {generation for generation, life in lives.items() if life.last_rise > since}
+        return {each: life for each, life in lives.items() if life.last_rise > since and not life.replaced_at}
 
     def current(self) -> set[int]:
         """Return the current generations: for each node_id those that live, or else the youngest."""
@@ -248,14 +214,13 @@ class Owners:
         life.pause, life.is_doubted = None, False
         if 2 * (life.heartbeat - pause.heartbeat) * interval >= length:
             return
-        life.stood_still = pause.since, pause.until
+        life.stalled = pause.since, pause.until
         if was_doubted:
             self._emit_silence(generation, "subject", pause.since, pause.until)
         if length >= _LEAST_PAUSE:
-            absence = Absence(self._ids[generation].node_id, pause.since, pause.until)
-            if length >= longest_silence(interval) and (generation, absence) in self.absences:
-                self.absences.remove((generation, absence))
-            self.absences.append((generation, absence._replace(stood_still=True)))
+            if life.absences and life.absences[-1].since == pause.since:
+                life.absences.pop()
+            life.absences.append(Absence(pause.since, pause.until, has_stalled=True))
 
     def take_claim(self, subject: int, stated: Numbers, frame: int | None, now: int, interval: int) -> None:
         """Record the numbers that another node has ``stated`` for a subject, in the frame with the number ``frame``."""
@@ -275,7 +240,7 @@ class Owners:
     ) -> None:
         """Record a new highest heartbeat, which proves that the generation lives. ``is_own``: it is the sender."""
         gap, patience = now - life.last_rise, longest_pause(interval)
-        is_captured = self.lulls.resumed <= life.last_rise  # it was not the capture that stood still
+        is_captured = self.idle.resumed <= life.last_rise  # it was not the capture that stopped
         if (gap > patience and is_captured) or not life.lives_since:
             life.active_since = now
         if life.lives_since and gap > ROUNDS_UNTIL_SILENT * interval > 0:
@@ -283,8 +248,7 @@ class Owners:
         elif not life.pause:
             life.is_doubted = False
         if interval and gap >= longest_silence(interval):
-            node_id = self._ids[generation].node_id
-            self.absences.append((generation, Absence(node_id, life.last_rise, now, lived=life.lives_since > 0)))
+            life.absences.append(Absence(life.last_rise, now))
         self._active.add(generation)
         life.heartbeat, life.last_rise = heartbeat, now
         if life.replaced_at and not is_own and now - life.replaced_at < patience:
@@ -302,7 +266,7 @@ class Owners:
     def report_silence(self, subject: int, silence: int, observer: int, pause: int, now: int) -> None:
         """Report a silence of the observer or the subject that explains why the observer considers the subject dead.
 
-        ``pause`` is how long the observer stood still before its verdict, and ``silence`` how long the subject has
+        ``pause`` is how long the observer stalled before its verdict, and ``silence`` how long the subject has
         given no sign of life. Each is 0 if nothing proves it. If both are proven, only the pause is reported.
         """
         if pause:
@@ -330,7 +294,7 @@ class Owners:
             if rival is not None:
                 has_its_name = self._ids[other].node_id == self._ids[generation].node_id
                 is_successor = is_own and has_its_name and rival.inbox is life.inbox
-                if is_successor or now - max(rival.last_rise, self.lulls.resumed) > patience:
+                if is_successor or now - max(rival.last_rise, self.idle.resumed) > patience:
                     self._replace(other, rival, generation, life, now)
                 elif min(life.last_rise, rival.last_rise) - max(life.lives_since, rival.lives_since) > patience:
                     is_later = life.first_seen >= rival.first_seen
@@ -353,16 +317,9 @@ class Owners:
             if is_younger:
                 silence = (now - gone_life.last_rise) / SECOND
                 self._emit("restarted", generation, earlier_generation_id=before.generation_id, seconds=silence)
-                self._add_restart(gone, generation, min(gone_life.last_rise, life.first_seen), life.first_seen)
         elif is_younger:
             addresses = [after.gossip_advertise_addr]
             self._emit("address-taken", generation, earlier_node_id=before.node_id, addresses=addresses)
-
-    def _add_restart(self, gone: int, successor: int, since: int, until: int) -> None:
-        """Remember the downtime from the last sign of life of the generation ``gone`` to the first of its successor."""
-        before, after = self._ids[gone], self._ids[successor]
-        absence = Absence(before.node_id, since, until, lived=self.lives[gone].lives_since > 0, ending="restarted")
-        self.absences.append((gone, absence._replace(generation_step=after.generation_id - before.generation_id)))
 
     def _report_both(self, generation: int, earlier: int) -> None:
         """Report that ``generation`` and an ``earlier`` one both live, and have the same node_id or address."""
@@ -382,13 +339,15 @@ class Owners:
         """Return whether a generation whose heartbeat fell has restarted. Otherwise its message is late.
 
         It has restarted if the message would be more than ten seconds late, or if the heartbeat goes on rising from the
-        lower one. ``stated_at`` is the time of ``heartbeat_before``.
+        lower one, and if a new start can have risen so far. ``stated_at`` is the time of ``heartbeat_before``.
         """
         life = self.lives[generation]
         since, first = life.first_statement or (now, heartbeat_before)
         rise = heartbeat_before - first
         delay = now - since
         if rise > 0:
+            if heartbeat * (stated_at - since) > 4 * rise * (now - stated_at + SECOND):
+                return False
             delay = now - stated_at + (heartbeat_before - heartbeat) * (stated_at - since) // rise
         if delay <= LATEST:
             low_since, low_heartbeat = life.low_statement or (now, heartbeat)
@@ -398,7 +357,8 @@ class Owners:
         life.starts += 1
         life.claimed_version = 0
         life.low_statement = life.pause = None
-        self._add_restart(generation, generation, stated_at, now)
+        life.absences.append(Absence(stated_at, now, has_restarted=True))
+        self._active.add(generation)
         life.heartbeat, life.last_rise = heartbeat, now
         silence = (now - stated_at) / SECOND
         self._emit("restarted", generation, earlier_generation_id=self._ids[generation].generation_id, seconds=silence)

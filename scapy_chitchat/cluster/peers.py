@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 from scapy_chitchat.cluster.contents import MessageContents, Roster
 from scapy_chitchat.cluster.exchanges import Pair
 from scapy_chitchat.cluster.inbox import Inbox
-from scapy_chitchat.cluster.replicas import Digest, Numbers
+from scapy_chitchat.cluster.replicas import Digest
 from scapy_chitchat.cluster.troubles import is_loopback
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.records.outlines import outline
@@ -27,6 +27,7 @@ from scapy_chitchat.wire.protocol import MessageType
 
 if TYPE_CHECKING:
     from scapy_chitchat.capture import CapturedMessage
+    from scapy_chitchat.cluster.lifetimes import Life
 
 _MOST_PAIRS = 100_000
 """The number of address pairs that are remembered. When there are more, all are forgotten."""
@@ -40,13 +41,11 @@ class Peer:
     network: str
     generation: int | None = None
     """The generation that speaks here now; None if it is unknown."""
-    last_numbers: Numbers = (0, 0, 0)
-    """The numbers that the generation stated of itself last."""
     cluster_id: str | None = None
     inbox: Inbox = field(default_factory=Inbox)
     """The messages to this address. They may have come before the generation that reads them was known."""
     candidates: dict[int, int] | None = None
-    """The generations that may speak here, each with its last heartbeat, if the address does not decide."""
+    """The generations that may speak here, each with its last heartbeat, if none advertises the address."""
     last_data: bytes = b""
     """The bytes of the last Syn from here."""
     last_syn: MessageContents | None = None
@@ -115,12 +114,6 @@ class Peers:
             if (pair.messages or pair.missing) and sender is not None and receiver is not None and sender != receiver:
                 yield sender, receiver, pair
 
-    def all_pairs(self) -> Iterator[tuple[int, int | None, Pair]]:
-        """Yield the sending and the receiving generation (None: unknown) with their ``Pair``, even if they are one."""
-        for (source, destination), pair in self._pairs.items():
-            if pair.messages and source.generation is not None:
-                yield source.generation, self.generation_at(destination), pair
-
     def reaches_itself(self, generation: int) -> bool:
         """Return whether the capture has messages of a generation to itself."""
         peer = self._peer_of.get(generation)
@@ -140,7 +133,7 @@ class Peers:
 
     # --- the sender of a digest ---
 
-    def identify(self, pair: Pair, digest: Digest) -> int | None:
+    def identify(self, pair: Pair, digest: Digest, lives: Mapping[int, Life]) -> int | None:
         """Return the generation that sends this digest in a pair; None if unknown, or a probe with heartbeat 0."""
         peer, known = pair.source, pair.source.generation
         if pair.back is pair and is_loopback(peer.address):
@@ -157,13 +150,12 @@ class Peers:
         sender: int | None
         if len(found) == 1:
             (sender,) = found
-            peer.candidates = None
         elif found:
-            sender = self._choose_rising(peer, found, digest)
+            sender = self._choose_rising(peer, found, digest, lives)
         elif len(digest) == 1:
             (sender,) = digest
         else:
-            sender = self._find_translated(peer, digest)
+            sender = self._find_translated(peer, digest, lives)
         if sender is None or not digest.heartbeat_of(sender):
             return None
         if known != sender:
@@ -173,7 +165,6 @@ class Peers:
                 peer = self._merge(peer, other, sender)
             self._peer_of[sender] = peer
             self._advertised[self._ids[sender].gossip_advertise_addr, peer.network] = sender
-        peer.last_numbers = digest[sender]
         return sender
 
     def _merge(self, one: Peer, other: Peer, generation: int) -> Peer:
@@ -183,30 +174,25 @@ class Peers:
         self._pairs = {ends: pair for ends, pair in self._pairs.items() if second not in ends}
         return kept
 
-    def _choose_rising(self, peer: Peer, generations: list[int], digest: Digest) -> int:
-        """Return which of several generations with the same address speaks there: the one whose heartbeat rises.
+    def _choose_rising(self, peer: Peer, generations: list[int], digest: Digest, lives: Mapping[int, Life]) -> int:
+        """Return which of several generations with the same address speaks there: the one whose heartbeat is new.
 
-        If the digest has a lower max_version for the generation that spoke there last, that one has ended. Its node has
-        restarted, and does not have all keys of the earlier generation yet.
+        If several are, late news of an earlier generation came with it, or two live nodes have the address.
         """
-        heartbeat, _, version = peer.last_numbers
-        before = peer.candidates or ({} if peer.generation is None else {peer.generation: heartbeat})
-        risen = [
-            generation
-            for generation in generations
-            if digest.heartbeat_of(generation) > before.get(generation, 0)
-            and (generation != peer.generation or digest.max_version_of(generation) >= version)
-        ]
-        peer.candidates = {generation: digest.heartbeat_of(generation) for generation in generations}
-        if peer.generation in (risen or generations):
-            return peer.generation
-        return max(risen or generations, key=lambda each: self._ids[each].generation_id)
+        ids, last = self._ids, peer.generation
+        risen = [each for each in generations if each not in lives or digest.heartbeat_of(each) > lives[each].heartbeat]
+        if last in generations and not risen:
+            return last
+        # a generation that has lost its node_id does not speak again from this address
+        risen = [each for each in risen if each not in lives or not lives[each].replaced_at] or risen
+        name = None if last is None else ids[last].node_id
+        return max(risen or generations, key=lambda each: (ids[each].node_id == name, ids[each].generation_id))
 
-    def _find_translated(self, peer: Peer, digest: Digest) -> int | None:
+    def _find_translated(self, peer: Peer, digest: Digest, lives: Mapping[int, Life]) -> int | None:
         """Return the generation that speaks from an address that nobody advertises, as behind address translation.
 
-        It is the only one whose heartbeat has risen since the last digest from there, or None. Generations with a known
-        address of this IP version are left out.
+        It is the only one whose heartbeat is higher than ever in each digest from there, or None. Generations with a
+        known address of this IP version are left out.
         """
         before = peer.candidates
         found = {
@@ -214,6 +200,7 @@ class Peers:
             for generation, (heartbeat, _, _) in digest.items()
             if (generation not in self._peer_of or _is_ipv6(self._peer_of[generation]) != _is_ipv6(peer))
             and (before is None or heartbeat > before.get(generation, heartbeat))
+            and (generation not in lives or heartbeat > lives[generation].heartbeat)
         }
         peer.candidates = found or None
         return next(iter(found)) if len(found) == 1 and before is not None else None

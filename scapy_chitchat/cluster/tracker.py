@@ -3,24 +3,25 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import defaultdict, deque
+from collections.abc import Iterable
 
 import msgspec
 
 from scapy_chitchat.cluster.contents import ReadSection, Roster
 from scapy_chitchat.cluster.estimates import InitialInterval, Samples
 from scapy_chitchat.cluster.events import Event, Kind
-from scapy_chitchat.cluster.exchanges import Loss, Pair
+from scapy_chitchat.cluster.exchanges import RECENT, Pair
 from scapy_chitchat.cluster.history import History
 from scapy_chitchat.cluster.inbox import Delivered, Inbox, InboxResult
 from scapy_chitchat.cluster.lifetimes import Owners, longest_pause, longest_silence
 from scapy_chitchat.cluster.liveness import SECOND, DetectorSettings, Window
 from scapy_chitchat.cluster.observer import Observer
-from scapy_chitchat.cluster.outages import Outages
 from scapy_chitchat.cluster.peers import Peers
 from scapy_chitchat.cluster.propagation import Propagation, Rung, Step, Why
 from scapy_chitchat.cluster.replicas import EMPTY_DIGEST, Digest, Numbers
 from scapy_chitchat.cluster.settings import Settings
+from scapy_chitchat.cluster.splits import Splits
 from scapy_chitchat.cluster.troubles import ROUNDS_UNTIL_SILENT, Troubles
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, DeletionStatus
 
@@ -28,6 +29,8 @@ MISSING = 0.01
 """The share of missing messages below which a capture counts as complete."""
 WHOLE = 0.8
 """The share of the messages read by a node from which on the capture counts as having the traffic of the node."""
+MOST_COUNTED = 10_000
+"""The number of lost requests that are counted."""
 _MOST_DROPPED = 64
 """The number of subjects that an observer no longer names, but that are kept. In larger clusters there are more."""
 _HANDSHAKE = 3
@@ -57,7 +60,7 @@ class Tracker:
         self.lives = self.owners.lives
         self.propagation = Propagation(settings, cluster_id, roster.ids)
         self.troubles = Troubles(roster.ids, self.emit)
-        self.outages = Outages(self)
+        self.splits = Splits(self)
 
         self.time = 0
         """The time of the last message."""
@@ -75,8 +78,10 @@ class Tracker:
         """The number of captured messages that nodes have read."""
         self.not_read = 0
         self.not_captured = 0
-        self.has_losses = False
-        """Whether a request was lost or answered late."""
+        self.losses: deque[tuple[int, int | None, int]] = deque(maxlen=MOST_COUNTED)
+        """The time, the sender and the receiver of the latest lost requests."""
+        self._asked_at: dict[Pair, int] = {}
+        """The pairs that had a request lately, and when."""
 
         self.detector = DetectorSettings.of(settings)
         self.interval = round((settings.interval or 0) * SECOND)
@@ -121,9 +126,9 @@ class Tracker:
         if observer is None:  # the message is late, and a newer digest of its sender was already taken
             return
         self.owners.take_own_heartbeat(generation, heartbeat, inbox, self.time, self.interval)
-        if observer.last_digest_at < self.owners.lulls.resumed and self.interval and self.has_traffic_of(generation):
+        if observer.last_digest_at < self.owners.idle.resumed and self.interval and self.has_traffic_of(generation):
             rounds = (self.time - observer.last_digest_at) // self.interval
-            self.owners.lulls.explain(heartbeat - observer.heartbeat, rounds)
+            self.owners.idle.explain(heartbeat - observer.heartbeat, rounds)
         begins_round = is_syn and heartbeat != observer.round_heartbeat
         if begins_round or not is_syn:
             self.judge(observer, digest)
@@ -272,8 +277,6 @@ class Tracker:
             del dropped[subject]
         for subject in observer.replicas.keys() - digest.keys() - dropped.keys():
             dropped[subject] = self.time
-            if subject in self.lives:
-                self.lives[subject].dropped_at = self.time
             self.emit("dropped", subject, observer.generation)
             window = observer.windows.get(subject)
             if window and window.judged_dead:
@@ -284,7 +287,7 @@ class Tracker:
 
     def _begin_round(self, observer: Observer, heartbeat: int, to: str) -> None:
         """Begin a new round of an observer. Its first Syn has this heartbeat, and goes to the address ``to``."""
-        since, until = self.lives[observer.generation].stood_still
+        since, until = self.lives[observer.generation].stalled
         observer.pause_before_round = until - since if until > observer.round_end else 0
         # the capture may lack rounds of observers with few rounds
         if observer.round_end and 2 * observer.rounds >= self.most_rounds:
@@ -298,8 +301,8 @@ class Tracker:
         observer.rounds += 1
         self.most_rounds = max(self.most_rounds, observer.rounds)
         observer.round_peers = {to}
-        observer.keep_digest(self.time, longest_silence(self.interval) // 12)
-        self.outages.update(self.time)
+        observer.keep_own_version(self.time, longest_silence(self.interval) // 12)
+        self.splits.update(self.time)
 
     # --- deltas: the contents of subjects ---
 
@@ -324,7 +327,7 @@ class Tracker:
             history = histories.get(subject)
             if history is None or not section.max_version or not history.has(section, sender_version):
                 self._add_section(subject, section, sender_version)
-            self.troubles.check_section(subject, section, sender_version)
+            self.troubles.check_section(subject, section, sender_version, is_first=len(sender_versions) == 1)
         return tuple(sender_versions)
 
     def _add_section(self, subject: int, section: ReadSection, sender_version: int) -> None:
@@ -431,9 +434,10 @@ class Tracker:
         ``frame`` are those of the last message.
         """
         asker = pair.source.inbox
+        self._asked_at[pair] = now
         if not request.read_at and pair.destination.cut_at >= request.time:
             return  # the answer may be among the messages that the capture has cut short
-        self.has_losses |= pair.requests.add(request)
+        outcome = pair.settle(request)
         if request.read_at:
             return
         if asker.read_uncaptured_or_rounds > request.uncaptured_at_sender:
@@ -448,17 +452,19 @@ class Tracker:
             self.emit("unanswered", request.sender, to=request.to, type=request.kind)
         life = self.lives.get(receiver) if receiver is not None else None
         if receiver is not None and life and 0 < life.lives_since <= request.time < life.last_rise - self.interval:
-            loss = Loss(
-                time=request.time,
-                kind=request.kind,
-                version=request.version,
-                receiver=receiver,
-                answered=pair.requests.answered,
-                returned=pair.back.messages,
-                is_unread=is_unread,
-            )
-            pair.requests.add_loss(loss)
-            self.has_losses = True
+            outcome.is_lost, outcome.is_unread = True, is_unread
+            pair.lost_syns += request.kind == "Syn"
+            self.losses.append((request.time, request.sender, receiver))
+
+    def recent_pairs(self) -> list[tuple[int, int | None, Pair]]:
+        """Return the sender, the receiver (None: unknown) and the ``Pair`` of all with a request in two minutes."""
+        self._asked_at = {pair: time for pair, time in self._asked_at.items() if time > self.time - RECENT}
+        receiver_of = self.peers.generation_at
+        return [
+            (pair.source.generation, receiver_of(pair.destination), pair)
+            for pair in self._asked_at
+            if pair.source.generation is not None
+        ]
 
     def _has_all_since(self, request: Delivered, inbox: Inbox, generation: int | None, uncaptured_then: int) -> bool:
         """Return whether the capture has all messages that a generation has read since a request, as its digests prove.
@@ -484,20 +490,21 @@ class Tracker:
         """
         observer = self.observers.get(generation)
         if observer is None:
-            return False
+            return self.lives[generation].was_captured
         inbox = observer.inbox
         has_read_nothing = (
             not inbox.read_captured and not inbox.read_uncaptured and observer.rounds > ROUNDS_UNTIL_SILENT
         )
         return has_read_nothing or inbox.share >= WHOLE
 
-    @property
-    def share(self) -> float | None:
-        """The captured share of the messages that nodes have read, from 0 to 1; None if they have read no message.
+    def share(self, generations: Iterable[int]) -> float | None:
+        """Return the captured share of the messages that generations have read; None if they have read no message.
 
-        Only nodes count for which ``has_traffic_of`` is true.
+        Only those count for which ``has_traffic_of`` is true.
         """
-        inboxes = [observer.inbox for generation, observer in self.observers.items() if self.has_traffic_of(generation)]
+        inboxes = [
+            self.observers[each].inbox for each in generations if each in self.observers and self.has_traffic_of(each)
+        ]
         read = sum(inbox.read_captured + inbox.read_uncaptured for inbox in inboxes)
         return sum(inbox.read_captured for inbox in inboxes) / read if read else None
 
@@ -636,6 +643,7 @@ class Tracker:
         }
         silent = {generation for generation, time in last_signs.items() if time < before}
         for generation in silent:
+            self.lives[generation].was_captured = self.has_traffic_of(generation)
             del self.observers[generation]
         if silent:
             self.propagation.forget(silent)
@@ -643,6 +651,10 @@ class Tracker:
 
     def forget(self, before: int) -> set[int]:
         """Forget the generations that sent nothing and were not named since the time ``before``, and return them."""
+        self.splits.forget(before)
+        self._asked_at = {pair: time for pair, time in self._asked_at.items() if time >= before}
+        for life in self.lives.values():
+            life.absences = [absence for absence in life.absences if absence.until >= before]
         lasting = [observer for observer in self.observers.values() if observer.last_digest_at >= before]
         named = {subject for observer in lasting for subject in observer.last_digest}
         gone = {each for each, life in self.lives.items() if life.last_seen < before and each not in named}
@@ -655,5 +667,4 @@ class Tracker:
             observer.forget_generations(gone)
         for part in (self.owners, self.troubles, self.propagation, self.initial):
             part.forget(gone)
-        self.outages.forget()
         return gone

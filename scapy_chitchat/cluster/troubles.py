@@ -43,8 +43,11 @@ class Troubles:
         self._from_elsewhere: dict[int, int] = {}
         """How many successive digests a generation has sent from another address than the one that it advertises."""
 
-    def check_section(self, subject: int, section: ReadSection, sender_version: int) -> None:
-        """Report a subject whose next key-value is too large for a datagram, as empty sections about it show."""
+    def check_section(self, subject: int, section: ReadSection, sender_version: int, *, is_first: bool) -> None:
+        """Report a subject whose next key-value is too large for a datagram, as empty sections about it show.
+
+        Only the first section of a delta proves that: other sections may have filled the datagram.
+        """
         if section.max_version and subject not in self._empty_sections:
             return
         start = section.from_version_excluded
@@ -52,7 +55,7 @@ class Troubles:
         if section.max_version:
             if section.max_version > highest and count:
                 del self._empty_sections[subject]
-        elif sender_version > start:
+        elif sender_version > start and is_first:
             self._empty_sections[subject] = count + 1, max(start, highest)
             if count + 1 == _STUCK_AFTER:
                 self._emit("stuck", subject, from_version_excluded=start, behind=sender_version - start)

@@ -2,10 +2,12 @@
 """Find out what is wrong with a cluster, and what was: many events become a few episodes.
 
 1. facts.py keeps the facts of a cluster.
-2. The rules find episodes (episode.py) in the facts. finders.py lists them. gone.py finds nodes that are gone,
-   readiness.py nodes that are not ready, and links.py messages that are lost or late between live nodes.
-3. log.py remembers the episodes that the rules no longer find.
-4. wording.py puts an episode into words, which makes it a ``Problem`` (problem.py).
+2. Rules find episodes (episode.py) in the facts.
+   - outages.py reads the history of the nodes once, when a result is wanted: who was gone, and who took its place.
+   - The rules in finders.py judge only the present, every few seconds: readiness.py finds nodes that are not ready,
+     and links.py messages that are lost or late. log.py remembers their episodes, and gives them an end.
+3. entries.py drops the symptoms of other episodes, and adds up repeats.
+4. wording.py puts an entry into words, which makes it a ``Problem`` (problem.py).
 
 caveats.py says what an all-clear proves.
 """
@@ -19,14 +21,15 @@ from math import inf
 
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.cluster.liveness import SECOND
-from scapy_chitchat.cluster.reachability import Reach
 from scapy_chitchat.deprecated import ProblemsInFigures
+from scapy_chitchat.diagnosis.entries import Entry, entries
 from scapy_chitchat.diagnosis.episode import Episode
 from scapy_chitchat.diagnosis.facts import ClusterFacts, KeptEvents
-from scapy_chitchat.diagnosis.finders import find
-from scapy_chitchat.diagnosis.log import EpisodeLog, added_up
+from scapy_chitchat.diagnosis.finders import addresses_taken, find, splits
+from scapy_chitchat.diagnosis.log import EpisodeLog
+from scapy_chitchat.diagnosis.outages import Outages
 from scapy_chitchat.diagnosis.problem import KINDS, SEVERITIES, Problem, ProblemKind, Severity, order
-from scapy_chitchat.diagnosis.readiness import grouped, with_consequences
+from scapy_chitchat.diagnosis.readiness import turned_ready, with_consequences
 from scapy_chitchat.diagnosis.wording import describe
 
 __all__ = ["KINDS", "SEVERITIES", "Diagnosis", "Problem", "ProblemKind", "Severity"]
@@ -70,7 +73,7 @@ class Diagnosis(ProblemsInFigures):
         """Let the log of each cluster remember what the rules find at the time ``now``, if that is due."""
         if now >= self._next_look:
             self._next_look = now + _LOOK_EVERY
-            for facts in self._facts(now):
+            for facts in self._facts(now, with_past=False):
                 self._logs[facts.reach.cluster_id].look(find(facts), facts)
 
     def problems(
@@ -80,22 +83,36 @@ class Diagnosis(ProblemsInFigures):
         origin: int | None = None,
         period: tuple[float, float] = (-inf, inf),
         dates: bool = False,
+        with_dropped: bool = True,
     ) -> list[Problem]:
         """Return the problems of all clusters up to ``now`` (None: the last message), the worst first.
 
         ``period``: return only those that overlap the time between this start and end. ``origin``: when the capture
         begins, if the engine has got only a later part of it. The times in suggested commands count from there, unless
-        ``dates`` makes them dates. All times are in nanoseconds since 1970.
+        ``dates`` makes them dates. ``with_dropped``: include the nodes that are gone and have left the digests. All
+        times are in nanoseconds since 1970.
         """
-        all_facts = list(self._facts(max(now or 0, self._time)))
+        all_facts = list(self._facts(max(now or 0, self._time), with_past=True))
         zero = None if dates else origin or min((facts.reach.began for facts in all_facts), default=0)
-        found = (
-            self._problem(episode, facts, zero, period[1])
-            for facts in all_facts
-            for episode in self._episodes(facts)
-            if episode.overlaps(*period) and (episode.until is None or episode.until >= self._forgotten_before)
-        )
-        return sorted(found, key=order)
+        starts: defaultdict[str, dict[str, int]] = defaultdict(dict)
+        for reach in (facts.reach for facts in all_facts):
+            for member in (each for each in reach.past.members if each.lived and each.started):
+                starts[member.node_id][reach.cluster_id] = member.started
+        all_outages = [Outages(facts, starts) for facts in all_facts]
+        # between two clusters, refused Syns are a part of the episode of the nodes that have moved
+        moves = {move for outages in all_outages for move in outages.moves}
+        problems = []
+        for facts, outages in zip(all_facts, all_outages, strict=True):
+            cluster_id = facts.reach.cluster_id
+            episodes = [*outages.episodes(*period), *splits(facts), *turned_ready(facts), *addresses_taken(facts)]
+            for each in self._logs[cluster_id].episodes(find(facts), facts):
+                if frozenset((cluster_id, *each.others)) not in moves:
+                    episodes.append(outages.with_ending(each))
+            kept = [each for each in with_consequences(episodes) if (each.until or inf) >= self._forgotten_before]
+            kept = [each for each in kept if with_dropped or not each.is_dropped]
+            for entry in entries(kept, outages.successors.slots, facts.now, period):
+                problems.append(self._problem(entry, facts, zero, period[1]))
+        return sorted(problems, key=order)
 
     def forget(self, before: int) -> None:
         """Forget the problems of forgotten generations, and those that ended before this time, in nanoseconds.
@@ -109,32 +126,27 @@ class Diagnosis(ProblemsInFigures):
         for log in self._logs.values():
             log.forget(before)
 
-    def _facts(self, now: int) -> Iterator[ClusterFacts]:
-        reach = self._cluster.reach()
-        moved = {cluster_id: _moved(cluster_id, reach) for cluster_id in reach}
-        for cluster_id, cluster_reach in reach.items():
-            yield ClusterFacts(max(now, cluster_reach.ended), self._events[cluster_id], cluster_reach, moved)
+    def _facts(self, now: int, *, with_past: bool) -> Iterator[ClusterFacts]:
+        for cluster_id, reach in self._cluster.reach(with_past=with_past).items():
+            yield ClusterFacts(max(now, reach.ended), self._events[cluster_id], reach)
 
-    def _episodes(self, facts: ClusterFacts) -> list[Episode]:
-        episodes = self._logs[facts.reach.cluster_id].episodes(find(facts), facts)
-        return grouped(added_up(with_consequences(episodes)))
-
-    def _problem(self, episode: Episode, facts: ClusterFacts, zero: int | None, end: float) -> Problem:
-        """Return an episode in words. ``zero`` and ``end`` are as in ``_time_option``."""
-        text, evidence, command, check = describe(episode)
+    def _problem(self, entry: Entry, facts: ClusterFacts, zero: int | None, end: float) -> Problem:
+        """Return an entry in words. ``zero`` and ``end`` are as in ``_time_option``."""
+        text, evidence, command, check = describe(entry)
+        first = min(entry.episodes, key=lambda each: each.since)
         return Problem(
-            kind=episode.kind,
-            severity="warning" if episode.until and episode.severity == "problem" else episode.severity,
+            kind=entry.main.kind,
+            severity=entry.severity,
             cluster_id=facts.reach.cluster_id,
-            nodes=episode.nodes,
-            since=episode.since,
-            until=episode.until,
+            nodes=entry.main.nodes,
+            since=first.since,
+            until=entry.until,
             text=text,
             evidence=evidence,
-            next=f"scapy-chitchat {command}{_time_option(command, episode, zero, end)} {self._capture}",
+            next=f"scapy-chitchat {command}{_time_option(command, entry.main, zero, end)} {self._capture}",
             check=check,
-            sides=episode.sides,
-            from_start=episode.from_start,
+            sides=entry.main.sides,
+            from_start=first.from_start,
             decimals=facts.events.decimals,
         )
 
@@ -153,12 +165,3 @@ def _time_option(command: str, episode: Episode, zero: int | None, end: float) -
         return f" {option} {datetime.fromtimestamp(time // SECOND, timezone.utc):%Y-%m-%dT%H:%M:%SZ}"
     seconds = (time - zero) // SECOND
     return f" {option} +{seconds}" if seconds > 0 else ""
-
-
-def _moved(cluster_id: str, reach: dict[str, Reach]) -> dict[str, set[str]]:
-    """Return the nodes that left a cluster and live in another one now, by the cluster_id of the new cluster."""
-    gone = {each.node_id for each in reach[cluster_id].missing if each.until is None or each.ending == "forgotten"}
-    if not gone:
-        return {}
-    found = {other: gone & other_reach.started.keys() for other, other_reach in reach.items() if other != cluster_id}
-    return {other: nodes for other, nodes in found.items() if nodes}

@@ -3,12 +3,13 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from math import inf
 
+from scapy_chitchat.cluster.lifetimes import longest_pause
 from scapy_chitchat.cluster.reachability import Reach
-from scapy_chitchat.diagnosis.facts import ClusterFacts, KeptEvents
-from scapy_chitchat.diagnosis.links import lossy_links
+from scapy_chitchat.cluster.tracker import MOST_COUNTED
 from scapy_chitchat.diagnosis.problem import duration, names, short
 from scapy_chitchat.net.text import counted
 
@@ -18,12 +19,12 @@ _SOME_LOSSES = 5
 
 def is_judged(reach: Reach) -> bool:
     """Return whether the capture of a cluster is long enough to show which nodes are alive."""
-    return bool(reach.started) and reach.ended - reach.began >= reach.silence
+    return bool(reach.living) and reach.ended - reach.began >= reach.silence
 
 
 def proof(clusters: Sequence[Reach]) -> str:
     """Return what is proven of the members of some clusters, if no episode and no doubt says otherwise."""
-    count = sum(len(reach.started) for reach in clusters)
+    count = sum(len({each.node_id for each in reach.living}) for reach in clusters)
     is_ready = all(reach.is_quickwit and not reach.unknown_readiness for reach in clusters)
     members = "its only member was" if count == 1 else f"all {count:,} members were"
     return f"{members} heard{' and ready' if is_ready else ''} throughout"
@@ -31,7 +32,11 @@ def proof(clusters: Sequence[Reach]) -> str:
 
 def doubts(reach: Reach, start: float = -inf, end: float = inf) -> Iterator[str]:
     """Yield a sentence for each thing from ``start`` to ``end`` that falls just short of a verdict."""
-    if silent := {node_id: since for node_id, since in reach.silent.items() if since <= end}:
+    heard = {each.node_id: each for each in sorted(reach.past.members, key=lambda each: each.last)}.values()
+    latest = min(end, reach.ended - longest_pause(reach.interval))
+    if silent := {
+        each.node_id: each.last for each in heard if each.last <= latest and not (each.is_gone or each.is_dropped)
+    }:
         yield (
             f"At the end, {names(sorted(silent))} had been silent for {duration(reach.ended - max(silent.values()))}; "
             f"a node counts as gone after {duration(reach.silence)}."
@@ -40,15 +45,12 @@ def doubts(reach: Reach, start: float = -inf, end: float = inf) -> Iterator[str]
         yield f"At the end, {names(starting)} had started and {'was' if len(starting) == 1 else 'were'} not READY yet."
     if gaps := [until - since for since, until in reach.gaps if since < end and start < until]:
         yield f"The capture has no message for {duration(sum(gaps))}: either it has a gap, or all gossip stopped."
-    losses = {
-        (link.source, link.destination): sum(start <= loss.time <= end for loss in link.losses)
-        for link in lossy_links(ClusterFacts(reach.ended, KeptEvents(), reach, {}))
-    }
-    if sum(losses.values()) >= _SOME_LOSSES:
-        source, destination = max(losses, key=losses.__getitem__)
+    losses = Counter((source, destination) for time, source, destination in reach.past.losses if start <= time <= end)
+    if losses.total() >= _SOME_LOSSES:
+        (((source, destination), most),) = losses.most_common(1)
         yield (
-            f"{sum(losses.values()):,} requests got no answer, {losses[source, destination]:,} of them from "
-            f"{short(source)} to {short(destination)}: too few for a verdict."
+            f"{'At least ' * (len(reach.past.losses) == MOST_COUNTED)}{losses.total():,} requests got no answer, "
+            f"{most:,} of them from {short(source)} to {short(destination)}: too few for a verdict."
         )
 
 

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from itertools import pairwise
 from math import inf
 from typing import Literal, NamedTuple
 
@@ -14,11 +15,16 @@ from scapy_chitchat.cluster.liveness import SECOND
 from scapy_chitchat.diagnosis.problem import SEVERITIES, ProblemKind, Severity
 
 LONG = 30 * SECOND
-"""The length from which an episode is at least a warning for good."""
+"""The length from which an episode, or the sum of its repeats, is at least a warning for good."""
 OFTEN = 3
 """The number of times after which an event is likely to happen again."""
 AGAIN_WITHIN = 600 * SECOND
-"""The time after which a repeated event is over. Kubernetes restarts a container within five minutes."""
+"""The longest pause within a series of events. Kubernetes restarts a container within five minutes."""
+LAG = 20 * SECOND
+"""The longest time by which a rule notices a start or an end late, including the time until it is asked."""
+
+Span = tuple[int, int]
+"""A start and an end."""
 
 
 class Words(NamedTuple):
@@ -32,7 +38,7 @@ class Words(NamedTuple):
     """What to check first, if that is not the usual advice for the kind."""
 
 
-class Episode(msgspec.Struct, frozen=True, kw_only=True):
+class Episode(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     """A time in which something is or was wrong with some nodes."""
 
     kind: ProblemKind
@@ -45,22 +51,24 @@ class Episode(msgspec.Struct, frozen=True, kw_only=True):
     """A function of wording.py, which has the details of the episode."""
     from_start: bool = False
     sides: list[list[str]] | UnsetType = UNSET
-    spans: Sequence[tuple[int, int]] = ()
+    subjects: Sequence[str] = ()
+    """The nodes that a repeat of the episode would be about, if they are not all of ``nodes``."""
+    others: Sequence[str] = ()
+    """The nodes or the cluster on the other side, if the fault may as well be theirs."""
+    spans: Sequence[Span] = ()
     """The start and the end of each time, if it happened several times."""
-    is_start_unknown: bool = False
-    """Whether the rule cannot tell when it began. The log then takes the time at which the rule first found it."""
-    is_end_unknown: bool = False
-    """Whether the rule knows only that it is over. The log then takes the time at which the rule last found it."""
+    last: int = 0
+    """The time of its latest evidence, if the rule finds it for a while after that. The log makes that its end."""
     loses_metastore: bool = False
-    """Whether nodes cannot reach a metastore during the episode."""
+    """Whether its nodes include the last metastore."""
+    is_dropped: bool = False
+    """Whether it is about nodes that the digests no longer name."""
 
-    # The log fills in the rest.
+    # These are filled in later.
     seen: int = 0
     """The last time at which a rule found the episode."""
-    ending: Literal["", "recovered", "restarted", "gone", "unknown"] = ""
-    """What became of the nodes when the rule stopped finding the episode; empty if the rule has told its end."""
-    is_sum: bool = False
-    """Whether the ``spans`` are short episodes that were added up."""
+    ending: Literal["recovered", "restarted", "gone", "unknown"] = "recovered"
+    """What became of the nodes when the rule stopped finding the episode."""
     not_ready: Sequence[str] = ()
     """The nodes that turned NOT_READY as a consequence."""
 
@@ -70,15 +78,20 @@ class Episode(msgspec.Struct, frozen=True, kw_only=True):
         return self.seen if self.until is None else self.until
 
     @property
+    def times(self) -> Sequence[Span]:
+        """The start and the end of each time that it happened."""
+        return self.spans or [(self.since, self.end)]
+
+    @property
     def length(self) -> int:
-        """The nanoseconds from the start to ``end``, or the sum of the spans."""
-        return sum(until - since for since, until in self.spans) if self.spans else self.end - self.since
+        """The nanoseconds of all its times."""
+        return length_of(self.times)
 
     def overlaps(self, start: float, end: float) -> bool:
-        """Return whether the episode, or one of its spans, has a moment from ``start`` to ``end``."""
-        if self.spans:
-            return any(since <= end and start <= until for since, until in self.spans)
-        return self.since <= end and start <= (inf if self.until is None else self.until)
+        """Return whether the episode has a moment from ``start`` to ``end``, apart from the pauses in it."""
+        *earlier, (since, until) = self.times
+        last = since, inf if self.until is None and until >= self.seen else until
+        return any(since <= end and start <= until for since, until in (*earlier, last))
 
 
 def worst(severities: Iterable[Severity]) -> Severity:
@@ -86,6 +99,25 @@ def worst(severities: Iterable[Severity]) -> Severity:
     return min(severities, key=SEVERITIES.index)
 
 
-def goes_on(times: int, first: int, last: int, now: int) -> bool:
-    """Return whether an event that happened ``times`` times, from ``first`` to ``last``, is likely to happen again."""
-    return times >= OFTEN and last - first <= times * AGAIN_WITHIN and now - last <= AGAIN_WITHIN
+def length_of(spans: Iterable[Span]) -> int:
+    """Return the sum of the lengths of spans."""
+    return sum(until - since for since, until in spans)
+
+
+def union(spans: Iterable[Span], gap: int = 0) -> list[Span]:
+    """Return the sorted spans. Those that overlap, or are at most ``gap`` nanoseconds apart, become one."""
+    merged: list[Span] = []
+    for since, until in sorted(spans):
+        if merged and since <= merged[-1][1] + gap:
+            merged[-1] = merged[-1][0], max(merged[-1][1], until)
+        else:
+            merged.append((since, until))
+    return merged
+
+
+def goes_on(spans: Sequence[Span], now: int) -> bool:
+    """Return whether a series is likely to continue: it has been quiet for less than twice its recent pauses."""
+    pauses = [since - until for (_, until), (since, _) in pairwise(spans[-OFTEN:])]
+    if len(spans) < OFTEN or max(pauses) > AGAIN_WITHIN:
+        return False
+    return now - spans[-1][1] <= min(AGAIN_WITHIN, 2 * max(pauses) + LAG // 2)

@@ -78,8 +78,6 @@ class ClusterFacts(NamedTuple):
     """The time of the facts, in nanoseconds since the epoch."""
     events: KeptEvents
     reach: Reach
-    moved: dict[str, dict[str, set[str]]]
-    """The nodes that have moved to another cluster, by the cluster_id of the old cluster, then that of the new one."""
 
     def has_come_back(self, node_id: str) -> bool:
         """Return whether a generation that another had replaced lives again, so that there was no restart after all."""

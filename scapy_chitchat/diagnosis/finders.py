@@ -2,8 +2,7 @@
 """List the rules that find episodes, and define those that need no file of their own.
 
 To add a rule, write a function that takes the facts and yields the episodes that last now, and add it to ``FINDERS``.
-The log (log.py) ends and remembers them. A rule that knows the exact end of an episode may yield that, too.
-docs/contributing.md has an example.
+The log (log.py) ends and remembers them. docs/contributing.md has an example.
 """
 
 from __future__ import annotations
@@ -18,11 +17,10 @@ import scapy_chitchat.diagnosis.wording as wording
 from scapy_chitchat.cluster import Event
 from scapy_chitchat.cluster.exchanges import RECENT
 from scapy_chitchat.cluster.liveness import SECOND
-from scapy_chitchat.cluster.reachability import Loner
-from scapy_chitchat.diagnosis.episode import Episode
+from scapy_chitchat.cluster.reachability import Isolated
+from scapy_chitchat.diagnosis.episode import OFTEN, Episode
 from scapy_chitchat.diagnosis.facts import ClusterFacts, EventSeries
-from scapy_chitchat.diagnosis.gone import departures, restarts, returns
-from scapy_chitchat.diagnosis.links import late, lost
+from scapy_chitchat.diagnosis.links import failing_links
 from scapy_chitchat.diagnosis.readiness import not_ready
 
 _OVER_AFTER = 10 * SECOND
@@ -32,13 +30,16 @@ _MANY_CHANGES = 100
 
 
 def find(facts: ClusterFacts) -> list[Episode]:
-    """Return the episodes that the rules find in the facts of a cluster."""
-    return [replace(episode, seen=facts.now) for finder in FINDERS for episode in finder(facts)]
+    """Return the episodes that last now, apart from outages and splits."""
+    return [episode for finder in FINDERS for episode in finder(facts)]
 
 
-def _lasting_if(lasts: bool, episode: Episode) -> Episode:
-    """Return an episode that began with an event, and whose end no event tells."""
-    return episode if lasts else replace(episode, until=episode.since, is_end_unknown=True)
+def _if_lasting(episode: Episode, lasts: bool, last: Event, facts: ClusterFacts) -> Iterator[Episode]:
+    """Yield an episode if it ``lasts``, or if its ``last`` event is so recent that the log may not have it yet."""
+    if lasts:
+        yield episode
+    elif facts.now - last.time < _OVER_AFTER:
+        yield replace(episode, last=last.time)
 
 
 def _span(all_series: Iterable[EventSeries]) -> tuple[Event, Event, int]:
@@ -69,8 +70,10 @@ def splits(facts: ClusterFacts) -> Iterator[Episode]:
             since=split.since,
             until=split.until,
             from_start=split.from_start,
+            seen=facts.now,
             sides=split.sides,
-            loses_metastore=not split.are_strangers and not facts.reach.metastores.isdisjoint(nodes),
+            subjects=[name for side in split.sides[1:] for name in side],
+            others=split.sides[0] if 3 * len(split.sides[1]) >= 2 * len(split.sides[0]) else (),
             words=partial(wording.split, split),
         )
         if split.are_strangers:
@@ -79,18 +82,18 @@ def splits(facts: ClusterFacts) -> Iterator[Episode]:
         yield episode
 
 
-def loners(facts: ClusterFacts) -> Iterator[Episode]:
+def alone(facts: ClusterFacts) -> Iterator[Episode]:
     """Yield an episode for the nodes that know no other node. Nodes with the same seeds share one."""
-    by_seeds: defaultdict[tuple[str, ...], list[Loner]] = defaultdict(list)
-    for loner in facts.reach.loners:
-        if facts.reach.ended - loner.since >= facts.reach.silence:
-            by_seeds[tuple(sorted(loner.seeds))].append(loner)
+    by_seeds: defaultdict[tuple[str, ...], list[Isolated]] = defaultdict(list)
+    for node in facts.reach.isolated:
+        if facts.reach.ended - node.since >= facts.reach.silence:
+            by_seeds[tuple(sorted(node.seeds))].append(node)
     for found in by_seeds.values():
         yield Episode(
             kind="alone",
             severity="warning",
-            nodes=sorted(loner.node_id for loner in found),
-            since=min(loner.since for loner in found),
+            nodes=sorted(node.node_id for node in found),
+            since=min(node.since for node in found),
             words=partial(wording.alone, found),
         )
 
@@ -104,29 +107,18 @@ def stuck(facts: ClusterFacts) -> Iterator[Episode]:
         lacking = facts.reach.stuck.get(node_id, 0)
         words = partial(wording.stuck, series.last, lacking)
         episode = Episode(kind="stuck", severity="problem", nodes=[node_id], since=series.last.time, words=words)
-        yield _lasting_if(lacking > 0, episode)
+        yield from _if_lasting(episode, lacking > 0, series.last, facts)
 
 
 def behind(facts: ClusterFacts) -> Iterator[Episode]:
-    """Yield an episode for each node that changes its keys 100 times a second, or faster than gossip spreads them.
-
-    Nodes whose changes are held up by another problem are left out.
-    """
-    reach = facts.reach
-    held_up = {*reach.stuck, *reach.starved}
-    held_up.update(name for split in reach.splits if split.until is None for side in split.sides for name in side)
-    for link in reach.links:
-        loses_large = link.requests.total_large and not link.requests.prompt_large_at
-        if len(link.losses) > link.requests.answered or loses_large:
-            held_up.update((link.source, link.destination))
-    found = {name: partial(wording.lagging, versions) for name, versions in reach.lags.items() if name not in held_up}
+    """Yield an episode for each node that changes its keys 100 times a second, or faster than gossip spreads them."""
+    reach, since = facts.reach, max(facts.reach.began, facts.now - facts.reach.silence)
+    found = {name: partial(wording.lagging, versions) for name, versions in reach.lags.items()}
     for node_id, changes in reach.changes.items():
         if changes >= _MANY_CHANGES and node_id not in reach.lags:
             found[node_id] = partial(wording.many_changes, changes)
     for node_id, words in found.items():
-        yield Episode(
-            kind="behind", severity="warning", nodes=[node_id], since=reach.began, is_start_unknown=True, words=words
-        )
+        yield Episode(kind="behind", severity="warning", nodes=[node_id], since=since, words=words)
 
 
 def digests(facts: ClusterFacts) -> Iterator[Episode]:
@@ -135,17 +127,13 @@ def digests(facts: ClusterFacts) -> Iterator[Episode]:
         words = partial(wording.large_digest, [series.last for series in near.values()])
         since = min(series.first.time for series in near.values())
         episode = Episode(kind="digest-limit", severity="problem", nodes=sorted(near), since=since, words=words)
-        yield _lasting_if(facts.reach.is_near_limit, episode)
+        yield from _if_lasting(episode, facts.reach.is_near_limit, _span(near.values())[1], facts)
     elif unsent := _latest(facts.events.by_kind["oversized-answer"]):
         first, last, times = _span(unsent.values())
-        yield Episode(
-            kind="digest-limit",
-            severity="problem",
-            nodes=sorted(unsent),
-            since=first.time,
-            until=last.time if last.time < facts.now - _OVER_AFTER else None,
-            words=partial(wording.unsent_answers, first, times),
-        )
+        says = partial(wording.unsent_answers, first, times)
+        episode = Episode(kind="digest-limit", severity="problem", nodes=sorted(unsent), since=first.time, words=says)
+        if times >= OFTEN:  # a single Syn may only seem to have been read
+            yield from _if_lasting(episode, False, last, facts)
 
 
 # --- names, addresses and cluster_ids ---
@@ -156,28 +144,33 @@ def same_names(facts: ClusterFacts) -> Iterator[Episode]:
     for node_id, series in facts.events.by_kind["same-name"].items():
         words = partial(wording.same_name, series.last, facts.has_come_back(node_id))
         episode = Episode(kind="same-name", severity="problem", nodes=[node_id], since=series.first.time, words=words)
-        yield _lasting_if(facts.reach.living.count(node_id) > 1, episode)
+        is_twice = sum(each.node_id == node_id for each in facts.reach.living) > 1
+        yield from _if_lasting(episode, is_twice, series.last, facts)
 
 
 def addresses(facts: ClusterFacts) -> Iterator[Episode]:
-    """Yield an episode for each node that cannot be reached at its address, and a note about reused addresses."""
+    """Yield an episode for each node that cannot be reached at its address."""
     odd = facts.events.by_kind["odd-address"]
     for node_id, series in odd.items():
         event = series.last
         other = event.earlier_node_id
         if isinstance(other, str):
             nodes, words = sorted((node_id, other)), wording.shared_address
-            lasts = any(set(sharing).issuperset(nodes) for sharing in facts.reach.shared)
+            lasts = {*nodes} <= {name for name, _, address in facts.reach.living if [address] == event.addresses}
         else:
             nodes, words, lasts = [node_id], wording.odd_address, series.generation in facts.reach.members
         episode = Episode(
             kind="bad-address", severity="problem", nodes=nodes, since=series.first.time, words=partial(words, event)
         )
-        yield _lasting_if(lasts, episode)
-    for stray in facts.reach.strays:
-        if stray.node_id not in odd:
-            says = partial(wording.stray, stray)
-            yield Episode(kind="bad-address", severity="problem", nodes=[stray.node_id], since=stray.since, words=says)
+        yield from _if_lasting(episode, lasts, event, facts)
+    for node in facts.reach.misaddressed:
+        if node.node_id not in odd:
+            says = partial(wording.misaddressed, node)
+            yield Episode(kind="bad-address", severity="problem", nodes=[node.node_id], since=node.since, words=says)
+
+
+def addresses_taken(facts: ClusterFacts) -> Iterator[Episode]:
+    """Yield a note about all addresses that new nodes took from nodes that are gone."""
     if taken := sorted(
         (series.last for series in facts.events.by_kind["address-taken"].values()), key=lambda each: each.time
     ):
@@ -196,38 +189,31 @@ def addresses(facts: ClusterFacts) -> Iterator[Episode]:
 def other_clusters(facts: ClusterFacts) -> Iterator[Episode]:
     """Yield an episode for each other cluster whose nodes were asked by nodes of this cluster."""
     by_cluster: defaultdict[tuple[str | None, bool], dict[str, EventSeries]] = defaultdict(dict)
-    own, moved = facts.reach.cluster_id, facts.moved
     for node_id, series in _latest(facts.events.by_kind["bad-cluster"]).items():
         other = series.last.other_cluster if isinstance(series.last.other_cluster, str) else None
-        if other is not None and (other in moved.get(own, ()) or own in moved.get(other, ())):
-            continue  # nodes have moved from one cluster to the other, which is an episode of its own
         by_cluster[other, node_id in facts.reach.knows_nobody][node_id] = series
     for (other, is_alone), asking in by_cluster.items():
         first, last, times = _span(asking.values())
-        yield Episode(
+        episode = Episode(
             kind="other-cluster",
             severity="problem" if is_alone else "warning",
             nodes=sorted(asking),
+            others=[other or ""],
             since=first.time,
-            until=last.time if last.time < facts.now - _OVER_AFTER else None,
             words=partial(wording.refused, first, times, other, is_alone),
         )
+        yield from _if_lasting(episode, False, last, facts)
 
 
 FINDERS: tuple[Callable[[ClusterFacts], Iterator[Episode]], ...] = (
-    splits,
-    departures,
-    returns,
-    restarts,
     not_ready,
-    loners,
+    alone,
     stuck,
     behind,
     digests,
     same_names,
     addresses,
     other_clusters,
-    lost,
-    late,
+    failing_links,
 )
-"""The rules that find episodes."""
+"""The rules that judge the present."""

@@ -1,415 +1,238 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Find messages between live nodes that are lost or late.
+"""Find requests between live nodes that are lost or answered late.
 
-Losses with a larger reason are left out first: a partition, a node that was gone, an address that no node has. The
-others are explained by what the lost messages have in common (their version or size), and by the nodes that the links
-have in common.
+Each rule says which of the recent requests failed. ``_series`` groups these by the nodes that their links have in
+common. If they have a larger reason, such as a wrong address, entries.py drops the episode.
 """
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
+from itertools import pairwise
 from statistics import median_low
 from typing import NamedTuple
 
 import scapy_chitchat.diagnosis.wording as wording
-from scapy_chitchat.cluster import PairCoverage
-from scapy_chitchat.cluster.exchanges import MOST_LOSSES, RECENT, Loss
+from scapy_chitchat.cluster.exchanges import LATE_AFTER, SLOW, Outcome
 from scapy_chitchat.cluster.liveness import SECOND
-from scapy_chitchat.cluster.reachability import LEAST_ANSWERS, Link
-from scapy_chitchat.diagnosis.episode import Episode
+from scapy_chitchat.cluster.reachability import Link, Reach
+from scapy_chitchat.diagnosis.episode import Episode, Words
 from scapy_chitchat.diagnosis.facts import ClusterFacts
+from scapy_chitchat.diagnosis.problem import ProblemKind
 
-_LEAST_LOST = 10
-"""The number of lost messages that is a problem. A healthy network loses none of thousands."""
-_LEAST_SHARE = 0.1
-"""The share of lost messages that is a problem."""
+_LEAST, _LEAST_SHARE, _LEAST_LENGTH = 10, 0.1, 8 * SECOND
+"""The number of failed requests, their share and the time from the first to the last that together are a problem."""
+_LEAST_OF_ALL = 4
+"""The number of failed requests that is enough if nearly all of their sort fail, and the others do not."""
+_NEARLY_ALL = 0.9
 _UNSURE = 2.5
 """How many times the share of missing messages may look lost, although the messages were only not captured."""
-_LEAST_LENGTH = 8 * SECOND
-"""The shortest series of losses that is a problem. Gossip repeats everything in the next rounds."""
-_SLACK = 5 * SECOND
-"""The time before and after an absence in which the absence explains losses."""
 _OVER_AFTER = 10 * SECOND
-"""The time without a loss after which losses are over."""
-_NEARLY_ALL = 0.9
-"""The share of losses with a common property that the property explains. A few may have another reason."""
-_ALL = 0.95
-"""The share of losses that counts as all messages. The first or the last one may have arrived."""
-_LEAST_LARGE = 4
-"""The number of lost or late large requests in a row that is a problem, if all small ones are answered promptly."""
-_LEAST_LATE, _LEAST_LATE_SHARE, _LEAST_LATE_LENGTH = 10, 0.1, 8 * SECOND
-"""The number of late answers, their share and the time from the first to the last that together are a problem."""
-_ALWAYS_LATE = 0.9
-"""The share of late answers from which a link is slow all the time, and not in bursts."""
-_LATE_OVER_AFTER = 60 * SECOND
-"""The time without a late answer after which the problem is over. It is long because they come in bursts."""
+"""The shortest time without a failed request after which a series is over."""
+_PROMPT = SECOND // 2
+"""The response time up to which a large request has passed, however far the node is."""
 _SLOW_RATIO = 10
 """How many times the median of all links the response time of a slow link is."""
-_SLOW_SECONDS = 0.05
-"""The shortest response time of a slow link in seconds. A gossip round takes a second."""
+
+_Test = Callable[[Outcome], bool]
 
 
-def lost(facts: ClusterFacts) -> Iterator[Episode]:
-    """Yield an episode for each node or link that loses messages, unless a larger problem explains the losses."""
-    explained = {stray.node_id for stray in facts.reach.strays}
-    explained.update(node_id for sharing in facts.reach.shared for node_id in sharing)
-    explained.update(facts.events.by_kind["digest-near-limit"])  # a few such digests fill a socket's buffer, too
-    if found := _too_large(facts):
-        explained.update(found.nodes)
-        yield found
-    lossy = [link for link in lossy_links(facts) if explained.isdisjoint(link.ends)]
-    unread = [link for link in lossy if _is_unread_version(link)]
-    counts = [len(link.losses) for link in unread]
-    if sum(counts) >= _LEAST_LOST or max(counts, default=0) >= _LEAST_LOST // 2:
-        yield Episode(
-            kind="ignored",
-            severity="warning",
-            nodes=sorted({link.destination for link in unread}),
-            since=min(link.lost_since for link in unread),
-            words=partial(wording.ignored, _ways(unread)),
-        )
-        lossy = [link for link in lossy if link not in unread]
-    for group in _grouped(lossy, facts.reach.links):
-        if (episode := _lost(group, facts)) is not None:
-            yield episode
-
-
-def lossy_links(facts: ClusterFacts) -> list[Link]:
-    """Return the links with losses in the latest incident, each with only those losses that no outage explains."""
-    lossy = [link._replace(losses=losses) for link in facts.reach.links if (losses := _unexplained(link, facts))]
-    latest = max((link.losses[-1].time for link in lossy), default=0)
-    return [link for link in lossy if link.losses[-1].time >= latest - RECENT]
-
-
-def _outages(link: Link, facts: ClusterFacts, after: int) -> list[tuple[int, int]]:
-    """Return the start and end of each partition or absence that explains losses on a link ``after`` some time."""
-    ends = link.ends
-    absences = [(absence.since, absence.until) for absence in facts.reach.missing if absence.node_id in ends]
-    splits = [split for split in facts.reach.splits if sum(not ends.isdisjoint(side) for side in split.sides) > 1]
-    times = absences + [(split.since, split.until) for split in splits]
-    return [(since - _SLACK, end) for since, until in times if (end := (until or facts.now) + _SLACK) >= after]
-
-
-def _unexplained(link: Link, facts: ClusterFacts) -> list[Loss]:
-    """Return the losses on a link that no partition or absence explains."""
-    times = _outages(link, facts, link.losses[0].time) if link.losses else []
-    return [loss for loss in link.losses if not any(since <= loss.time <= until for since, until in times)]
-
-
-def _is_unread_version(lossy: Link) -> bool:
-    """Return whether the receiver on a lossy link cannot read protocol V1: it answers all requests but Syns of V1."""
-    unread = sum(loss.version > 0 and loss.kind == "Syn" for loss in lossy.losses)
-    requests = lossy.requests
-    return unread >= _NEARLY_ALL * len(lossy.losses) and requests.answered > requests.syns and not requests.v1_syns
-
-
-def _ways(lossy: Iterable[Link]) -> list[wording.Way]:
-    return [(link.source, link.destination, len(link.losses), link.requests.answered) for link in lossy]
-
-
-# --- which nodes the losses have in common ---
-
-
-class LossyGroup(NamedTuple):
-    """Links that lose messages and have a node in common, or several nodes of one site."""
+class Series(NamedTuple):
+    """The failed requests on links that have a node in common, or several nodes of one site."""
 
     end: list[str]
     """The node_ids at the common end."""
-    lossy: list[Link]
     is_to_blame: bool
-    """Whether most links of these nodes lose messages. Otherwise the cause may be at either end."""
+    """Whether most links of these nodes fail. Otherwise the cause may be at either end."""
+    failed: dict[Link, list[Outcome]]
+    since: int
+    last: int
+
+    def share(
+        self, has_failed: _Test, is_counted: _Test = lambda _: True, links: Iterable[Link] | None = None
+    ) -> float:
+        """Return the share of some requests that failed during the series, on its own links or else on ``links``."""
+        requests = (each for link in (self.failed if links is None else links) for each in link.outcomes)
+        results = [has_failed(each) for each in requests if self.since <= each.time <= self.last and is_counted(each)]
+        return sum(results) / max(1, len(results))
+
+    def ways(self) -> list[wording.Way]:
+        """Return for each link how many requests failed, and how many there were meanwhile."""
+        return [
+            (
+                link.source,
+                link.destination,
+                len(failed),
+                sum(self.since <= each.time <= self.last for each in link.outcomes),
+            )
+            for link, failed in self.failed.items()
+        ]
+
+    def episode(self, kind: ProblemKind, words: Callable[[Episode], Words], nodes: Iterable[str] = ()) -> Episode:
+        """Return the episode of the series. ``nodes``: those to name, if they are better known than by the links."""
+        ends = sorted({name for link in self.failed for name in link.ends})
+        named = sorted(nodes) or (self.end if self.is_to_blame else ends)
+        subjects = self.end if len(ends) > 2 else named
+        return Episode(
+            kind=kind, severity="warning", nodes=named, subjects=subjects, since=self.since, last=self.last, words=words
+        )
 
 
-def _to_blame(bad: Iterable[Iterable[str]], links_of: Mapping[str, int]) -> str | None:
-    """Return the node with the most bad links, if it has several and they are more than half of its links, or None.
+def _series(
+    links: Sequence[Link], has_failed: _Test, now: int, least: int = _LEAST, length: int = _LEAST_LENGTH
+) -> Iterator[Series]:
+    """Yield the series of at least so many failed requests that last. A pause of ten times the usual one ends one."""
+    failed = {link: some for link in links if link.is_troubled and (some := list(filter(has_failed, link.outcomes)))}
+    for end, group, is_to_blame in _grouped(list(failed), links):
+        times = sorted(each.time for link in group for each in failed[link])
+        patience = max(_OVER_AFTER, 10 * (times[-1] - times[0]) // len(times))
+        since = max((later for time, later in pairwise([*times, now]) if later - time > patience), default=times[0])
+        if sum(time >= since for time in times) >= least and times[-1] - since >= length:
+            recent = {link: some for link in group if (some := [each for each in failed[link] if each.time >= since])}
+            yield Series(end, is_to_blame, recent, since, times[-1])
 
-    ``bad`` has the two nodes of each bad link, and ``links_of`` the number of all links of each node.
-    """
-    times = Counter(name for ends in bad for name in ends)
-    worst = min(times, key=lambda name: (-times[name], name), default=None)
-    return worst if worst is not None and times[worst] > 1 and 2 * times[worst] > links_of[worst] else None
 
+def _grouped(bad: list[Link], links: Iterable[Link]) -> Iterator[tuple[list[str], list[Link], bool]]:
+    """Yield the nodes that ``bad`` links have in common, these links, and whether most links of the nodes are bad.
 
-def _grouped(lossy: Sequence[Link], links: Iterable[Link]) -> Iterator[LossyGroup]:
-    """Group the lossy links by a node that they have in common. If most links of a node are lossy, it is to blame.
-
-    Several such nodes are one group if they lose messages to the same other nodes, and not among themselves. They may
-    be at one site, for example.
+    Several such nodes are one group if their links to the same other nodes are bad, and not those among themselves.
+    They may be at one site, for example.
     """
     links_of = Counter(name for ends in {link.ends for link in links} for name in ends)
-    left = list(lossy)
-    found: list[tuple[set[str], set[str], list[Link]]] = []
-    while (name := _to_blame({link.ends for link in left}, links_of)) is not None:
-        group = [link for link in left if name in link.ends]
-        left = [link for link in left if name not in link.ends]
+    sites: list[tuple[set[str], set[str], list[Link]]] = []
+    while bad:
+        counts = Counter(name for ends in {link.ends for link in bad} for name in ends)
+        name = min(counts, key=lambda name: (-counts[name], name))
+        group, bad = [link for link in bad if name in link.ends], [link for link in bad if name not in link.ends]
+        if counts[name] == 1 or 2 * counts[name] <= links_of[name]:
+            yield [name], group, False
+            continue
         peers = {peer for link in group for peer in link.ends} - {name}
-        for nodes, others, earlier in found:
+        for nodes, others, earlier in sites:
             if name not in others and 2 * len(peers & others) > len(peers | others):
                 nodes.add(name)
                 others |= peers
                 earlier += group
                 break
         else:
-            found.append(({name}, peers, group))
-    for nodes, _, group in found:
-        yield LossyGroup(sorted(nodes), group, is_to_blame=True)
-    while left:
-        bad = Counter(name for ends in {link.ends for link in left} for name in ends)
-        name = min(bad, key=lambda name: (-bad[name], name))
-        yield LossyGroup([name], [link for link in left if name in link.ends], is_to_blame=False)
-        left = [link for link in left if name not in link.ends]
+            sites.append(({name}, peers, group))
+    yield from ((sorted(nodes), group, True) for nodes, _, group in sites)
 
 
-class Lossiness(NamedTuple):
-    """The number of requests sent on some links from the first loss to the last, and how many of these were lost."""
-
-    lost: int
-    asked: int
-    first: int
-    last: int
-
-    @property
-    def share(self) -> float:
-        """The share of the requests on these links that were lost, from 0 to 1."""
-        return self.lost / max(1, self.asked)
+def failing_links(facts: ClusterFacts) -> Iterator[Episode]:
+    """Yield the episodes of all rules. A link that one rule has explained is left out for the later ones."""
+    links = list(facts.reach.links)
+    for rule in (_too_large, _ignored, _lost, _slow, _late_in_bursts):
+        for series, episode in list(rule(links, facts)):
+            explained = series.end if series.is_to_blame else ()
+            links = [link for link in links if link not in series.failed and link.ends.isdisjoint(explained)]
+            yield episode
 
 
-def _lossiness(links: Sequence[Link], now: int) -> Lossiness:
-    """Return how many requests were lost on some links. Single losses long before or after the others do not count."""
-    times = sorted(loss.time for link in links for loss in link.losses)
-    first, last = times[len(times) // 20], times[-1 - len(times) // 20]
-    # of a link that lost many, the earlier losses are forgotten
-    first = max([first, *(link.losses[0].time for link in links if len(link.requests.losses) == MOST_LOSSES)])
-    lost = asked = 0
+def _too_large(links: Sequence[Link], facts: ClusterFacts) -> Iterator[tuple[Series, Episode]]:
+    """Find the links on which large requests are lost or late, while small ones are answered promptly."""
+
+    def is_held_up(outcome: Outcome) -> bool:
+        return outcome.response_time is None or outcome.response_time > _PROMPT
+
+    for series in _series(links, lambda each: each.is_large and is_held_up(each), facts.now, _LEAST_OF_ALL):
+        failed = [each for some in series.failed.values() for each in some]
+        of_large = series.share(is_held_up, lambda each: each.is_large)
+        of_small = series.share(is_held_up, lambda each: not each.is_large)
+        if of_large >= _NEARLY_ALL and of_small < (0.5 if len(failed) >= _LEAST else _LEAST_SHARE):
+            is_late = 2 * sum(each.response_time is None for each in failed) < len(failed)
+            ends = _ends(series.end, ((link.source, link.destination) for link in series.failed))
+            yield series, series.episode("lossy", partial(wording.too_large, is_late, ends, series.ways()))
+
+
+def _ignored(links: Sequence[Link], facts: ClusterFacts) -> Iterator[tuple[Series, Episode]]:
+    """Find the nodes that cannot read protocol V1: they answer all requests but Syns of V1."""
+    failed = {}
     for link in links:
-        within = [loss for loss in link.losses if first <= loss.time <= last]
-        lost += len(within)
-        asked += len(within)
-        if len(within) > 1:
-            # a link of which the losses are the first and the last request has lost one more than its share
-            lost, asked = lost - 1, asked - 1
-            asked += within[-1].answered - within[0].answered
-        else:
-            asked += round(link.requests.answered * (last - first) / max(SECOND, now - link.since))
-    return Lossiness(lost, asked, first, last)
-
-
-def _lost(links: LossyGroup, facts: ClusterFacts) -> Episode | None:
-    """Return the episode of a group of lossy links; None if too little is lost, or the losses are not certain."""
-    nodes, group, is_to_blame = links
-    found = _lossiness(group, facts.now)
-    total = sum(len(link.losses) for link in group)
-    missing = 0.0 if facts.reach.share is None else 1 - facts.reach.share
-    if total < _LEAST_LOST or found.share < max(_LEAST_SHARE, _UNSURE * missing):
-        return None
-    since, last = min(link.lost_since for link in group), found.last
-    if last - since < _LEAST_LENGTH:
-        return None
-    senders, receivers, is_unsure = _direction(nodes, group, facts)
-    fate: wording.Fate = "lost-or-answers" if is_unsure else "lost"
-    accused = nodes if is_to_blame else sorted(frozenset[str]().union(*(link.ends for link in group)))
-    if _is_answered_too_large(group, facts):
-        # it hears all others and has no key of them, or all others hear it and have no new key of it
-        accused = [name for name in accused if name in facts.reach.starved or name in facts.reach.lags]
-        fate = "large-lost"
-    elif all(_has_arrived(link, facts) for link in group):
-        fate = "unread"
-    last = max(link.losses[-1].time for link in group)
-    is_over = facts.now - last > max(_OVER_AFTER, 10 * (last - since) // total)
-    share = None if found.share >= _ALL else found.share
-    return Episode(
-        kind="lossy",
-        severity="warning",
-        nodes=accused,
-        since=since,
-        until=last if is_over else None,
-        words=partial(wording.lost, share, fate, (nodes, senders, receivers), _ways(group)),
+        lost = [each for each in link.outcomes if each.is_lost] if link.is_troubled else []
+        answered = {each.is_v1_syn for each in link.outcomes if each.response_time is not None} if lost else None
+        if answered == {False} and sum(each.is_v1_syn for each in lost) >= _NEARLY_ALL * len(lost):
+            failed[link] = lost
+    times, nodes = (
+        [each.time for lost in failed.values() for each in lost],
+        sorted({link.destination for link in failed}),
     )
+    if len(times) >= _LEAST or any(2 * len(lost) >= _LEAST for lost in failed.values()):
+        series = Series(nodes, False, failed, min(times), max(times))
+        yield series, series.episode("ignored", partial(wording.ignored, series.ways()), nodes)
 
 
-def _has_arrived(lossy: Link, facts: ClusterFacts) -> bool:
-    """Return whether the lost requests reached the receiver's host: it has not read them, and was captured alone."""
-    is_only_host = all(lossy.destination in link.ends for link in facts.reach.links)
-    has_peers = len({link.ends for link in facts.reach.links}) > 1  # a single link may be captured at either end
-    return is_only_host and has_peers and sum(loss.is_unread for loss in lossy.losses) > len(lossy.losses) / 2
-
-
-def _is_answered_too_large(links: Sequence[Link], facts: ClusterFacts) -> bool:
-    """Return whether these links lose large answers, which have many keys, while small answers arrive."""
-    return all(
-        (link.source in facts.reach.starved or link.destination in facts.reach.lags)
-        and link.returned > link.losses[0].returned
-        for link in links
-    )
-
-
-def _direction(nodes: Sequence[str], links: Sequence[Link], facts: ClusterFacts) -> tuple[set[str], set[str], bool]:
-    """Return whose messages to these nodes are lost, to whom theirs are, and whether answers may be lost instead."""
-    receivers_of: defaultdict[str, set[str]] = defaultdict(set)
-    for link in facts.reach.links:
-        receivers_of[link.source].add(link.destination)
-    inward: set[str] = set()
-    outward: set[str] = set()
-    is_unsure = False
-    for link in links:
-        source, destination = link.source, link.destination
-        # if the capture has what the receiver sends, it would have an answer that was lost behind it
-        if len(receivers_of[destination]) < 2 and not all(loss.is_unread for loss in link.losses):
-            if _lossiness([link], facts.now).share < _ALL:
-                is_unsure = True
-            elif link.returned == link.losses[0].returned or _is_answered_too_large([link], facts):
-                source, destination = destination, source  # the receiver lives, and nothing or little of it arrives
-        (inward if destination in nodes else outward).add(source if destination in nodes else destination)
-    return inward, outward, is_unsure
-
-
-def _too_large(facts: ClusterFacts) -> Episode | None:
-    """Return the episode of nodes whose links lose all large messages, but not small ones; None if there is none.
-
-    A single link may lose its few large ones by chance. Links that were broken since then do not count, because a node
-    that hears nothing is sent large messages repeatedly.
-    """
-    by_end: list[dict[str, list[Link]]] = []
-    for end in ("source", "destination"):
-        by_node: defaultdict[str, list[Link]] = defaultdict(list)
-        for link in facts.reach.links:
-            if link.requests.total_large and not _outages(link, facts, link.requests.blocked_during[0]):
-                by_node[getattr(link, end)].append(link)
-        by_end.append({node_id: blocked for node_id, links in by_node.items() if (blocked := _blocked(links))})
-    from_nodes, to_nodes = by_end
-    if not from_nodes and not to_nodes:
-        return None
-    is_from = bool(from_nodes) and (not to_nodes or len(from_nodes) < len(to_nodes))
-    found = from_nodes if is_from else to_nodes
-    nodes, links = sorted(found), [link for links in found.values() for link in links]
-    ways = [
-        (link.source, link.destination, count["lost"], count["late"])
-        for link in links
-        if (count := link.requests.blocked)
-    ]
-    since = min(link.requests.blocked_during[0] for link in links)
-    words = partial(wording.too_large, is_from, ways)
-    return Episode(kind="lossy", severity="warning", nodes=nodes, since=since, words=words)
-
-
-def _count_blocked(links: Iterable[Link]) -> Counter[str]:
-    return sum((link.requests.blocked for link in links if link.requests.blocked), Counter())
-
-
-def _blocked(links: Sequence[Link]) -> list[Link]:
-    """Return the links on which only small requests are answered promptly, since any of them passed a large one."""
-    passed_at = max(link.requests.prompt_large_at for link in links)
-    found = [link for link in links if link.requests.blocked and link.requests.blocked_during[0] > passed_at]
-    count, times = _count_blocked(found), [time for link in found for time in link.requests.blocked_during]
-    is_enough = count["lost"] + count["late"] >= (_LEAST_LARGE if count["prompt"] == count["small"] else _LEAST_LOST)
-    is_lasting = is_enough and max(times) - min(times) >= _LEAST_LENGTH
-    return found if is_lasting and 2 * count["prompt"] > count["small"] else []
-
-
-# --- answers that come late ---
-
-
-def late(facts: ClusterFacts) -> Iterator[Episode]:
-    """Yield an episode for each node that answers late in bursts, then for each node or link that is always slow."""
-    busy = {stray.node_id for stray in facts.reach.strays}
-    busy.update(
-        absence.node_id
-        for absence in facts.reach.missing
-        if absence.until is None or (absence.ending == "came-back" and absence.until >= facts.now - RECENT)
-    )
-    for episode in _late_in_bursts(facts, busy):
-        if episode.until is None or episode.until >= facts.now - RECENT:
-            busy.update(episode.nodes)
-        yield episode
-    pairs = [pair for pair in facts.reach.response_times if not busy & {pair.source, pair.destination}]
-    for found in slow(pairs):
-        times = [
-            (pair.destination, pair.source, pair.response_time)
-            for pair in pairs
-            if pair.response_time is not None and set(found.nodes) <= {pair.source, pair.destination}
-        ]
-        yield Episode(
-            kind="slow",
-            severity="warning",
-            nodes=list(found.nodes),
-            since=facts.reach.began,
-            is_start_unknown=True,
-            words=partial(wording.slow, found.seconds, found.usual, times),
-        )
-
-
-def _late_in_bursts(facts: ClusterFacts, busy: set[str]) -> Iterator[Episode]:
-    """Yield an episode for each node or link with bursts of late answers. Skip ``busy`` nodes: they have others."""
-    # after a loss, an answer may be matched to the wrong request
-    links = [link for link in facts.reach.links if busy.isdisjoint(link.ends) and len(link.losses) < _LEAST_LOST]
-    latest = max((link.requests.late_during[1] for link in links), default=0)
-    suspects = [
-        link
-        for link in links
-        if _late_share([link]) > _LEAST_LATE_SHARE / 2
-        and link.requests.late_during[1] >= latest - RECENT
-        and not _outages(link, facts, link.requests.late_during[0])
-    ]
-    for nodes, group, is_to_blame in _grouped(suspects, links):
-        share, times = _late_share(group), [time for link in group for time in link.requests.late_during]
-        # if the other links are late, too, the capturing host may be busy
-        least = max(_LEAST_LATE_SHARE, 2 * _late_share([link for link in links if link.ends.isdisjoint(nodes)]))
-        is_often = sum(link.requests.late for link in group) >= _LEAST_LATE and least <= share < _ALWAYS_LATE
-        if not is_often or max(times) - min(times) < _LEAST_LATE_LENGTH:
+def _lost(links: Sequence[Link], facts: ClusterFacts) -> Iterator[tuple[Series, Episode]]:
+    """Find the links that lose requests or their answers, and in which direction."""
+    reach = facts.reach
+    for series in _series(links, lambda each: each.is_lost, facts.now):
+        share = series.share(lambda each: each.is_lost)
+        if share < max(_LEAST_SHARE, _UNSURE * (1 - (reach.share or 1))):
             continue
-        ends = {name for link in group for name in link.ends}
-        cleared = {name for link in links if not link.ends <= ends for name in link.ends}
-        ways = [(link.source, link.destination, link.requests.late, _answers(link)) for link in group]
-        yield Episode(
-            kind="slow",
-            severity="warning",
-            nodes=nodes if is_to_blame else sorted(ends - cleared or ends),
-            since=min(times),
-            until=max(times) if facts.now - max(times) > _LATE_OVER_AFTER else None,
-            words=partial(wording.late_in_bursts, share, ways),
-        )
+        ways, fates = [], set[wording.Fate]()
+        for link, losses in series.failed.items():
+            fate, is_answer = _fate(link, losses, series.share(lambda each: each.is_lost, links=[link]), reach)
+            ways.append((link.destination, link.source) if is_answer else (link.source, link.destination))
+            fates.add(fate)
+        fate = fates.pop() if len(fates) == 1 else "lost-or-answers" if "lost-or-answers" in fates else "lost"
+        words = partial(wording.lost, share, fate, _ends(series.end, ways), series.ways())
+        # it hears all others and has no key of them, or all others hear it and have no new key of it
+        lacking = {name for way in ways for name in way if name in reach.starved or name in reach.lags}
+        yield series, series.episode("lossy", words, lacking if fate == "large-lost" and not series.is_to_blame else ())
 
 
-def _answers(link: Link) -> int:
-    """Return the number of answers on a link since shortly before its present series of late ones."""
-    return link.requests.answered - link.requests.answered_before
+def _fate(link: Link, losses: Sequence[Outcome], share: float, reach: Reach) -> tuple[wording.Fate, bool]:
+    """Return what is known of a link's losses, which are this share of its requests, and whether they are answers."""
+    is_unread = 2 * sum(each.is_unread for each in losses) > len(losses)
+    is_open_backwards = 4 * sum(one.returned < other.returned for one, other in pairwise(losses)) >= len(losses)
+    if is_open_backwards and (link.source in reach.starved or link.destination in reach.lags):
+        return "large-lost", not is_unread and share >= _NEARLY_ALL  # large answers have the keys
+    if is_unread:
+        # the capture was made on the receiver's host; a single link may be captured at either end
+        is_only_host = all(link.destination in each.ends for each in reach.links)
+        return "unread" if is_only_host and len({each.ends for each in reach.links}) > 1 else "lost", False
+    return ("lost", not is_open_backwards) if share >= _NEARLY_ALL else ("lost-or-answers", False)
 
 
-def _late_share(links: Sequence[Link]) -> float:
-    return sum(link.requests.late for link in links) / max(1, sum(map(_answers, links)))
+def _ends(nodes: list[str], ways: Iterable[tuple[str, str]]) -> wording.Ends:
+    """Return some nodes, the senders to them and the receivers from them. Each of the ``ways`` has one of them."""
+    senders, receivers = set[str](), set[str]()
+    for source, destination in ways:
+        senders.add(source) if destination in nodes else receivers.add(destination)
+    return nodes, senders, receivers
 
 
-class Slow(NamedTuple):
-    """A node that has slow links to most other nodes, or the two nodes of a single slow link."""
+def _usual(links: Iterable[Link]) -> int:
+    """Return the median response time of all links.
 
-    nodes: tuple[str, ...]
-    seconds: float
-    """The median response time."""
-    usual: float
-    """The median response time of all links."""
-
-
-def slow(pairs: Iterable[PairCoverage]) -> Iterator[Slow]:
-    """Yield the nodes with mostly slow links, then the slow links between other nodes.
-
-    Of both directions, the longer response time counts: a capture on the host of a node sees the node's own answers
-    before they travel through the network.
+    Of both directions, the longer one counts: a capture on the host of a node sees the node's own answers at once.
     """
-    links: dict[tuple[str, ...], float] = {}
-    for pair in pairs:
-        ends = tuple(sorted((pair.source, pair.destination)))
-        if pair.response_time is not None and pair.answers >= LEAST_ANSWERS:
-            links[ends] = max(pair.response_time, links.get(ends, 0.0))
-    if not links:
-        return
-    usual = median_low(links.values())
-    found = {ends: seconds for ends, seconds in links.items() if seconds >= max(_SLOW_SECONDS, _SLOW_RATIO * usual)}
-    links_of = Counter(name for ends in links for name in ends)
-    while (name := _to_blame(found, links_of)) is not None:
-        yield Slow((name,), median_low(seconds for ends, seconds in found.items() if name in ends), usual)
-        found = {ends: seconds for ends, seconds in found.items() if name not in ends}
-    for ends, seconds in sorted(found.items()):
-        yield Slow(ends, seconds, usual)
+    timed = sorted((link for link in links if link.response_time is not None), key=lambda link: link.response_time or 0)
+    return median_low({link.ends: link.response_time or 0 for link in timed}.values() or [0])
+
+
+def _slow(_: Sequence[Link], facts: ClusterFacts) -> Iterator[tuple[Series, Episode]]:
+    """Find the links on which nearly all answers take much longer than on the others, also if some are lost."""
+    usual = _usual(facts.reach.links)
+    limit = max(SLOW, _SLOW_RATIO * usual)
+    for series in _series(
+        facts.reach.links, lambda each: each.took(limit), facts.now, _LEAST_OF_ALL, _LEAST_LENGTH // 2
+    ):
+        if series.share(lambda each: each.took(limit), lambda each: each.is_timed) >= _NEARLY_ALL:
+            taken = median_low(each.response_time or 0 for some in series.failed.values() for each in some)
+            yield series, series.episode("slow", partial(wording.slow, taken, usual, series.ways()))
+
+
+def _late_in_bursts(links: Sequence[Link], facts: ClusterFacts) -> Iterator[tuple[Series, Episode]]:
+    """Find the links on which many answers are late, but not all."""
+    limit = LATE_AFTER + 4 * _usual(facts.reach.links)
+    for series in _series(links, lambda each: each.took(limit + 1), facts.now):
+        share = partial(series.share, lambda each: each.took(limit + 1), lambda each: each.is_timed)
+        # if the other links are late, too, the capturing host may be busy
+        if share() >= max(_LEAST_SHARE, 2 * share([link for link in links if link.ends.isdisjoint(series.end)])):
+            ends = {name for link in series.failed for name in link.ends}
+            cleared = {name for link in links if not link.ends <= ends for name in link.ends}
+            words = partial(wording.late_in_bursts, share(), series.ways())
+            yield series, series.episode("slow", words, () if series.is_to_blame else ends - cleared)

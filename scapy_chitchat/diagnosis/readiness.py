@@ -3,12 +3,14 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
 import scapy_chitchat.diagnosis.wording as wording
 from scapy_chitchat.cluster.liveness import SECOND
+from scapy_chitchat.diagnosis.entries import OUTAGES
 from scapy_chitchat.diagnosis.episode import LONG, Episode, worst
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.problem import Severity
@@ -29,10 +31,13 @@ def not_ready(facts: ClusterFacts) -> Iterator[Episode]:
     for node_id, since in reach.not_ready.items():
         if node_id not in reach.failed and (severity := _severity(node_id, facts)):
             yield _episode(node_id, since, severity, facts)
-    for node_id, since, until in reach.turned_ready:
-        if until - since >= _SLOW_START:
-            episode = _episode(node_id, since, "warning" if until - since >= LONG else "note", facts)
-            yield replace(episode, until=until, ending="recovered")
+
+
+def turned_ready(facts: ClusterFacts) -> Iterator[Episode]:
+    """Yield an episode for each node that turned READY late, from a value that is older than the capture."""
+    for member in facts.reach.past.members:
+        if member.turned_ready - member.first >= _SLOW_START:
+            yield replace(_episode(member.node_id, member.first, "note", facts), until=member.turned_ready)
 
 
 def _severity(node_id: str, facts: ClusterFacts) -> Severity | None:
@@ -43,7 +48,7 @@ def _severity(node_id: str, facts: ClusterFacts) -> Severity | None:
         return "problem"
     was_probed = reach.is_probed and reach.not_ready[node_id] <= reach.began and length >= _PROBED
     is_none_ready = (
-        len(reach.not_ready) == len(reach.started) and facts.now - max(reach.not_ready.values()) >= _SLOW_START
+        len(reach.not_ready) == len(reach.living) and facts.now - max(reach.not_ready.values()) >= _SLOW_START
     )
     if length >= LONG or was_probed or is_none_ready:
         return "warning"
@@ -63,49 +68,49 @@ def _episode(node_id: str, since: int, severity: Severity, facts: ClusterFacts) 
 
 
 def with_consequences(episodes: Sequence[Episode]) -> list[Episode]:
-    """Return the episodes. Nodes that were NOT_READY for lack of a metastore become a part of that outage."""
+    """Return the episodes. Nodes that were NOT_READY for lack of a metastore become a part of that outage.
+
+    The other nodes that were not ready at the same time share an episode.
+    """
     unready = [each for each in episodes if each.words is wording.not_ready]
     others = []
     for episode in episodes:
-        if episode.loses_metastore and (caused := [each for each in unready if _is_caused_by(each, episode)]):
+        if episode.kind in OUTAGES and (caused := [each for each in unready if _is_caused_by(each, episode)]):
             unready = [each for each in unready if each not in caused]
             episode = replace(
                 episode,
-                severity="problem" if episode.until is None else worst(each.severity for each in (episode, *caused)),
+                severity="problem" if episode.until is None else episode.severity,
                 until=episode.until and max(each.end for each in (episode, *caused)),
                 not_ready=sorted({node_id for each in caused for node_id in each.nodes}),
             )
         if episode.words is not wording.not_ready:
             others.append(episode)
-    return others + unready
+    return [*others, *_grouped(unready)]
 
 
 def _is_caused_by(unready: Episode, outage: Episode) -> bool:
-    """Return whether a node turned NOT_READY during an outage, and was READY soon after its end."""
-    if not outage.overlaps(unready.since - _RECOVERY, unready.since):
-        return False
-    return outage.until is None or (unready.until is not None and unready.until <= outage.until + _RECOVERY)
+    """Return whether a node turned NOT_READY while an outage hid the metastore from it, and was READY soon after."""
+    is_cut_off = outage.kind in ("split", "unreachable") and unready.nodes[0] in (*outage.nodes, *outage.others)
+    is_during = (
+        outage.overlaps(unready.since - _RECOVERY, unready.since + _RECOVERY // 2)
+        and unready.end <= outage.end + _RECOVERY
+    )
+    return is_during and (outage.loses_metastore or is_cut_off)
 
 
-def grouped(episodes: Iterable[Episode]) -> list[Episode]:
-    """Return the episodes. Nodes that were not ready at the same time share one."""
-    found: list[Episode] = []
-    latest: dict[object, int] = {}
+def _grouped(episodes: Iterable[Episode]) -> Iterator[Episode]:
+    """Yield one episode for all that last, and one for those that overlap each other and are over."""
+    groups: defaultdict[int | None, list[Episode]] = defaultdict(list)
+    start = end = 0
     for episode in sorted(episodes, key=lambda each: each.since):
-        if episode.kind != "not-ready":
-            found.append(episode)
-            continue
-        alike = episode.words, episode.until is None, episode.severity == "note", episode.is_sum, episode.ending
-        if alike not in latest or found[latest[alike]].end < episode.since:
-            latest[alike] = len(found)
-            found.append(episode)
-            continue
-        group = found[latest[alike]]
-        found[latest[alike]] = replace(
-            group,
-            nodes=sorted({*group.nodes, *episode.nodes}),
-            severity=worst((group.severity, episode.severity)),
-            until=group.until and max(group.end, episode.end),
-            spans=max(group, episode, key=lambda each: each.length).spans,
-        )
-    return found
+        if episode.until is not None and episode.ending != "recovered" and None in groups:
+            continue  # it says nothing new that one of the nodes has stopped
+        if episode.until is not None:
+            start, end = (episode.since, episode.until) if episode.since > end else (start, max(end, episode.until))
+        groups[episode.until and start].append(episode)
+    for group in groups.values():
+        last = max(group, key=lambda each: each.end)
+        nodes = sorted({node_id for each in group for node_id in each.nodes})
+        severity = worst(each.severity for each in group)
+        last = replace(last, since=group[0].since, from_start=group[0].from_start, severity=severity)
+        yield replace(last, nodes=nodes, subjects=group[0].nodes, others=nodes)

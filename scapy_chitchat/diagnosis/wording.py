@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Put episodes into words. A rule gives one of these functions its details; the episode comes last, when it is shown.
 
-An episode that is over is told in the past tense. ``describe`` adds how long it lasted and how it ended.
+An episode that is over gets the past tense. ``describe`` adds how long it lasted, how it ended, and how often it came.
 """
 
 from __future__ import annotations
@@ -11,11 +11,11 @@ from typing import Literal
 
 from scapy_chitchat.cluster import Event
 from scapy_chitchat.cluster.exchanges import LATE_AFTER
-from scapy_chitchat.cluster.lifetimes import Absence
 from scapy_chitchat.cluster.liveness import MILLISECOND, SECOND
-from scapy_chitchat.cluster.outages import Split
-from scapy_chitchat.cluster.reachability import Loner, Stray
-from scapy_chitchat.diagnosis.episode import Episode, Words
+from scapy_chitchat.cluster.reachability import Isolated, Misaddressed
+from scapy_chitchat.cluster.splits import Split
+from scapy_chitchat.diagnosis.entries import OUTAGES, Entry
+from scapy_chitchat.diagnosis.episode import Episode, Words, length_of
 from scapy_chitchat.diagnosis.problem import ProblemKind, duration, listed, names, short, side
 from scapy_chitchat.net import shell
 from scapy_chitchat.net.text import counted
@@ -43,12 +43,7 @@ CHECKS: dict[ProblemKind, str] = {
 }
 """What to check first after a problem or a warning, by its kind."""
 
-_TELL_THEIR_END = frozenset(
-    ("split", "dead", "unreachable", "paused", "restarted", "removed", "address-taken", "apart")
-)
-"""The kinds whose own sentence says how long they lasted and how they ended."""
 _ENDINGS = {
-    "": ", and ended without a restart",
     "recovered": ", and ended without a restart",
     "restarted": ", and ended with a restart",
     "gone": ", until the node was gone",
@@ -57,27 +52,30 @@ _ENDINGS = {
 _MTU = ": IP fragments may be dropped, or the MTU is too small."
 
 
-def describe(episode: Episode) -> Words:
-    """Return all that is said about an episode, including its consequences, its length and its end."""
-    text, evidence, command, check = episode.words(episode)
-    if episode.not_ready:
-        cause = "Without it" if len(episode.nodes) == 1 and episode.kind != "split" else "Meanwhile"
-        text += f" {cause}, {counted(len(episode.not_ready), 'node')} turned NOT_READY."
-        evidence = [*evidence, f"the key readiness of {names(episode.not_ready)} turned NOT_READY"]
-    if episode.is_sum:
-        text += f" That happened {len(episode.spans):,} times, for {_about(episode.length)} in all."
-    elif episode.until and episode.length and episode.kind not in _TELL_THEIR_END:
-        text += f" That lasted {_about(episode.length)}{_ENDINGS[episode.ending]}."
-    if episode.severity != "note":
-        check = check or f"Check {CHECKS.get(episode.kind, 'the logs')}."
-    return Words(text, evidence, command, "" if episode.severity == "note" else check)
+def describe(entry: Entry) -> Words:
+    """Return all that is said about an entry, including its consequences, its length, its end and its repeats."""
+    main, times = entry.main, entry.times
+    text, evidence, command, check = main.words(main)
+    if main.not_ready:
+        cause = "Without it" if len(main.nodes) == 1 and main.loses_metastore and not main.others else "Meanwhile"
+        text += f" {cause}, {counted(len(main.not_ready), 'node')} turned NOT_READY."
+        evidence = [*evidence, f"the key readiness of {names(main.not_ready)} turned NOT_READY"]
+    if len(times) > len(main.times):
+        is_alike = len({each.kind for each in entry.episodes}) == 1
+        often = f"That happened {len(times):,} times" if is_alike else f"It was one of {len(times):,} outages"
+        text += f" {often}, for {_about(length_of(times))} in all."
+    elif entry.until and length_of(times) and main.kind not in (*OUTAGES, "address-taken", "apart"):
+        ending = max(entry.episodes, key=lambda each: each.end).ending
+        text += f" That lasted {_about(length_of(times))}{_ENDINGS[ending]}."
+    check = check or f"Check {CHECKS.get(main.kind, 'the logs')}."
+    return Words(text, evidence, command, "" if entry.severity == "note" else check)
 
 
 def _about(nanoseconds: int) -> str:
     return f"about {max(1, round(nanoseconds / SECOND))} s" if nanoseconds < 120 * SECOND else duration(nanoseconds)
 
 
-def _verb(episode: Episode, forms: str, subjects: int = 0) -> str:
+def verb(episode: Episode, forms: str, subjects: int = 0) -> str:
     """Return the form of a verb for an episode, from ``forms`` such as ``is/are/was/were`` or ``has/have/had``.
 
     ``subjects``: their number, if they are not the nodes of the episode.
@@ -89,20 +87,18 @@ def _verb(episode: Episode, forms: str, subjects: int = 0) -> str:
     return past[0] if is_one else past[-1]
 
 
-def _was(subjects: Sequence[object]) -> str:
-    return "was" if len(subjects) == 1 else "were"
-
-
-def _only(nodes: Sequence[str]) -> str:
+def only(nodes: Sequence[str]) -> str:
     """Return the option ``--node`` for a command if there is a single node, or else an empty text."""
     return f" --node {shell.quote(nodes[0])}" if len(nodes) == 1 else ""
 
 
-def _timeline(kinds: str, episode: Episode) -> str:
-    return f"timeline --kind {kinds}{_only(episode.nodes)}"
+def timeline(kinds: str, episode: Episode) -> str:
+    """Return the command that shows these kinds of events about the nodes of an episode."""
+    return f"timeline --kind {kinds}{only(episode.nodes)}"
 
 
-def _read_from(sender: str) -> str:
+def read_from(sender: str) -> str:
+    """Return the command that shows the messages of a node."""
     return f"read --from {shell.quote(sender)}"
 
 
@@ -118,140 +114,6 @@ def _number(value: object) -> int:
     return value if isinstance(value, int) else 0
 
 
-# --- nodes that are gone ---
-
-
-def command_for(absences: Sequence[Absence], *, was_judged: bool) -> str:
-    """Return the command that shows absences: the verdicts of others if there are any, or else the node's messages."""
-    first, nodes = absences[0], _only(sorted({absence.node_id for absence in absences}))
-    if first.lived and was_judged:
-        return f"timeline --kind dead,silent{nodes}"
-    return _read_from(first.node_id) if first.stood_still else f"state --wide{nodes}"
-
-
-def _downtime(absences: Sequence[Absence]) -> str:
-    """Return the length of ended absences: ``4.2 s``, ``up to 4.2 s`` or ``at least 4.2 s``."""
-    longest = max(absences, key=lambda absence: absence.length(0))
-    limit = "at least " if not longest.lived or longest.unwatched else "up to " if len(absences) > 1 else ""
-    return f"{limit}{duration(longest.length(0))}"
-
-
-def _with_downtime(absences: Sequence[Absence]) -> str:
-    """Return the end of a sentence about nodes that have successors; empty if they were gone before the capture."""
-    if any(absence.length(0) >= SECOND // 10 for absence in absences):
-        return f", with a downtime of {_downtime(absences)}"
-    return ", without downtime" if all(absence.lived for absence in absences) else ""
-
-
-def gone(group: Sequence[Absence], witness: str | None, live: int, command: str, episode: Episode) -> Words:
-    """Describe nodes that stopped together. ``witness``: the only captured node, if it may be cut off itself."""
-    first, nodes = group[0], sorted({absence.node_id for absence in group})
-    has_returned = first.until is not None and first.ending == "came-back"
-    who = names(nodes if has_returned else sorted({f"{each.node_id} ({each.address})" for each in group}))
-    length = duration(max(absence.length(episode.end) for absence in group))
-    if not first.lived:
-        length = f"at least {length}"
-    was = _verb(episode, "has been/have been/was/were", len(nodes))
-    fatal = sorted({absence.fatal for absence in group} - {""})
-    if episode.kind == "paused":
-        text = f"{who} stalled for {length}, and went on without a restart."
-    elif first.fatal:
-        text = f"{who} {was} gone for {length}, since a message that makes nodes panic ({first.fatal})."
-    elif witness:
-        heard = "has not heard" if episode.until is None else "did not hear"
-        text = f"{short(witness)} {heard} {names(nodes)} for {length}: one side stopped, or was cut off."
-    elif first.ending == "forgotten":
-        text = f"{who} {was} gone for {length}, and then left the digests: crashed, cut off or scaled down."
-    elif episode.until is None:
-        text = f"{who} {was} gone for {length}: crashed, cut off or scaled down."
-    else:
-        text = f"{who} {was} gone for {length}, and came back: stalled, or cut off."
-    evidence = f"the heartbeat of {names(nodes)} did not rise in any digest, but that of {counted(live, 'node')} did"
-    check = "Check the log for a panic: the process may still run, and needs a restart." if fatal else ""
-    return Words(text, [evidence, *fatal], command, check)
-
-
-def gone_often(absences: Sequence[Absence], command: str, episode: Episode) -> Words:
-    """Describe a node that was gone several times, and went on each time."""
-    did = "stalled" if episode.kind == "paused" else "was gone"
-    return Words(
-        f"{names(episode.nodes)} {did} {len(absences):,} times, for {_downtime(absences)}.",
-        [f"its heartbeat did not rise for {duration(absence.length(0))}" for absence in absences[:3]],
-        command,
-    )
-
-
-def _restart_words(text: str, absences: Sequence[Absence], episode: Episode, check: str = "") -> Words:
-    evidence = [
-        f"{short(absence.node_id)} started again {_downtime([absence])} after it was last heard" for absence in absences
-    ]
-    return Words(text, evidence, _timeline("restarted", episode), check)
-
-
-def restarted(absences: Sequence[Absence], episode: Episode) -> Words:
-    """Describe the restarts of a calm rollout."""
-    often = f" {len(absences):,} times" if len(episode.nodes) == 1 < len(absences) else ""
-    text = f"{names(episode.nodes)} restarted{often}{_with_downtime(absences)}."
-    return _restart_words(text, absences, episode)
-
-
-def restarted_late(absences: Sequence[Absence], episode: Episode) -> Words:
-    """Describe nodes that were gone for long, and then restarted."""
-    text = f"{names(episode.nodes)} {_was(episode.nodes)} gone for {_downtime(absences)}, and then restarted."
-    return _restart_words(text, absences, episode)
-
-
-def restarted_badly(absences: Sequence[Absence], episode: Episode) -> Words:
-    """Describe a node that restarted often, or without a higher generation_id."""
-    often = f" {len(absences):,} times" if len(absences) > 1 else ""
-    step = min(absence.generation_step for absence in absences)
-    why = check = ""
-    if step == 0:
-        why = " with the generation_id that it had before: others ignore it at first"
-    elif step < 0:
-        why, check = " with a lower generation_id than before, which Quickwit ignores", "Check its clock."
-    text = f"{names(episode.nodes)} restarted{often}{why}. It was gone for {_downtime(absences)}."
-    return _restart_words(text, absences, episode, check)
-
-
-def crash_loop(starts: Sequence[int], generations: int, episode: Episode) -> Words:
-    """Describe a crash loop. ``starts`` has the times of its restarts, or 0 for those that are unknown."""
-    times = f"{'at least ' if episode.from_start else ''}{len(starts):,} times"
-    within = f", within {duration(starts[-1] - starts[0])}" if all(starts) else ""
-    was, has = _verb(episode, "is/are/was"), "has " if episode.until is None else ""
-    return Words(
-        f"{names(episode.nodes)} {was} in a crash loop: it {has}restarted {times}{within}.",
-        [f"the digests name {generations:,} earlier generations"],
-        f"state --wide{_only(episode.nodes)}" if episode.from_start else _timeline("restarted", episode),
-    )
-
-
-def replaced(absences: Sequence[Absence], successors: Sequence[str], command: str, episode: Episode) -> Words:
-    """Describe pods that were replaced. Each of the ``absences`` ends with the start of a successor."""
-    return Words(
-        f"{names(episode.nodes)} {_was(absences)} replaced by {names(successors)}{_with_downtime(absences)}.",
-        ["they are pods of one Deployment, and the new ones started when the others ended"],
-        command,
-    )
-
-
-def told_to_end(command: str, episode: Episode) -> Words:
-    """Describe nodes that announced their end."""
-    text = f"{names(episode.nodes)} {_was(episode.nodes)} told to end."
-    return Words(text, ["the key ingester.status announced it"], command)
-
-
-def moved(old: str, new: str, episode: Episode) -> Words:
-    """Describe nodes that have left the cluster ``old`` for the cluster ``new``."""
-    has, refuse = _verb(episode, "has/have/had"), _verb(episode, "refuse/refuse/refused")
-    return Words(
-        f"{names(episode.nodes)} {has} the cluster_id {short(new)}, no longer {short(old)}: "
-        f"the other nodes {refuse} them.",
-        [f"the heartbeats of {counted(len(episode.nodes), 'node')} rise in cluster {short(new)}"],
-        _timeline("joined,bad-cluster", episode),
-    )
-
-
 # --- nodes that do not hear each other ---
 
 
@@ -263,7 +125,8 @@ def split(found: Split, episode: Episode) -> Words:
     text = f"The cluster is partitioned: messages {between} are lost."
     if episode.until is not None:
         length = duration((found.until or episode.until) - found.since)
-        text = f"The cluster was partitioned for {length}, and healed: messages {between} were lost."
+        end = "and healed" if found.has_healed else "until one side fell silent"
+        text = f"The cluster was partitioned for {length}, {end}: messages {between} were lost."
     evidence = f"frame {found.frame}: the heartbeats of each side rise, but not in the digests of the other"
     return Words(text, [evidence], "timeline --kind split")
 
@@ -271,28 +134,29 @@ def split(found: Split, episode: Episode) -> Words:
 def strangers(found: Split, cluster_id: str, episode: Episode) -> Words:
     """Describe groups with the same cluster_id that do not know each other, or did not until they met."""
     groups, evidence = listed(map(side, found.sides)), [f"frame {found.frame}: no digest named nodes of both"]
-    if episode.until is None:
-        text = f"{groups} do not know each other, although all have the cluster_id {short(cluster_id)}."
+    if not found.has_healed:
+        do, have = verb(episode, "do/do/did"), verb(episode, "have/have/had")
+        text = f"{groups} {do} not know each other, although all {have} the cluster_id {short(cluster_id)}."
         return Words(text, evidence, "state")
     why = f" when {names(found.joined_by)} joined" if found.joined_by else ""
     text = f"Clusters became one{why}: {groups} did not know each other before."
-    return Words(text, evidence, f"timeline --kind alive{_only(found.joined_by)}")
+    return Words(text, evidence, f"timeline --kind alive{only(found.joined_by)}")
 
 
-def alone(loners: Sequence[Loner], episode: Episode) -> Words:
+def alone(isolated: Sequence[Isolated], episode: Episode) -> Words:
     """Describe nodes that have the same seeds, and know no other node or only each other."""
-    first, who, command = loners[0], names(episode.nodes), _read_from(loners[0].node_id)
+    first, who, command = isolated[0], names(episode.nodes), read_from(isolated[0].node_id)
     seeds = sorted(first.seeds)
     if not seeds:
-        whom, whose = ("itself", "its seed") if len(loners) == 1 else ("themselves", "their seeds")
-        talks, leads = _verb(episode, "talks/talk/talked"), _verb(episode, "leads/lead/led")
+        whom, whose = ("itself", "its seed") if len(isolated) == 1 else ("themselves", "their seeds")
+        talks, leads = verb(episode, "talks/talk/talked"), verb(episode, "leads/lead/led")
         text = f"{who} {talks} only to {whom}: {whose} {leads} back."
         return Words(text, ["all that it sends comes back"], command)
     if first.knows_others:
-        state, asked = f"{_verb(episode, 'knows/know/knew')} only each other", sum(first.seeds.values())
+        state, asked = f"{verb(episode, 'knows/know/knew')} only each other", sum(first.seeds.values())
     else:
-        state, asked = f"{_verb(episode, 'is/are/was/were')} alone", sum(sum(each.seeds.values()) for each in loners)
-    answers = _verb(episode, "never answers/never answer/did not answer", len(seeds))
+        state, asked = f"{verb(episode, 'is/are/was/were')} alone", sum(sum(each.seeds.values()) for each in isolated)
+    answers = verb(episode, "never answers/never answer/did not answer", len(seeds))
     return Words(
         f"{who} {state}: {names(seeds)} {answers}.", [f"{counted(asked, 'message')} without an answer"], command
     )
@@ -303,23 +167,23 @@ def alone(loners: Sequence[Loner], episode: Episode) -> Words:
 
 def not_ready(episode: Episode) -> Words:
     """Describe nodes that gossip, but are NOT_READY."""
-    text = f"{names(episode.nodes)} {_verb(episode, 'gossips/gossip/gossiped')}, but "
-    if episode.until is None and not episode.is_sum:
+    text = f"{names(episode.nodes)} {verb(episode, 'gossips/gossip/gossiped')}, but "
+    if episode.until is None:
         length = f"{'up to ' if len(episode.nodes) > 1 else ''}{duration(episode.length)}"
-        text += f"{_verb(episode, 'has/have/had')} been NOT_READY for {length}."
+        text += f"{verb(episode, 'has/have/had')} been NOT_READY for {length}."
     else:
-        text += f"{_verb(episode, 'is/are/was/were')} NOT_READY."
-    evidence = f"the key readiness {_verb(episode, 'is/is/was')} NOT_READY"
-    return Words(text, [evidence], f"timeline --key readiness{_only(episode.nodes)}")
+        text += f"{verb(episode, 'is/are/was/were')} NOT_READY."
+    evidence = f"the key readiness {verb(episode, 'is/is/was')} NOT_READY"
+    return Words(text, [evidence], f"timeline --key readiness{only(episode.nodes)}")
 
 
 def ingester_failed(episode: Episode) -> Words:
     """Describe indexers whose ingester has failed."""
-    has, was = _verb(episode, "has/has/had"), _verb(episode, "is/is/was")
+    has, was = verb(episode, "has/has/had"), verb(episode, "is/is/was")
     return Words(
         f"The ingester of {names(episode.nodes)} {has} failed: ingester.status {was} failed.",
         [f"the newest version of the key ingester.status {was} failed"],
-        f"timeline --key ingester.status --key readiness{_only(episode.nodes)}",
+        f"timeline --key ingester.status --key readiness{only(episode.nodes)}",
         "Check the log, and the disk of the write-ahead log.",
     )
 
@@ -335,32 +199,32 @@ def stuck(event: Event, lacking: int, episode: Episode) -> Words:
     if episode.until is not None:
         text = f"{who} had a key-value that fit no datagram: its changes reached no other node."
     evidence = f"{_frame(event)}: others send nothing above version {sent:,}, although there is more"
-    if episode.ending == "recovered":
+    if episode.until and episode.ending == "recovered":
         return Words(
-            text, [evidence], _timeline("stuck,changed,deleted", episode), "Check which key it changed at the end."
+            text, [evidence], timeline("stuck,changed,deleted", episode), "Check which key it changed at the end."
         )
-    return Words(text, [evidence], _timeline("stuck", episode))
+    return Words(text, [evidence], timeline("stuck", episode))
 
 
 def lagging(versions: int, episode: Episode) -> Words:
     """Describe a node whose changes reach no other node in time."""
-    changes, spreads = _verb(episode, "changes/change/changed"), _verb(episode, "spreads/spreads/spread")
-    are = _verb(episode, "are/are/were")
+    changes, spreads = verb(episode, "changes/change/changed"), verb(episode, "spreads/spreads/spread")
+    are = verb(episode, "are/are/were")
     return Words(
         f"{names(episode.nodes)} {changes} its keys faster than gossip {spreads} them: all others {are} at least "
         f"{counted(versions, 'version')} behind.",
         ["no digest has the version that it had itself five rounds before"],
-        f"state --wide{_only(episode.nodes)}",
+        f"state --wide{only(episode.nodes)}",
     )
 
 
 def many_changes(changes: int, episode: Episode) -> Words:
     """Describe a node that changes its keys so many times a second."""
-    did = _verb(episode, "changes/change/changed")
+    did = verb(episode, "changes/change/changed")
     return Words(
         f"{names(episode.nodes)} {did} its keys {changes:,} times a second: each change goes to every node.",
         [f"its max_version rises by {changes:,} a second"],
-        _timeline("changed", episode),
+        timeline("changed", episode),
     )
 
 
@@ -368,7 +232,7 @@ def large_digest(events: Sequence[Event], episode: Episode) -> Words:
     """Describe digests that nearly fill a datagram."""
     largest = max(events, key=lambda event: _number(event.bytes))
     return Words(
-        f"The digest {_verb(episode, 'has/has/had')} {_number(largest.bytes):,} bytes: above {DIGEST_PANICS_ABOVE:,} "
+        f"The digest {verb(episode, 'has/has/had')} {_number(largest.bytes):,} bytes: above {DIGEST_PANICS_ABOVE:,} "
         "nodes can panic and fall silent. Shorten their node_ids, or set all nodes to protocol V1 if they can read it "
         "(chitchat 0.12).",
         [f"{_frame(largest)}: a digest with {_number(largest.entries):,} entries"],
@@ -390,18 +254,18 @@ def unsent_answers(first: Event, times: int, episode: Episode) -> Words:
 
 def same_name(event: Event, has_come_back: bool, episode: Episode) -> Words:
     """Describe two live nodes with one node_id. ``has_come_back``: the first was gone when the second started."""
-    have, are = _verb(episode, "have/have/had"), _verb(episode, "are/are/were")
+    have, are = verb(episode, "have/have/had"), verb(episode, "are/are/were")
     text = f"Two live nodes {have} the node_id {names(episode.nodes)}: they {are} at {_addresses(event)}."
     check = ""
     if has_come_back:
         text += " The first was silent and got a successor, but has come back."
         check = "Check whether the first one should still run."
-    return Words(text, [f"{_frame(event)}: the heartbeats of both rise"], _timeline("same-name", episode), check)
+    return Words(text, [f"{_frame(event)}: the heartbeats of both rise"], timeline("same-name", episode), check)
 
 
 def shared_address(event: Event, episode: Episode) -> Words:
     """Describe two live nodes that advertise one address."""
-    advertise, reaches = _verb(episode, "advertises/advertise/advertised"), _verb(episode, "reaches/reaches/reached")
+    advertise, reaches = verb(episode, "advertises/advertise/advertised"), verb(episode, "reaches/reaches/reached")
     return Words(
         f"{names(episode.nodes)} both {advertise} {_addresses(event)}: a message to it {reaches} only one of them.",
         [f"{_frame(event)}: the heartbeats of both rise"],
@@ -412,23 +276,23 @@ def shared_address(event: Event, episode: Episode) -> Words:
 
 def odd_address(event: Event, episode: Episode) -> Words:
     """Describe a node that advertises an address at which no other node can reach it."""
-    advertises, cannot = _verb(episode, "advertises/advertise/advertised"), _verb(episode, "cannot/cannot/could not")
+    advertises, cannot = verb(episode, "advertises/advertise/advertised"), verb(episode, "cannot/cannot/could not")
     return Words(
         f"{names(episode.nodes)} {advertises} {_addresses(event)}, where others {cannot} reach it: {short(event.why)}.",
         [f"{_frame(event)}: a digest with this address"],
-        _timeline("odd-address", episode),
+        timeline("odd-address", episode),
     )
 
 
-def stray(found: Stray, episode: Episode) -> Words:
+def misaddressed(found: Misaddressed, episode: Episode) -> Words:
     """Describe a node that nobody reaches, because it advertises another address than the one from which it sends."""
-    sends, reaches = _verb(episode, "sends/send/sent"), _verb(episode, "reaches/reaches/reached")
-    advertises = _verb(episode, "advertises/advertise/advertised")
+    sends, reaches = verb(episode, "sends/send/sent"), verb(episode, "reaches/reaches/reached")
+    advertises = verb(episode, "advertises/advertise/advertised")
     return Words(
         f"{short(found.node_id)} {sends} from {found.address}, but {advertises} {found.advertised}: "
         f"nobody {reaches} it there.",
         ["it gets answers, and answers no request itself"],
-        _read_from(found.address),
+        read_from(found.address),
     )
 
 
@@ -445,100 +309,86 @@ def addresses_taken(events: Sequence[Event], _: Episode) -> Words:
 def refused(first: Event, times: int, other: str | None, is_alone: bool, episode: Episode) -> Words:
     """Describe nodes whose Syns were refused by nodes of the cluster ``other``, which is None if it is unknown."""
     cluster = "another cluster" if other is None else f"cluster {short(other)}"
-    knows = f", and {_verb(episode, 'knows/know/knew')} no other node" if is_alone else ""
+    knows = f", and {verb(episode, 'knows/know/knew')} no other node" if is_alone else ""
     return Words(
         f"{names(episode.nodes)} of cluster {short(first.cluster_id)} sent Syns to nodes of {cluster}{knows}.",
         [f"{_frame(first)}: the first of {times:,} refusals"],
-        _timeline("bad-cluster", episode),
+        timeline("bad-cluster", episode),
     )
 
 
 # --- messages that are lost or late ---
 
 Way = tuple[str, str, int, int]
-"""The node_ids of a sender and a receiver, and two counts of the requests between them."""
+"""The node_ids of a sender and a receiver, the number of failed requests between them, and that of all."""
 
 
-def _ways(ways: Sequence[Way], first: str, second: str) -> list[str]:
-    """Return a line for each way. ``first`` and ``second`` say what its two counts are."""
-    return [f"{short(source)} to {short(to)}: {one:,} {first}, {two:,} {second}" for source, to, one, two in ways]
+def _link_words(text: str, ways: Sequence[Way], failure: str = "got no answer") -> Words:
+    evidence = [
+        f"{short(one)} to {short(other)}: {bad:,} of {count:,} recent requests {failure}"
+        for one, other, bad, count in ways
+    ]
+    source, destination, *_ = max(ways, key=lambda way: way[2])
+    return Words(text, evidence, f"{read_from(source)} --to {shell.quote(destination)}")
 
 
 def ignored(ways: Sequence[Way], episode: Episode) -> Words:
-    """Describe nodes that cannot read protocol V1. ``ways`` counts the unanswered and the answered requests."""
-    senders, answers = sorted({source for source, *_ in ways}), _verb(episode, "answers/answer/answered")
-    return Words(
-        f"{names(episode.nodes)} {answers} no Syn of {names(senders)}: these Syns use protocol V1, which nodes before "
-        "chitchat 0.12 cannot read.",
-        _ways(ways, "requests unanswered", "answered"),
-        f"read --type Syn --to {shell.quote(episode.nodes[0])}",
-    )
+    """Describe nodes that cannot read protocol V1."""
+    senders, answers = names(sorted({source for source, *_ in ways})), verb(episode, "answers/answer/answered")
+    why = "these Syns use protocol V1, which nodes before chitchat 0.12 cannot read"
+    return _link_words(f"{names(episode.nodes)} {answers} no Syn of {senders}: {why}.", ways)
 
 
 Fate = Literal["lost", "lost-or-answers", "large-lost", "unread"]
 """What is known of requests without an answer."""
+Ends = tuple[list[str], set[str], set[str]]
+"""The nodes that some links have in common, the nodes that send to them, and those to which they send."""
 
 
-def lost(
-    share: float | None, fate: Fate, ends: tuple[list[str], set[str], set[str]], ways: Sequence[Way], episode: Episode
-) -> Words:
-    """Describe lost messages. ``share``: None for all. ``ways`` counts the unanswered and the answered requests.
-
-    ``ends`` has the nodes that the links have in common, the nodes that send to them, and those to which they send.
-    """
+def _between(ends: Ends) -> str:
     nodes, senders, receivers = ends
     here, there = side(nodes), side(sorted(senders | receivers))
-    way = f"from {there} to {here}" if senders else f"from {here} to {there}"
     if senders and receivers:
-        way = f"between {here} and {there}"
-    much = "All messages" if share is None else f"{share:.0%} of the messages"
-    are = _verb(episode, "are/are/were")
+        return f"between {here} and {there}"
+    return f"from {there} to {here}" if senders else f"from {here} to {there}"
+
+
+def lost(share: float, fate: Fate, ends: Ends, ways: Sequence[Way], episode: Episode) -> Words:
+    """Describe lost messages. The first or the last one may have arrived, although all are lost."""
+    way = _between(ends)
+    much = "All messages" if share >= 0.95 else f"{share:.0%} of the messages"
+    are = verb(episode, "are/are/were")
     texts = {
         "lost": f"{much} {way} {are} lost.",
         "lost-or-answers": f"{much} {way} {are} lost, or their answers.",
         "large-lost": f"Large messages {way} {are} lost (heartbeats arrive, keys do not){_MTU}",
-        "unread": f"{much} {way} {_verb(episode, 'arrive/arrive/arrived')}, but {are} not read.",
+        "unread": f"{much} {way} {verb(episode, 'arrive/arrive/arrived')}, but {are} not read.",
     }
-    command = f"timeline --kind unanswered,not-read --node {shell.quote(nodes[0])}"
-    return Words(texts[fate], _ways(ways, "requests unanswered", "answered"), command)
+    return _link_words(texts[fate], ways)
 
 
-def too_large(is_from: bool, ways: Sequence[Way], episode: Episode) -> Words:
-    """Describe nodes from or to which only small messages pass. ``ways`` counts lost and late large requests."""
-    are = _verb(episode, "are/are/were")
-    fate = f"lost, while small ones {_verb(episode, 'pass/pass/passed')}{_MTU}"
-    if sum(late for *_, late in ways) > sum(count for _, _, count, _ in ways):
-        fate = f"late, while small ones {are} not."
-    return Words(
-        f"Large messages {'from' if is_from else 'to'} {names(episode.nodes)} {are} {fate}",
-        _ways(ways, "of the last large requests unanswered", "answered late"),
-        _timeline("unanswered,not-read", episode),
-    )
+def too_large(is_late: bool, ends: Ends, ways: Sequence[Way], episode: Episode) -> Words:
+    """Describe links on which only small messages pass promptly."""
+    are, passes = verb(episode, "are/are/were"), verb(episode, "pass/pass/passed")
+    fate = f"late, while small ones {are} not." if is_late else f"lost, while small ones {passes}{_MTU}"
+    return _link_words(f"Large messages {_between(ends)} {are} {fate}", ways, "were large, and got no prompt answer")
 
 
-def slow(seconds: float, usual: float, times: Sequence[tuple[str, str, float]], episode: Episode) -> Words:
-    """Describe a slow node or link. ``times`` has a node that answers, the node that asks, and the response time."""
-    answers = _verb(episode, "answers/answer each other/answered/answered each other")
-    take = _verb(episode, "take/take/took")
-    return Words(
-        f"{names(episode.nodes)} {answers} slowly: {_milliseconds(seconds)}, "
-        f"where other nodes {take} {_milliseconds(usual)}.",
-        [f"{short(source)} to {short(to)}: {_milliseconds(time)}" for source, to, time in times],
-        _read_from(episode.nodes[0]),
+def slow(response_time: int, usual: int, ways: Sequence[Way], episode: Episode) -> Words:
+    """Describe a slow node or link."""
+    answers = verb(episode, "answers/answer each other/answered/answered each other")
+    others = f"where other nodes {verb(episode, 'take/take/took')} {_milliseconds(usual)}"
+    return _link_words(
+        f"{names(episode.nodes)} {answers} slowly: {_milliseconds(response_time)}, {others}.", ways, "were slow"
     )
 
 
 def late_in_bursts(share: float, ways: Sequence[Way], episode: Episode) -> Words:
-    """Describe bursts of late answers. ``ways`` counts the late answers and all answers."""
-    who = names(episode.nodes)
+    """Describe bursts of late answers."""
+    who, late = names(episode.nodes), f"{share:.0%} of the answers took over {LATE_AFTER // MILLISECOND} ms"
     place = f"{who} or its network" if len(episode.nodes) == 1 else f"The traffic of {who}"
-    return Words(
-        f"{place} {_verb(episode, 'is/is/was')} slow in bursts: {share:.0%} of the answers took over "
-        f"{LATE_AFTER // MILLISECOND} ms.",
-        _ways(ways, "answers late", "in all"),
-        _read_from(episode.nodes[0]),
-    )
+    return _link_words(f"{place} {verb(episode, 'is/is/was')} slow in bursts: {late}.", ways, "were answered late")
 
 
-def _milliseconds(seconds: float) -> str:
-    return f"{seconds * 1000:,.{1 if seconds < 0.01 else 0}f} ms"
+def _milliseconds(nanoseconds: int) -> str:
+    return f"{nanoseconds / MILLISECOND:,.{1 if nanoseconds < 10 * MILLISECOND else 0}f} ms"

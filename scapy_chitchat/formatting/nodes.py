@@ -7,9 +7,9 @@ from collections.abc import Container, Iterable, Iterator, Sequence
 
 from scapy_chitchat.cluster import ClusterState, Coverage, Estimates, NodeState, ObserverState, ReplicaState
 from scapy_chitchat.diagnosis.problem import names
-from scapy_chitchat.diagnosis.views import Views
 from scapy_chitchat.formatting.events import NOT_READ
 from scapy_chitchat.formatting.moments import generation_text
+from scapy_chitchat.formatting.views import Views
 from scapy_chitchat.net.text import counted
 from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.wire.protocol import DeletionStatus

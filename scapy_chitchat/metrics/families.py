@@ -51,7 +51,7 @@ def families(tally: Tally, counters: Counters, dropped: int, now: int, *, per_no
     clusters = [(label_of(cluster.cluster_id), cluster) for cluster in tally.cluster.figures(now)]
     problems = [
         (label_of(problem.cluster_id or ""), problem)
-        for problem in tally.diagnosis.problems(now)
+        for problem in tally.diagnosis.problems(now, with_dropped=False)
         if problem.until is None and problem.severity in _SEVERITIES
     ]
     problem_counts = Counter((cluster, problem.kind, problem.severity) for cluster, problem in problems)

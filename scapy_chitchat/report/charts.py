@@ -15,9 +15,9 @@ import msgspec
 from scapy_chitchat.cluster import ClusterState, NodeState, Step
 from scapy_chitchat.diagnosis import Problem, ProblemKind
 from scapy_chitchat.diagnosis.problem import short
-from scapy_chitchat.diagnosis.views import WHY_BEHIND, Views
 from scapy_chitchat.formatting.events import when
 from scapy_chitchat.formatting.moments import Clock, Place
+from scapy_chitchat.formatting.views import WHY_BEHIND, Views
 from scapy_chitchat.net.text import short_names
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.report.bins import Bins

@@ -25,9 +25,9 @@ ones. Equal datagrams that are milliseconds apart were doubled by the network or
 twice, and they stay two messages. If nearly every SynAck of two nodes comes twice, the capture was made before and
 behind a slow link; the cluster engine drops the second ones (cluster/exchanges.py).
 
-*Clocks* (clocks.py). A SynAck that is in two captures passed both within a moment, so the difference of its times is
+*Clocks* (clocks.py). A message that is in two captures passed both within a moment, so the difference of its times is
 that of the clocks. It arrives later than it is sent: the middle between both directions of two nodes takes that out.
-Where no datagram is in two captures, an answer in one comes after its question in the other, in both directions.
+Where no datagram is in two captures, an answer in one comes after its request in the other, in both directions.
 Clocks are compared when a capture begins, and every few seconds. Where time jumps within one capture and heartbeats
 rose by fewer than the rounds of that time, the clock was set and not the capture interrupted.
 
@@ -38,9 +38,9 @@ the one whose heartbeat is higher than ever before in each of them.
 
 *How long messages are held.* ``HELD`` after the latest one. At the beginning of files it is ``FIRST_LOOK``, so that
 what the first seconds show is known for the first message. With several captures it is as much longer as their clocks
-are apart, and ``TO_COME`` until the last of them has begun: clocks that are further apart than that are corrected
-late. Live messages are never held longer than ``HELD``: call ``release`` when nothing comes. A message that is later
-than that stays late.
+are apart, and ``TO_COME`` until the last of them has begun: of a capture whose clock is further ahead, the first
+messages are skipped. Live messages are never held longer than ``HELD``: call ``release`` when nothing comes. A message
+that is later than that stays late.
 """
 
 from scapy_chitchat.sightings.stage import Sightings, sent_messages

@@ -3,11 +3,13 @@
 
 from __future__ import annotations
 
-from collections import defaultdict, deque
-from collections.abc import Collection, Iterator, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from math import inf
 from statistics import median
 from typing import TYPE_CHECKING, NamedTuple
 
+from scapy_chitchat.capture.rotated import series_of
 from scapy_chitchat.net.text import one_line
 
 if TYPE_CHECKING:
@@ -22,8 +24,10 @@ SLIGHT = MILLISECOND // 20
 """The smallest difference of clocks that is corrected."""
 SET = 50 * MILLISECOND
 """The largest drift of a clock between two comparisons. A clock that moved further was set."""
-MOST_COMPARED = 50_000
-"""The number of statements, the latest ones, that are compared."""
+MOST_COMPARED = 25_000
+"""The number of exchanges, the latest ones, that a capture whose clock is far ahead can still be compared with."""
+_ENOUGH = 20
+"""The number of datagrams in two captures that are compared even if all have the same direction."""
 REPORTED = MILLISECOND // 10
 """The smallest difference of clocks that is reported."""
 
@@ -56,26 +60,82 @@ class Difference(NamedTuple):
 
 
 class Clocks:
-    """Compares the clocks of several captures, and keeps the corrections for them."""
+    """Compares the clocks of several captures, and keeps the corrections for them.
+
+    If two captures have a Syn or SynAck, its times differ by the difference of the clocks and by the time that it
+    travelled. The mean of both directions removes the travel time. If none is in both captures, Syns in one are
+    compared with their answers in the other.
+    """
 
     def __init__(self, captures: Sequence[str]) -> None:
         """Begin without corrections. ``captures``: the names of the captures, for texts about corrected clocks."""
         self._captures = captures
         self.ahead: dict[int, int] = {}
         """The nanoseconds by which the clock of each capture is ahead of the first one's."""
-        self.statements: deque[Statement] = deque(maxlen=MOST_COMPARED)
-        """The statements since the last comparison."""
+        self.compared: set[int] = set()
+        """The captures whose clocks were compared with another."""
+        self.released: dict[int, int] = {}
+        """For each capture with released messages: how many had begun by then. Later ones adapt to earlier ones."""
+        self._newest: dict[object, int] = {}
+        """The capture that began last, of each series of rotated files."""
+        self._inherited: dict[int, int] = {}
+        self.too_late: Counter[int] = Counter()
+        """The number of messages of each capture that were skipped, because later ones had been released."""
+        self._exchanges: dict[tuple[Direction, int], list[Statement]] = {}
+        """The statements by the direction and the heartbeat of the Syn."""
+        self._older: dict[tuple[Direction, int], list[Statement]] = {}
+        self._in_both: dict[tuple[int, int], list[tuple[int, int, Direction]]] = {}
+        self._answers: dict[tuple[int, int], int] = {}
+        """The least time from a Syn in one capture to its answer in another."""
         self._most_ahead: dict[int, int] = {}
         self._least_ahead: dict[int, int] = {}
         self._steps: list[str] = []
 
+    def begin(self, capture: int) -> None:
+        """Note that a capture begins. A rotated file probably has the clock of the one before."""
+        series = series_of(self._captures[capture]) if capture < len(self._captures) else capture
+        if ahead := self.ahead.get(self._newest.get(series, capture)):
+            self.ahead[capture] = self._inherited[capture] = ahead
+        self._newest[series] = capture
+
+    def add(self, statement: Statement) -> None:
+        """Note a Syn or SynAck, and how its time differs from those of the same exchange in other captures."""
+        _, _, direction, heartbeat, answered = statement
+        key = (direction.back, answered) if answered else (direction, heartbeat)
+        if len(self._exchanges) >= MOST_COMPARED:
+            self._older, self._exchanges = self._exchanges, {}
+        exchange = self._exchanges.get(key) or self._older.get(key) or self._exchanges.setdefault(key, [])
+        for other in (each for each in exchange if each.capture != statement.capture):
+            if bool(other.answered) != bool(answered):
+                syn, answer = (other, statement) if answered else (statement, other)
+                pair = syn.capture, answer.capture
+                self._answers[pair] = min(answer.time - syn.time, self._answers.get(pair, answer.time - syn.time))
+            elif other.heartbeat == heartbeat:
+                one, two = (other, statement) if other.capture < statement.capture else (statement, other)
+                self._in_both.setdefault((one.capture, two.capture), []).append((one.time, two.time, direction))
+        if len(exchange) < _ENOUGH:
+            exchange.append(statement)
+
+    def _differences(self) -> dict[tuple[int, int], Difference]:
+        """Return, for each pair of captures with new common exchanges, how far the second clock is ahead."""
+        found = {}
+        for (one, other), later in self._answers.items():
+            if one < other and (other, one) in self._answers and (one, other) not in self._in_both:
+                found[one, other] = Difference((later - self._answers[other, one]) / 2, {})
+        self._answers.clear()
+        for pair, in_both in self._in_both.items():
+            known = self.ahead.get(pair[1], 0) - self.ahead.get(pair[0], 0) if self.compared.issuperset(pair) else None
+            if in_both and (difference := _difference(pair, in_both, known)):
+                found[pair] = difference
+                in_both.clear()
+        return found
+
     def compare(self) -> dict[int, ClockChange]:
         """Compare the clocks of the captures. Return how the corrections change, by the index of the capture."""
-        by_pair = differences(self.statements)
-        self.statements.clear()
+        by_pair = self._differences()
         moved: dict[int, ClockChange] = {}
         apart = {pair: difference.ahead for pair, difference in by_pair.items()}
-        for capture, ahead in ahead_of_first(apart, self.ahead).items():
+        for capture, ahead in ahead_of_first(apart, self.ahead, self.released).items():
             by = ahead - self.ahead.get(capture, 0)
             if abs(by) >= SLIGHT:
                 since = max((difference.since.get(capture, 0) for difference in by_pair.values()), default=0)
@@ -83,6 +143,7 @@ class Clocks:
                 self.ahead[capture] = ahead
                 self._most_ahead[capture] = max(ahead, self._most_ahead.get(capture, ahead))
                 self._least_ahead[capture] = min(ahead, self._least_ahead.get(capture, ahead))
+        self.compared.update(*by_pair)
         return moved
 
     def spread(self) -> int:
@@ -109,12 +170,14 @@ class Clocks:
         """Yield a line of text for each clock that was corrected, and for each frame that was out of order."""
         for capture, most in sorted(self._most_ahead.items()):
             least = self._least_ahead[capture]
-            if max(abs(most), abs(least)) < REPORTED:
+            before = self._inherited.get(capture)
+            if max(abs(each - (before or 0)) for each in (most, least)) < (SET if before else REPORTED):
                 continue
             shown = _difference_text(most)
             if most - least >= REPORTED and _difference_text(least) != shown:
                 shown = f"{_difference_text(least)} to {shown}"
-            yield f"{self._name(capture)}: clock {shown}, corrected"
+            late = f"; its first {self.too_late[capture]:,} messages came too late: shift it with editcap -t"
+            yield f"{self._name(capture)}: clock {shown}, corrected{late * (capture in self.too_late)}"
         yield from self._steps
 
     def _name(self, capture: int) -> str:
@@ -127,51 +190,27 @@ def _difference_text(nanoseconds: int) -> str:
     return f"{text} {'behind' if nanoseconds < 0 else 'ahead'}"
 
 
-def differences(statements: Collection[Statement]) -> dict[tuple[int, int], Difference]:
-    """Return, for each pair of captures with common nodes, how far the second clock is ahead of the first.
-
-    A SynAck is sent only once. If two captures have it, its times differ by the difference of the clocks and by the
-    time that it travelled. The mean of both directions removes the travel time. If no SynAck is in both captures, Syns
-    in one are compared with their answers in the other.
-    """
-    seen: dict[tuple[Direction, int], dict[int, int]] = defaultdict(dict)
-    for statement in statements:
-        seen[statement.direction, statement.heartbeat].setdefault(statement.capture, statement.time)
-    common: dict[tuple[int, int], list[tuple[int, int, Direction]]] = defaultdict(list)
-    answers: dict[tuple[int, int], list[int]] = defaultdict(list)
-    for _, _, direction, heartbeat, answered in statements:
-        if not answered:
-            continue
-        times = seen.pop((direction, heartbeat), {})
-        asked = seen.get((direction.back, answered), {})
-        for one, time in times.items():
-            for other, other_time in times.items():
-                if one < other:
-                    common[one, other].append((time, other_time, direction))
-            for other, other_time in asked.items():
-                if one != other:
-                    answers[other, one].append(time - other_time)
-    found = {pair: _difference(pair, in_both) for pair, in_both in common.items()}
-    for (one, other), later in answers.items():
-        if one < other and (one, other) not in found and (other, one) in answers:
-            found[one, other] = Difference((min(later) - min(answers[other, one])) / 2, {})
-    return found
-
-
-def _difference(pair: tuple[int, int], in_both: list[tuple[int, int, Direction]]) -> Difference:
-    """Return how far the second clock of a pair of captures is ahead of the first.
+def _difference(
+    pair: tuple[int, int], in_both: list[tuple[int, int, Direction]], known: int | None
+) -> Difference | None:
+    """Return how far the second clock of a pair of captures is ahead of the first; None if more datagrams are needed.
 
     ``in_both``: for each datagram in both captures, its time in the first, its time in the second, and its Direction.
+    ``known``: the earlier result. On a slow link, it holds as long as no datagram arrives before it was sent.
     """
     start = _first_after_step([other - time for time, other, _ in in_both])
     by_direction: dict[Direction, list[int]] = defaultdict(list)
     for time, other, direction in in_both[start:]:
         by_direction[direction].append(other - time)
-    medians = [median(delays) for delays in by_direction.values()]
+    if known is not None and len(in_both) < _ENOUGH and not any(each.back in by_direction for each in by_direction):
+        return None
+    least, *_, most = sorted([median(delays) for delays in by_direction.values()] * 2)
+    if known is not None and most - least > SET and least - SLIGHT <= known <= most + SLIGHT:
+        return Difference(known, {})
     # the clock was set between the last datagram before the step and the first one after it
     around = zip(pair, in_both[start - 1][:2], in_both[start][:2], strict=True)
     since = {capture: (before + after) // 2 for capture, before, after in around} if start else {}
-    return Difference((min(medians) + max(medians)) / 2, since)
+    return Difference((least + most) / 2, since)
 
 
 def _first_after_step(apart: Sequence[int]) -> int:
@@ -188,18 +227,20 @@ def _first_after_step(apart: Sequence[int]) -> int:
     return 0 if any(max(side) - min(side) > size / 4 for side in sides) else step
 
 
-def ahead_of_first(by_pair: dict[tuple[int, int], float], known: dict[int, int]) -> dict[int, int]:
+def ahead_of_first(
+    by_pair: dict[tuple[int, int], float], known: dict[int, int], ranks: dict[int, int]
+) -> dict[int, int]:
     """Return by how many nanoseconds the clock of each capture is ahead of the first capture's clock.
 
     ``by_pair``: how far the second clock of a pair of captures is ahead of the first. ``known``: the earlier result. It
-    is kept for captures that are in no pair.
+    is kept for captures that are in no pair, and for the one with the lowest of the ``ranks`` among those that are.
     """
     ahead: dict[int, int] = {}
     pairs = {**by_pair, **{(other, one): -apart for (one, other), apart in by_pair.items()}}
     while pairs:
         tied = {other: ahead[one] + round(apart) for (one, other), apart in pairs.items() if one in ahead}
         if not tied:
-            first = min(one for one, _ in pairs)
+            _, first = min((ranks.get(one, inf), one) for one, _ in pairs)
             tied = {first: known.get(first, 0)}
         ahead = {**tied, **ahead}
         pairs = {pair: apart for pair, apart in pairs.items() if pair[1] not in ahead}

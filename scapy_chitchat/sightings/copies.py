@@ -3,8 +3,8 @@
 
 from __future__ import annotations
 
-from collections import OrderedDict
-from collections.abc import Iterable
+from collections import OrderedDict, deque
+from statistics import median_high
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -25,31 +25,21 @@ REMEMBERED = 10**9
 
 MOST_REMEMBERED = 20_000
 """The number of different datagrams that are remembered."""
-
-
-class _Group(msgspec.Struct):
-    """Equal datagrams in quick succession in one capture: copies, or datagrams that the node has sent several times."""
-
-    datagrams: int = 0
-    """The number of equal datagrams in this capture so far, including earlier groups."""
-    time: int = -COPIED_WITHIN - 1
-    """The time of the last sighting."""
-    seen: int = 0
-    """The number of sightings in the group, including those that are still to come."""
-    sightings: int = 0
-    """The number of sightings that are still to come."""
-    released: int = 0
-    """The number of sightings that were no copies."""
+_COUNTED = 9
+"""The number of SynAcks of a direction whose copies are counted."""
+_MOST_EQUAL = 32
+"""The number of equal datagrams that are remembered."""
 
 
 class _EqualDatagrams(msgspec.Struct):
-    """The datagrams with equal bytes that one node has sent to another: their number, and when."""
+    """The datagrams with equal bytes that one node has sent to another."""
 
-    sent: int = 0
-    """The number of datagrams that were released."""
     time: int = 0
     """The time of the last sighting."""
-    by_capture: dict[int, _Group] = {}
+    sent: list[tuple[int, set[int]]] = []
+    """The time of each recent datagram that was released, and the captures that have shown it."""
+    in_a_row: dict[int, tuple[int, int]] = {}
+    """By capture: the time of its last sighting, and the number of those in quick succession up to that one."""
 
 
 class Copies:
@@ -65,10 +55,11 @@ class Copies:
         """Whether there were any copies so far."""
         self.count = 0
         """The number of sightings that were copies."""
+        self._began: dict[int, int] = {}
         self._seen: OrderedDict[tuple[Direction, bytes], _EqualDatagrams] = OrderedDict()
 
     def learn(self, sighting: Sighting, held: list[tuple[int, int, Sighting]]) -> None:
-        """Learn from the SynAck ``sighting`` how many copies its capture has of each datagram between the two nodes.
+        """Learn from the SynAck ``sighting`` how many copies its capture has of the datagrams of the two nodes.
 
         ``held``: the sender's waiting messages, as tuples: heartbeat, number in the order of capture, sighting.
         """
@@ -83,42 +74,41 @@ class Copies:
                     number += abs(now - time) <= COPIED_WITHIN
         if number > 1:
             self.exist = True
-            if len(data) <= IN_ONE_FRAME:
-                direction.copies[capture] = max(number, direction.copies.get(capture, 1))
             for known in (direction.sender.copies_sent, direction.receiver.copies_received):
                 known[capture] = max(number, known.get(capture, 1))
 
     def _copy_count(self, direction: Direction, capture: int) -> int:
         """Return how many copies a capture has of each datagram that is sent in this direction."""
-        return (
-            direction.copies.get(capture)
-            or direction.sender.copies_sent.get(capture)
-            or direction.receiver.copies_received.get(capture)
-            or direction.back.copies.get(capture, 1)
-        )
+        if counts := direction.copies.get(capture):
+            return median_high(counts)  # a switch floods some frames, and a capture loses some
+        known = direction.sender.copies_sent.get(capture) or direction.receiver.copies_received.get(capture)
+        return known or median_high(direction.back.copies.get(capture) or [1])
 
-    def has(self, sighting: Sighting, held: Iterable[Sighting]) -> bool:
-        """Count ``sighting``, and return True if it is a copy of an earlier message. ``held``: all waiting messages."""
+    def has(self, sighting: Sighting) -> bool:
+        """Count ``sighting``, and return True if it is a copy of an earlier message."""
         now, _, message, direction, *_ = sighting
         capture, data = message.datagram.capture, message.datagram.data
         seen = self._remember(direction, data, now)
         is_syn_ack = sighting[4] == MessageType.SynAck
+        began = self._began.setdefault(capture, now)
+        last, earlier = seen.in_a_row.get(capture, (now, 0))
+        earlier = earlier if now - last <= COPIED_WITHIN else 0
+        seen.in_a_row[capture] = now, earlier + 1
         if is_syn_ack and len(data) <= IN_ONE_FRAME:
-            direction.copies.setdefault(capture, 1)
-        group = seen.by_capture.setdefault(capture, _Group())
-        if now - group.time > COPIED_WITHIN:
-            group.sightings = group.seen = group.released = 0
-        group.time = now
-        if not group.sightings:
-            group.sightings = 1 + _count_equal(sighting, held)
-            group.seen += group.sightings
-        group.sightings -= 1
-        if group.released < (1 if is_syn_ack else -(-group.seen // self._copy_count(direction, capture))):
-            group.released += 1
-            group.datagrams += 1
-            if group.datagrams > seen.sent:
-                seen.sent += 1
+            counts = direction.copies.setdefault(capture, deque(maxlen=_COUNTED))
+            counts.append(counts.pop() + 1 if earlier and counts else 1)
+        if not (earlier if is_syn_ack else earlier % self._copy_count(direction, capture)):
+            seen.sent = [each for each in seen.sent[-_MOST_EQUAL:] if each[0] >= now - REMEMBERED]
+            # a rotated file does not repeat the end of the one before
+            same = (
+                shown
+                for time, shown in seen.sent
+                if capture not in shown and (is_syn_ack or time >= began - COPIED_WITHIN)
+            )
+            if (shown := next(same, None)) is None:
+                seen.sent.append((now, {capture}))
                 return False
+            shown.add(capture)
         self.count += 1
         return True
 
@@ -134,17 +124,3 @@ class Copies:
         while next(iter(remembered.values())).time < now - REMEMBERED or len(remembered) > MOST_REMEMBERED:
             remembered.popitem(last=False)
         return seen
-
-
-def _count_equal(sighting: Sighting, held: Iterable[Sighting]) -> int:
-    """Return how many other messages in ``held`` equal ``sighting``: same capture, at most a millisecond apart."""
-    now, _, message, direction, *_ = sighting
-    capture, data = message.datagram.capture, message.datagram.data
-    number = 0
-    for time, _, other, its_direction, *_ in held:
-        if time - now > COPIED_WITHIN:
-            break
-        if its_direction is direction and other is not message and now - time <= COPIED_WITHIN:
-            datagram = other.datagram
-            number += datagram.capture == capture and datagram.data == data
-    return number

@@ -16,10 +16,10 @@ from rich.text import Text
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import ClusterState, NodeState, Step
 from scapy_chitchat.diagnosis import SEVERITIES, Problem, Severity
-from scapy_chitchat.diagnosis.views import WHY_BEHIND
 from scapy_chitchat.formatting.events import STYLES, together, when
 from scapy_chitchat.formatting.moments import Clock
 from scapy_chitchat.formatting.nodes import ViewsInWords, key_count, start_text
+from scapy_chitchat.formatting.views import WHY_BEHIND
 from scapy_chitchat.net.text import printable, short_names, without_middle
 from scapy_chitchat.records.classes import Ack, Syn, SynAck
 from scapy_chitchat.records.identity import ChitchatId, id_of

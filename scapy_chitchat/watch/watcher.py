@@ -28,6 +28,8 @@ from scapy_chitchat.watch.log import Entry, Log
 
 RECENT_MESSAGES = 5000
 """The number of the latest messages that a snapshot has."""
+RECENT_BYTES = 8 << 20
+"""The most bytes of these messages."""
 FOLLOWED_VERSIONS = 2000
 """The number of the latest versions of keys whose propagation is known."""
 KEPT_BYTES = 64 << 20
@@ -154,7 +156,8 @@ class Watcher:
         self._sightings = Sightings(self._captures, live=len(self._captures) == 1)
         self.counters = Counters()
         self._log = Log()
-        self._recent: deque[CapturedMessage] = deque(maxlen=RECENT_MESSAGES)
+        self._recent: deque[CapturedMessage] = deque()
+        self._recent_bytes = 0
         self._frames: deque[tuple[Frame, ...]] = deque()
         """The latest frames, by message."""
         self._kept_bytes = 0
@@ -243,6 +246,9 @@ class Watcher:
             if self.poll:
                 self._add_events(self.poll(self.cluster))
             self._recent.append(message)
+            self._recent_bytes += len(message.datagram.data)
+            while len(self._recent) > RECENT_MESSAGES or self._recent_bytes > RECENT_BYTES:
+                self._recent_bytes -= len(self._recent.popleft().datagram.data)
 
     def _add_events(self, events: list[Event]) -> None:
         for event in events:

@@ -311,10 +311,11 @@ def test_a_key_that_fits_no_datagram_is_stuck_only_while_others_lack_it() -> Non
     troubles = Troubles([ChitchatId("n1", 1, "")], lambda *_, **more: said.append(more))
     empty = ReadSection(ChitchatId("n1", 1, ""), 0, 5, [], 0)
     for sender_version in (5, 5, 5, 5):
-        troubles.check_section(0, empty, sender_version)
+        troubles.check_section(0, empty, sender_version, is_first=True)
+        troubles.check_section(0, empty, 6, is_first=False)  # other sections have filled the datagram
     assert not troubles.is_stuck(0)
     for sender_version in (6, 6, 6, 6):
-        troubles.check_section(0, empty, sender_version)
+        troubles.check_section(0, empty, sender_version, is_first=True)
     assert troubles.is_stuck(0)
     assert said == [{"from_version_excluded": 5, "behind": 1}]
 

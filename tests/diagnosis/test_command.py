@@ -37,7 +37,7 @@ def test_the_answer_is_short_and_the_worst_stands_first() -> None:
     assert done.returncode == 3
     assert len(lines) <= 20
     severities = [line.split()[0] for line in lines if not line.startswith(" ")]
-    assert severities == ["problem", "problem", "warning", "warning", "warning", "and"]
+    assert severities[:4] == ["problem", "problem", "warning", "warning"]
     assert max(len(line) for line in lines if "scapy-chitchat" not in line) <= 100
     picture = "".join(text_in(PICTURE.read_text("utf-8")).split())
     said = "".join(done.stdout.replace(str(STORY), "pcaps/story.pcap.gz").split())

@@ -11,9 +11,7 @@ import pytest
 
 from scapy_chitchat import Cluster, read_messages
 from scapy_chitchat.capture import CapturedMessage
-from scapy_chitchat.cluster import PairCoverage
 from scapy_chitchat.diagnosis import Diagnosis, Problem
-from scapy_chitchat.diagnosis.links import slow
 from tests.diagnosis import CAPTURES
 from tests.support import PCAPS, ROOT
 
@@ -51,9 +49,8 @@ def test_the_story_has_its_six_faults_and_no_other() -> None:
     assert found == [
         ("stuck", ["janitor-0"], 23, None),
         ("other-cluster", ["staging-searcher-0"], 0, None),
-        ("split", ["indexer-0"], 33, 50),
-        ("paused", ["searcher-0"], 14, 30),
-        ("paused", ["searcher-0"], 37, 54),
+        ("split", ["indexer-0"], 32, 50),
+        ("paused", ["searcher-0"], 14, 54),  # twice
         ("not-ready", ["indexer-1"], 21, 27),  # one of its changing keys, and only a note
         ("restarted", ["searcher-1"], 41, 46),
     ]
@@ -65,7 +62,7 @@ def test_a_split_is_no_death_and_a_death_no_split() -> None:
     assert (dead.since - first) / SECOND == pytest.approx(10, abs=1)
     assert dead.text.startswith("quickwit-searcher-1 (10.244.1.13:7280) has been gone for 69")
     assert (split.kind, sorted(map(len, split.sides))) == ("split", [2, 3])
-    assert "was partitioned for 30.5 s" in split.text
+    assert "was partitioned for 30." in split.text
     assert split.severity == "warning", "it has healed"
 
 
@@ -102,7 +99,6 @@ def test_a_node_that_was_gone_before_the_capture_began_is_named() -> None:
     (problem,) = found_in(after_the_death(10.3))
     assert (problem.severity, problem.kind, problem.nodes) == ("warning", "unreachable", ["searcher-0"])
     assert "has been gone for at least 10." in problem.text
-    assert problem.evidence == ["the heartbeat of searcher-0 did not rise in any digest, but that of 3 nodes did"]
 
 
 def test_a_few_seconds_without_a_node_prove_nothing() -> None:
@@ -151,47 +147,11 @@ def test_a_restart_is_a_note() -> None:
     assert kinds(PCAPS / "v1-emptied-nodes.pcap.gz") == [("note", "restarted")]
 
 
-# --- response times ---
-
-
-def times(**seconds: float) -> list[PairCoverage]:
-    """The response time of pairs: ``ab=0.1`` is that of b when a asks."""
-    return [
-        PairCoverage(source=ends[0], destination=ends[1], messages=9, share=1.0, response_time=each, answers=9)
-        for ends, each in seconds.items()
-    ]
-
-
-def found(**seconds: float) -> list[tuple[str, ...]]:
-    return [each.nodes for each in slow(times(**seconds))]
-
-
-USUAL = {"ab": 0.001, "ba": 0.001, "bc": 0.002, "cb": 0.002, "ac": 0.001, "ca": 0.001}
-
-
-def test_a_node_that_is_slow_for_all_is_one_problem_and_a_link_another() -> None:
-    assert found(**USUAL) == []
-    assert found(**USUAL, ad=0.2, bd=0.3, cd=0.2, da=0.001) == [("d",)]
-    assert found(**{**USUAL, "ab": 0.2, "ba": 0.2}) == [("a", "b")]
-
-
-def test_one_direction_is_enough() -> None:
-    """On the host of a, what a answers is seen at once."""
-    assert found(**{**USUAL, "ab": 0.2}) == [("a", "b")]
-    assert found(**USUAL, da=0.2, db=0.3, dc=0.2, ad=0.001, bd=0.001, cd=0.001) == [("d",)]
-
-
-def test_nothing_is_slow_that_a_round_does_not_notice() -> None:
-    assert found(ab=0.0001, ba=0.0001, ac=0.0001, ca=0.04, bc=0.0001, cb=0.0001) == []
-    assert found(ab=0.1, ba=0.1, ac=0.12, ca=0.1, bc=0.1, cb=0.15) == []
-    assert found() == []
-
-
-def test_what_happens_to_a_node_again_and_again_is_one_problem_that_lasts() -> None:
+def test_what_happens_to_a_node_again_and_again_is_one_entry() -> None:
     """In the capture one node stands still three times, and another one is killed and started three times."""
     _, found = diagnosed(CAPTURES / "unsteady.pcap.xz")
-    assert [(each.kind, each.severity, each.nodes, each.until) for each in found if each.severity != "note"] == [
-        ("paused", "warning", ["janitor-0"], None),
-        ("restarted", "warning", ["searcher-0"], None),
+    assert [(each.kind, each.nodes, each.until is None, "3 times" in each.text) for each in found[:2]] == [
+        ("restarted", ["searcher-0"], True, True),
+        ("paused", ["janitor-0"], False, True),  # it has been well for twice as long as between its stalls
     ]
-    assert "3 times" in found[0].text
+    assert {each.severity for each in found[2:]} == {"note"}

@@ -33,7 +33,6 @@ EPISODES = CAPTURES / "episodes"
 
 OVER = {
     "quickwit-metastore-away": ("restarted", "quickwit-metastore-0", 29, 154, "Without it, 3 nodes turned NOT_READY"),
-    "quickwit-crash-in-a-long-capture": ("dead", "quickwit-searcher-1", 24, 482, "and then left the digests"),
     "hung-until-liveness-kill-node": ("restarted", "quickwit-indexer-1", 36, 77, "was gone for 41.1 s"),
     "own-vm-unplugged-node": ("unreachable", "qw-search-a", 35, 85, "qw-search-a did not hear"),
     "switch-reboot-node": ("unreachable", "qw-search-a", 35, 75, "qw-search-a did not hear"),
@@ -55,6 +54,21 @@ def test_an_outage_that_is_over_is_one_warning(name):
     assert (problem.severity, problem.kind, node in problem.nodes) == ("warning", kind, True)
     assert ((problem.since - first) / SECOND, (problem.until - first) / SECOND) == pytest.approx((since, until), abs=3)
     assert words in problem.text
+
+
+def test_leaving_the_digests_is_no_recovery_but_for_the_metrics():
+    cluster = Cluster()
+    diagnosis = Diagnosis(cluster)
+    for event in cluster.events(read_messages(EPISODES / "quickwit-crash-in-a-long-capture.pcap.xz")):
+        diagnosis.see(event)
+    (problem,) = diagnosis.problems()
+    assert (problem.severity, problem.kind, problem.nodes, problem.until) == (
+        "problem",
+        "dead",
+        ["quickwit-searcher-1"],
+        None,
+    )
+    assert diagnosis.problems(with_dropped=False) == []
 
 
 def test_a_calm_rollout_is_a_note_with_its_downtime():
@@ -136,7 +150,7 @@ def test_short_episodes_add_up(times, severity):
 
 
 @pytest.mark.parametrize(
-    ("downtimes", "severity"), [((25,), "note"), ((35,), "warning"), ((15, 15), "note"), ((22, 22), "warning")]
+    ("downtimes", "severity"), [((25,), "note"), ((35,), "warning"), ((11, 11), "note"), ((16, 16), "warning")]
 )
 def test_a_long_downtime_is_a_warning(downtimes, severity):
     gossip, who = Watched(A, B, C), C

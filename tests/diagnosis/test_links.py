@@ -5,19 +5,18 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from pathlib import Path
+from statistics import median_low
 
 import pytest
 
 from scapy_chitchat import Cluster, read_messages
-from scapy_chitchat.cluster.exchanges import Outcomes
-from scapy_chitchat.cluster.inbox import Delivered
+from scapy_chitchat.cluster.exchanges import Outcome
 from scapy_chitchat.cluster.liveness import MILLISECOND, SECOND
 from scapy_chitchat.cluster.reachability import Link
 from scapy_chitchat.diagnosis import Diagnosis, Problem
-from scapy_chitchat.diagnosis.links import late, lost
-from scapy_chitchat.diagnosis.wording import describe
+from scapy_chitchat.diagnosis.links import failing_links
 from tests.diagnosis import CAPTURES
-from tests.diagnosis.test_parts import facts
+from tests.diagnosis.test_outages import facts
 
 
 def problems_in(path: Path) -> list[Problem]:
@@ -31,7 +30,7 @@ def problems_in(path: Path) -> list[Problem]:
 @pytest.mark.parametrize(
     ("name", "node", "words"),
     [
-        ("throttled-in-bursts", "quickwit-searcher-1", "is slow in bursts: 18% of the answers took over 100 ms."),
+        ("throttled-in-bursts", "quickwit-searcher-1", "is slow in bursts: 2"),
         ("receive-buffer-full", "ip-10-0-3-17", "to ip-10-0-3-17 arrive, but are not read."),
         ("fragments-dropped-at-receiver", "searcher-1", "to searcher-1 are lost (heartbeats arrive, keys do not)"),
     ],
@@ -46,27 +45,76 @@ def test_an_answer_that_the_snap_length_has_cut_is_no_loss() -> None:
     assert problems_in(CAPTURES / "snap-length-1400.pcapng.xz") == []
 
 
-def link(ends: str, milliseconds: Iterable[float], large_above: float = 9999) -> Link:
-    """A link with a request per second, and these response times. Those above ``large_above`` are of large requests."""
-    outcomes = Outcomes()
-    for second, taken in enumerate(milliseconds, 1):
-        request = Delivered(second * SECOND, second, "Syn", "", "", 1, 4000 if taken > large_above else 400)
-        request.read_at, request.is_timed = request.time + int(taken * MILLISECOND), True
-        outcomes.add(request)
-    return Link(ends[0], ends[1], outcomes, [], 0, 99)
+def link(ends: str, milliseconds: Iterable[float | None], large_above: float = 9999, *, is_v1: bool = False) -> Link:
+    """A link with a request per second up to now, and these response times; None for a request that was not read."""
+    times = list(milliseconds)
+    outcomes = [
+        Outcome(
+            time=(100 - len(times) + place) * SECOND,
+            response_time=None if taken is None else int(taken * MILLISECOND),
+            is_timed=taken is not None and taken != 1000,
+            is_large=taken is not None and taken > large_above,
+            is_v1_syn=is_v1 and taken is None,
+            returned=place,
+            is_lost=taken is None,
+            is_unread=taken is None,
+        )
+        for place, taken in enumerate(times)
+    ]
+    answered = [each.response_time for each in outcomes[-15:] if each.response_time is not None]
+    return Link(ends[0], ends[1], outcomes, response_time=median_low(answered) if answered else None)
 
 
-def accused(*links: Link) -> list[list[str]]:
-    return [problem.nodes for problem in late(facts(links=links))]
+def accused(*links: Link, **reach: object) -> list[str]:
+    return [f"{each.kind} {''.join(each.nodes)}" for each in failing_links(facts(links=links, **reach))]
 
 
 FAST, BURSTS = [0.4] * 60, [0.4, 0.4, 250, 0.4] * 15
+OTHERS = [link(one + other, FAST) for one in "wxyz" for other in "wxyz" if one != other]
+
+
+@pytest.mark.parametrize(
+    ("requests", "found"),
+    [
+        ([None, 0.4, 0.4] * 10, ["lossy ab"]),
+        ([None, 0.4, 0.4] * 9, []),
+        ([None] * 8, []),
+        ([None, 0.4] * 10 + FAST, []),
+    ],
+    ids=["ten losses", "nine", "a few seconds", "over"],
+)
+def test_ten_recent_losses_are_a_problem(requests: list[float | None], found: list[str]) -> None:
+    assert accused(link("ab", requests), *OTHERS) == found
+
+
+def test_less_than_a_tenth_is_no_problem() -> None:
+    assert accused(*(link("a" + other, [*[0.4] * 11, None] * 8) for other in "bc")) == []
+
+
+def test_a_node_that_loses_on_most_links_is_named_alone() -> None:
+    assert accused(*(link(other + "a", [None, 0.4] * 20) for other in "wxyz"), *OTHERS) == ["lossy a"]
+
+
+def test_syns_that_only_old_nodes_ignore_are_of_another_version() -> None:
+    assert accused(link("ab", [None, 0.4] * 20, is_v1=True)) == ["ignored b"]
+    assert accused(link("ab", [None] * 20, is_v1=True)) == ["lossy ab"], "it answers nothing at all"
+
+
+@pytest.mark.parametrize(("ends", "reach"), [("ab", {"lags": {"b": 9}}), ("ba", {"starved": frozenset("b")})])
+def test_the_end_whose_keys_do_not_arrive_anywhere_is_named(ends: str, reach: dict[str, object]) -> None:
+    assert accused(link(ends, [None] * 20), *OTHERS, **reach) == ["lossy b"]
 
 
 def test_late_answers_are_blamed_on_what_their_links_have_in_common() -> None:
-    assert accused(link("ab", BURSTS), link("ac", FAST), link("ad", FAST)) == [["b"]]
-    assert accused(link("ab", BURSTS), link("ac", BURSTS), link("ad", BURSTS)) == [["a"]]
-    assert accused(link("ab", BURSTS), link("ac", FAST), link("bc", FAST)) == [["a", "b"]]
+    assert accused(link("ab", BURSTS), link("ac", FAST), link("ad", FAST)) == ["slow b"]
+    assert accused(link("ab", BURSTS), link("ac", BURSTS), link("ad", BURSTS)) == ["slow a"]
+    assert accused(link("ab", BURSTS), link("ac", FAST), link("bc", FAST)) == ["slow ab"]
+
+
+def test_one_slow_direction_is_enough() -> None:
+    """On the host of a node, its own answers are seen at once."""
+    assert accused(*(link("a" + other, [200] * 9) for other in "wxyz"), link("wa", FAST), *OTHERS) == ["slow a"]
+    assert accused(link("ab", [200] * 9), link("ba", FAST), *OTHERS) == ["slow ab"]
 
 
 def test_a_capturing_host_that_delays_all_links_is_no_slow_link() -> None:
@@ -74,20 +122,14 @@ def test_a_capturing_host_that_delays_all_links_is_no_slow_link() -> None:
 
 
 @pytest.mark.parametrize(
-    "milliseconds",
-    [[0, 1000] * 30, [0, 100] * 30, [90, 180] * 30, [0.4] * 30 + [500] * 30, [0.4, 250] * 9 + [0.4]],
-    ids=["whole seconds", "tenths of seconds", "far with jitter", "a clock is set", "too few"],
+    ("milliseconds", "others"),
+    [([0, 1000] * 30, FAST), ([0, 100] * 30, FAST), ([90, 180] * 30, [90]), ([0.4, 250] * 9, FAST), ([40] * 60, FAST)],
+    ids=["whole seconds", "tenths of seconds", "all are far", "too few", "no round notices it"],
 )
-def test_these_response_times_are_no_bursts_of_late_answers(milliseconds: list[float]) -> None:
-    assert accused(link("ab", milliseconds), link("ac", FAST)) == []
+def test_these_response_times_are_not_slow(milliseconds: list[float], others: list[float]) -> None:
+    assert accused(link("ab", milliseconds), link("ac", others)) == []
 
 
 def test_large_requests_must_be_late_for_some_time() -> None:
-    assert not list(lost(facts(links=[link("ab", [0.4, *[800] * 5, *FAST], large_above=1)])))
-    assert list(lost(facts(links=[link("ab", [0.4, 0.4, 800] * 5, large_above=1)])))
-
-
-def test_large_requests_that_passed_before_the_fault_do_not_hide_it() -> None:
-    links = [link(ends, [2, *[0.4, 0.4, 800] * 5], large_above=1) for ends in ("ab", "ac")]
-    (problem,) = lost(facts(links=links))
-    assert describe(problem).text == "Large messages from a are late, while small ones are not."
+    assert "lossy ab" not in accused(link("ab", [*FAST, *[800] * 5], large_above=1))
+    assert accused(link("ab", [2, *[0.4, 0.4, 800] * 5], large_above=1)) == ["lossy ab"]

@@ -16,7 +16,7 @@ from tests.cluster.telling import A, B, Telling, Who
 from tests.diagnosis import CAPTURES
 from tests.metrics.alerts import BETWEEN_SCRAPES, firing, needs_promtool, rules, scrapes, series
 from tests.support import PCAPS
-from tests.trust.judge import kept, write
+from tests.trust.recorded import kept, write
 from tests.trust.ways import WAYS, losing
 
 HERE = Path(__file__).parent

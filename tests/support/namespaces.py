@@ -101,29 +101,6 @@ def linked(*ends: Sequence[str]) -> Iterator[list[list[str]]]:
         yield inside
 
 
-SWITCH = "switch"
-"""The device of a switch: a capture there has each frame that a host sends, also one that the switch then drops."""
-
-
-@contextmanager
-def switched(*hosts: Sequence[str]) -> Iterator[tuple[list[str], list[list[str]]]]:
-    """Join hosts by a switch; each has these addresses, as 10.77.0.1/24. Gives the switch and the hosts, as above."""
-    with ExitStack() as made:
-        switch = made.enter_context(namespace(SWITCH))
-        _ip("-n", switch[-1], "link", "add", SWITCH, "type", "bridge", "mcast_snooping", "0")
-        _ip("-n", switch[-1], "link", "set", SWITCH, "up", "mtu", str(MTU))
-        inside = [made.enter_context(namespace(f"host{number}")) for number in range(len(hosts))]
-        for number, (within, addresses) in enumerate(zip(inside, hosts, strict=True)):
-            name, port = within[-1], f"port{number}"
-            _ip("link", "add", VETH, "netns", name, "type", "veth", "peer", "name", port, "netns", switch[-1])
-            for address in addresses:
-                at_once = ["nodad"] if ":" in address else []
-                _ip("-n", name, "address", "add", address, "dev", VETH, *at_once)
-            _ip("-n", name, "link", "set", VETH, "up", "mtu", str(MTU))
-            _ip("-n", switch[-1], "link", "set", port, "up", "mtu", str(MTU), "master", SWITCH)
-        yield switch, inside
-
-
 def add_route(within: list[str], gateway: str) -> None:
     """A default route: what is for nobody known goes there."""
     _ip("-n", within[-1], "route", "add", "default", "via", gateway)

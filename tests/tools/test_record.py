@@ -14,7 +14,7 @@ from tests.support.peers import why_no_peer
 from tests.support.tools import needs
 from tests.support.truth import Truth, read_truth
 from tools.record import main, record
-from tools.recording.scenario import Fault, Scenario, Step
+from tools.recording.scenario import Scenario, Step
 from tools.recording.scenarios import SCENARIOS, again, asleep, cut_off, on_loopback
 
 NO_PEER = why_no_peer()
@@ -69,45 +69,6 @@ class TestRecording:
                 said[each.source] += 1
         assert said["127.0.0.2:7280"] > 3, "it hears the other, and answers"
         assert said["127.0.0.1:7280"] == 0, "nobody answers what nobody hears"
-
-    @needs("nft")
-    @pytest.mark.parametrize("network", ["10.77.0.{}:7280", "[fd00:77::{}]:7280"])
-    def test_hosts_at_a_switch_that_drops_one_direction(self, tmp_path: Path, network: str) -> None:
-        addresses = [network.format(number) for number in (1, 2, 3)]
-        nodes = [
-            {**node, "listen": address, "seeds": addresses}
-            for node, address in zip(on_loopback("0.13", "0.13", "0.13", interval=100), addresses, strict=True)
-        ]
-        cut = Step(1, "cut", "node-0", peer="node-1")
-        truth = recorded(Scenario([[node] for node in nodes], steps=[cut]), tmp_path / "hosts.pcap", 3)
-        since = truth.deeds[0]["t"] + 0.1
-        sent, received = (
-            {
-                (each.source, each.destination)
-                for each in read_messages(tmp_path / name)
-                if time_of(each) > since and addresses[1] in (each.source, each.destination)
-            }
-            for name in ("hosts.pcap", "hosts.node-1.pcap")
-        )
-        assert sent - received == {(addresses[0], addresses[1])}
-        assert (addresses[1], addresses[0]) in received, "the other direction works"
-
-    @needs("nft")
-    def test_a_node_behind_a_slow_link(self, tmp_path: Path) -> None:
-        nodes = on_loopback("0.13", "0.13", interval=100)
-        steps = [Step(0.5, "delay", "node-1", delay=0.1, doubled=0.5), Step(3, "mend", "node-1")]
-        faults = [Fault("slow", ["node-1"], 0.5, 3)]
-        truth = recorded(Scenario([nodes], steps=steps, faults=faults, changes=0), tmp_path / "slow.pcap", 4)
-        delay, fault, mend = truth.deeds
-        assert (fault["ev"], fault["kind"], fault["nodes"]) == ("fault", "slow", ["node-1"])
-        assert fault["until"] == pytest.approx(mend["t"], abs=0.5)
-        times: dict[bytes, list[float]] = {}
-        for each in read_messages(tmp_path / "slow.pcap"):
-            if delay["t"] < time_of(each) < mend["t"] and each.message and each.message.type == "SynAck":
-                times.setdefault(each.data, []).append(time_of(each))
-        waits = [time - first for first, *later in times.values() for time in later]
-        assert min(waits) >= 0.1
-        assert len(waits) > 1.2 * len(times), "some arrive twice"
 
 
 @pytest.mark.parametrize(

@@ -6,8 +6,9 @@ from __future__ import annotations
 import struct
 
 from scapy_chitchat.net.packets import checksum
-from tools.recording.relay import RELAYED
 
+RELAYED = 63
+"""The TTL of a datagram that a slow link has delivered."""
 IP_AT, UDP_AT, MESSAGE_AT = 14, 34, 42
 ETHERNET, COOKED = 1, 276
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from functools import cached_property
-from itertools import product
+from itertools import pairwise, product
 from math import inf
 
 from tests.trust.stories import CUTS, EPOCH, LINKS, STOPS, WARM_UP, Incident
@@ -31,7 +31,7 @@ CAUSES = {
     "dead": {*STOPS, "pause", "scale-down", "rollout"},
     "unreachable": {*_ABSENT, "scale-down", "rollout"},
     "paused": {"pause"},
-    "restarted": {*STOPS},
+    "restarted": {*STOPS, "zombie"},
     "removed": {*STOPS, "hang", "scale-down", "rollout"},
     "split": {*CUTS, "mtu"},
     "alone": {*CUTS},
@@ -95,7 +95,9 @@ class Judge:
 
     def _causes(self, incident, verdict):
         lag = READINESS_LAG if verdict.kind == "not-ready" else self.margin
-        if incident.kind not in CAUSES.get(verdict.kind, ()):
+        if incident.kind not in CAUSES.get(verdict.kind, ()) and not (
+            incident.kind in CUTS and "cut off" in verdict.text
+        ):
             return False
         if not overlap(incident.spans, [(verdict.since - lag, verdict.until + self.margin)]):
             return False
@@ -110,8 +112,13 @@ class Judge:
             return machine.naming == "task" and verdict.severity == "warning" and "replaced" in verdict.text
         if incident.kind == "scale-down":
             is_announced = machine.role == "indexer" and not self.is_hidden(incident)
-            is_known = machine.naming != "task" and not self.is_hidden(incident)
-            return not is_announced and "scaled down" in verdict.text and (verdict.severity == "warning" or not is_known)
+            # nodes that stop together may have lost their host
+            stops = [since for each in self.story.faults for since, _ in each.spans]
+            is_alone = all(abs(since - incident.spans[0][0]) > 10 for since in stops)
+            is_known = machine.naming != "task" and is_alone and not self.is_hidden(incident)
+            return (
+                not is_announced and "scaled down" in verdict.text and (verdict.severity == "warning" or not is_known)
+            )
         return self.harms(incident) > 0 or self.is_hidden(incident)
 
     def suspects(self, incident, verdict):
@@ -120,7 +127,11 @@ class Judge:
         is_open = "one side" in verdict.text
         if is_open or incident.kind == "partition" or verdict.sides:
             return set(self.story.machines)
-        if incident.ways and verdict.kind in ("lossy", "slow") and (machines & verdict.named or incident.kind == "one-way"):
+        if (
+            incident.ways
+            and verdict.kind in ("lossy", "slow")
+            and (machines & verdict.named or incident.kind == "one-way")
+        ):
             return {machine for way in incident.ways for end in way for machine in end}
         return machines
 
@@ -128,7 +139,7 @@ class Judge:
         """Whether another fault keeps gossip from the capture, or from some nodes, during an incident."""
         others = [each for each in self.story.faults if each is not incident and self._hides(each)]
         spans = [(since - margin, until + margin) for each in others for since, until in each.spans]
-        return self.story.has_large_keys and incident.kind in _BY_KEYS or overlap(incident.spans, spans) > 0
+        return (self.story.has_large_keys and incident.kind in _BY_KEYS) or overlap(incident.spans, spans) > 0
 
     def _hides(self, fault):
         is_at_capture = len(self.view.machines) < len(self.story.machines) and {*fault.machines} & {*self.view.machines}
@@ -138,7 +149,8 @@ class Judge:
         """The seconds for which an announced shutdown leaves its role without a node or a hole, or is overdue."""
         (machine,), ((since, until),) = fault.machines, fault.spans
         peers, seconds = self.story.peers_of(machine), range(int(since), int(min(until, self.story.end)))
-        away = {peer: [span for each in self.story.faults if peer in each.machines for span in each.spans] for peer in peers}
+        outages = [each for each in self.story.faults if each.kind in (*STOPS, "pause", "hang")]
+        away = {peer: [span for each in outages if peer in each.machines for span in each.spans] for peer in peers}
         alone = sum(all(overlap(away[peer], [(at, at + 1)]) for peer in peers) for at in seconds)
         if fault.kind == "hang":
             return max(alone, len(seconds) - LONGEST_DRAIN)
@@ -157,6 +169,9 @@ class Judge:
             return overlap(spans, self._watched()) >= LONG
         if fault.kind in CUTS:
             return any(self._missed_peers(machine, fault, spans) >= LONG for machine in self.view.machines)
+        if fault.kind == "twins":  # the capture may have only one of them until the partition heals
+            (zombie,) = (each for each in self.story.faults if each.kind == "zombie")
+            spans = [(zombie.spans[0][1], spans[0][1])]
         if fault.kind in LINKS:
             return self._shows_link(fault, spans) and not self.is_hidden(fault)
         return overlap(spans, self._watched()) >= LONG and not self.is_hidden(fault)
@@ -164,7 +179,7 @@ class Judge:
     def _watched(self):
         """The times in which the capture has messages."""
         times = sorted(time for machine in self.view.machines[:3] for time, _ in self.simulation.captured(machine))
-        return [(one, other) for one, other in zip(times, times[1:], strict=False) if other - one < 10]
+        return [(one, other) for one, other in pairwise(times) if other - one < 10]
 
     def _missed_peers(self, observer, fault, spans):
         """The longest time during a fault for which a machine held a node on the other side for dead."""
@@ -186,8 +201,9 @@ class Judge:
         return sum(any(since <= each.sent < until for since, until in spans) for each in seen) >= 60
 
     def is_in_part(self, fault):
-        """Whether a fault fills much of the part that was asked for."""
-        return overlap(fault.spans, [(self.view.since + self.view.clock, self.view.until - self.view.clock)]) >= 15
+        """Whether a fault fills much of the part that was asked for. A link shows its fault only after some use."""
+        spans = [(since + MARGIN * (fault.kind in LINKS), until) for since, until in fault.spans]
+        return overlap(spans, [(self.view.since + self.view.clock, self.view.until - self.view.clock)]) >= 15
 
 
 _BY_KEYS = ("drain", "hang", "database", "scale-down")
@@ -245,7 +261,10 @@ def wrong_direction(judge):
     for verdict, causes in judge.causes.items():
         way = re.search(r"messages from (.+?) to (.+?) (are|were|arrive)", verdict.text)
         if way and causes and "or their answers" not in verdict.text:
-            senders, receivers = ({judge.story.machine_of(name) for name in re.findall(r"[\w-]+", part)} - {None} for part in way.groups()[:2])
+            senders, receivers = (
+                {judge.story.machine_of(name) for name in re.findall(r"[\w-]+", part)} - {None}
+                for part in way.groups()[:2]
+            )
             true = {pair for cause in causes for ends in cause.ways for pair in product(*ends)}
             if not all(any((one, other) in true for other in receivers) for one in senders):
                 yield verdict
@@ -260,9 +279,10 @@ def wrong_time(judge):
         lag = READINESS_LAG if "NOT_READY" in verdict.text else 0
         # a link shows its losses only when it is used
         margin = judge.margin * (2 if verdict.kind in ("lossy", "slow", "behind") else 1)
-        others = [each for each in judge.incidents if each.kind in (*CUTS, *STOPS, "pause", "mtu")]
+        others = [each for each in judge.incidents if each.kind in (*CUTS, *STOPS, "pause", "mtu", "twins")]
         moments = [min(time, end) for each in (*causes, *others) for span in each.spans for time in span]
         moments += [time + LONGEST_DRAIN for each in causes if each.kind == "hang" for time, _ in each.spans]
+        moments += [time for each in judge.incidents for time, _ in each.spans if "perhaps" in verdict.text]
         times = [verdict.since] * (not verdict.said["from_start"]) + [verdict.until] * (verdict.until < inf)
         if not all(any(-margin <= time - moment <= margin + lag for moment in moments) for time in times):
             yield verdict
@@ -307,9 +327,13 @@ def too_mild(judge):
         if [cause.kind for cause in causes] == ["crash"] and verdict.severity != "problem":
             (machine,), ((since, _),) = causes[0].machines, causes[0].spans
             peers = judge.story.peers_of(machine)
-            is_spare = peers and (machine.naming == "deployment" or all(each.ordinal < machine.ordinal for each in peers))
+            is_spare = peers and (
+                machine.naming == "deployment" or all(each.ordinal < machine.ordinal for each in peers)
+            )
             is_followed = any(pod.since > since - 60 for each in judge.story.machines for pod in each.pods)
-            may_be_meant = (is_spare and machine.naming in ("deployment", "stateful")) or (is_followed and machine.naming in ("task", "fixed"))
+            may_be_meant = (is_spare and machine.naming in ("deployment", "stateful")) or (
+                is_followed and machine.naming in ("task", "fixed")
+            )
             if not (may_be_meant or judge.is_hidden(causes[0]) or verdict.said["from_start"]):
                 yield verdict
 

@@ -15,7 +15,6 @@ from typing import NamedTuple
 
 from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.capture.writing import CaptureWriter
-from scapy_chitchat.cli import COMMANDS
 from scapy_chitchat.cli.application import run
 from tests.support import PCAPS
 from tests.support.truth import read_truth, truth_of
@@ -32,7 +31,6 @@ from tests.trust.claims import (
 from tests.trust.frames import seconds
 from tests.trust.ways import Recording
 
-HAS_DIAGNOSE = "diagnose" in COMMANDS
 WRONG_USAGE = 2
 CAPTURES = Path(__file__).parent / "captures"
 DEAD_IN_STATE = "dead in state"
@@ -87,13 +85,13 @@ def judge(way, recording):
         paths = [write(frames, Path(folder) / f"host-{place}.pcapng") for place, frames in enumerate(capture.files)]
         claims = list(claims_of_events(answer("timeline", capture.options, paths), truth))
         dead = list(wrongly_dead(answer("state", capture.options, paths), truth))
-        problems = list(claims_of_problems(answer("diagnose", capture.options, paths))) if HAS_DIAGNOSE else []
+        problems = list(claims_of_problems(answer("diagnose", capture.options, paths)))
     times = [seconds(frame) for frames in capture.files for frame in frames]
     margin = ROUNDS * truth.settings["interval"]
     first, last = min(times) + margin, max(times) - margin
     has_times = any(times)
     judged = [each for each in claims + problems if not has_times or (each.until > first and each.since < last)]
-    verdict = compare(judged, problems if HAS_DIAGNOSE else claims, truth, capture.real_times, margin)
+    verdict = compare(judged, problems, truth, capture.real_times, margin)
     if dead:
         verdict.false[DEAD_IN_STATE] = len(dead)
         verdict.examples[DEAD_IN_STATE] = dead
@@ -117,7 +115,7 @@ def compare(claims, naming, truth, real_times, margin):
         events = [each for each in claims if "event" in each.said and names(each, fault)]
         reported = [real_times(each.since) for each in events if explains(fault, each, real_times, margin)]
         named[fault.kind] = round(min(map(min, reported)) - fault.since, 1) if reported and all(reported) else None
-        if len(found) > 1 and HAS_DIAGNOSE:
+        if len(found) > 1:
             repeated.append(fault.kind)
     return Verdict(false, named, missed, repeated, examples)
 

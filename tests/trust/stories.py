@@ -273,10 +273,10 @@ class Story:
     def _outlive(self, fault):
         """Start a successor during a partition. The old pod runs beside it after the partition, and is then killed."""
         (machine,), ((since, until),) = fault.machines, fault.spans
-        self._start(machine, since + (until - since) * self._pick.uniform(0.4, 0.7))
-        twins = until, until + self._pick.uniform(30, 60)
-        self._kill(machine.pods[0], twins[1])
-        if until < self.end:
+        twins = since + (until - since) * self._pick.uniform(0.4, 0.7), until + self._pick.uniform(30, 60)
+        if twins[0] < self.end:
+            self._start(machine, twins[0])
+            self._kill(machine.pods[0], twins[1])
             self.faults.append(Incident("twins", [machine], [twins]))
 
     # --- routine ---

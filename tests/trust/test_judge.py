@@ -1,19 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The judge itself: a false claim is found, a true one is not, and ways of capturing show what they say."""
+"""The judge of recordings: a false claim is found, a true one is not, and ways of capturing show what they say."""
 
 from __future__ import annotations
 
-import gzip
-import json
-import shutil
-
 import pytest
 
-from tests.support.truth import truth_of
 from tests.trust.claims import claims_of_events, claims_of_problems
 from tests.trust.frames import datagram, destination, seconds, source
-from tests.trust.healthy import why_unhealthy
-from tests.trust.judge import CAPTURES, compare, kept
+from tests.trust.recorded import compare, kept
 from tests.trust.ways import WAYS
 
 
@@ -88,13 +82,3 @@ def test_a_host_sees_what_arrives_there_when_it_arrives():
 def test_all_ways_give_the_same_frames_again():
     healthy = kept("healthy")
     assert all(way(healthy).files == way(healthy).files for way in WAYS.values())
-
-
-def test_a_recording_with_nodes_that_stood_still_is_found_out(tmp_path):
-    """The truth of a pause is left out, as if the machine had caused it."""
-    capture = CAPTURES / "paused.pcap.gz"
-    assert why_unhealthy(capture) == ""
-    shutil.copy(capture, tmp_path)
-    with gzip.open(truth_of(capture), "rt") as lines, gzip.open(tmp_path / "paused.jsonl.gz", "wt") as kept_lines:
-        kept_lines.writelines(line for line in lines if json.loads(line)["ev"] != "pause")
-    assert "said nothing for" in why_unhealthy(tmp_path / capture.name)

@@ -1,14 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """No healthy node is accused, however a cluster was captured; and what is wrong is named.
 
-A small part of ``python -m tools.trust``, with captures that are kept beside this file.
+The captures beside this file are recordings of real processes. They show that what holds in a simulation is real.
 """
 
 from __future__ import annotations
 
 import pytest
 
-from tests.trust.judge import judge, kept
+from tests.trust.recorded import judge, kept
 from tests.trust.ways import WAYS
 
 pytestmark = pytest.mark.long

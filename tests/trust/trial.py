@@ -37,7 +37,9 @@ class Result(NamedTuple):
 
     def __str__(self):
         lines = [f"{name}: {subject}" for name, subject in self.wrongs] + [f"truth: {each}" for each in self.truth]
-        return "\n    ".join([f"seed {self.seed}, {self.view}: scapy-chitchat diagnose {shlex.join(self.arguments)}", *lines])
+        return "\n    ".join(
+            [f"seed {self.seed}, {self.view}: scapy-chitchat diagnose {shlex.join(self.arguments)}", *lines]
+        )
 
 
 def try_seed(seed, keep: Path) -> list[Result]:
@@ -103,7 +105,10 @@ class _Trial:
         has_gap = done.returncode == 1 and not judge.verdicts and len(view.machines) == 1 and self.story.faults
         if done.returncode != (3 if judge.verdicts else 0) and not has_gap:
             wrongs.append(("exit code", f"{done.returncode}: {done.stderr}"))
-        truth = [f"{self.story.platform}, {self.story.end - WARM_UP} s, grace period {self.story.grace} s", *map(str, judge.incidents)]
+        truth = [
+            f"{self.story.platform}, {self.story.end - WARM_UP} s, grace period {self.story.grace} s",
+            *map(str, judge.incidents),
+        ]
         if len(view.machines) < len(self.story.machines):
             truth.append(f"captured on {', '.join(machine.pods[0].name for machine in view.machines)}")
         return Result(self.story.seed, name, wrongs, list(map(str, arguments)), truth), judge
@@ -117,7 +122,9 @@ def _silent_commands(said):
 def _other_views(capture, said):
     """Yield the name of each view that does not show the entries of ``diagnose``."""
     page = html.unescape(run("report", capture, "-o", "-").stdout)
-    if any(entry["text"] not in page for entry in said) or ("No problem found" in page) != all(each["severity"] == "note" for each in said):
+    if any(entry["text"] not in page for entry in said) or ("No problem found" in page) != all(
+        each["severity"] == "note" for each in said
+    ):
         yield "report"
 
     watcher = watcher_of(capture, speed=1e9)
@@ -126,7 +133,9 @@ def _other_views(capture, said):
         time.sleep(0.01)
     watcher.stop()
     watcher.join()
-    if [(each.severity, each.text) for each in watcher.latest.problems] != [(each["severity"], each["text"]) for each in said]:
+    if [(each.severity, each.text) for each in watcher.latest.problems] != [
+        (each["severity"], each["text"]) for each in said
+    ]:
         yield "watch"
 
     tally = Tally()
@@ -138,6 +147,10 @@ def _other_views(capture, said):
     members = {node.node_id for figures in tally.cluster.figures(tally.last) for node in figures.nodes}
     lasting = [each for each in said if each["until"] is None and each["severity"] != "note"]
     expected = Counter((each["kind"], each["severity"]) for each in lasting)
-    optional = Counter((each["kind"], each["severity"]) for each in lasting if "left the digests" in each["text"] or not members >= {*each["nodes"]})
+    optional = Counter(
+        (each["kind"], each["severity"])
+        for each in lasting
+        if "left the digests" in each["text"] or not members >= {*each["nodes"]}
+    )
     if not expected - optional <= +measured <= expected:
         yield "metrics"

@@ -69,12 +69,7 @@ def quickwit(node_id: str) -> Iterator[Change]:
             yield Change("set", f"ingester.capacity_score:{_index(choice)}:_ingest-source", score)
 
 
-def ready(node_id: str) -> Iterator[Change]:
-    """Return the changes of a Quickwit indexer, whose readiness stays as it is."""
-    return (change for change in quickwit(node_id) if change.key != "readiness")
-
-
-WORDS = {"plain": plain, "quickwit": quickwit, "ready": ready}
+WORDS = {"plain": plain, "quickwit": quickwit}
 """What a scenario can have as its ``words``."""
 
 

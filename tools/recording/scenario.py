@@ -11,8 +11,7 @@ from typing import Any, Literal
 import msgspec
 
 Node = dict[str, Any]
-"""A node as tests/peer/README.md describes it. ``name``: what steps call it, if another node has its node_id.
-``ready_after``: with the words ``ready``, the seconds from a start until READY; 3 if absent, None for never."""
+"""A node as tests/peer/README.md describes it. ``name``: what steps call it, if another node has its node_id."""
 
 
 def name_of(node: Node) -> str:
@@ -27,9 +26,9 @@ def host_of(node: Node) -> str:
     return address.rpartition(":")[0].strip("[]")
 
 
-Deed = Literal["start", "kill", "pause", "wake", "cut", "delay", "mend", "set", "delete", "probe"]
+Deed = Literal["start", "kill", "pause", "wake", "cut", "mend", "set", "delete"]
 """``kill`` ends a node's process, and ``start`` after it is a new run; ``pause`` stops the process where it stands.
-``mend`` ends ``cut`` and ``delay``. ``probe`` runs ``scapy-chitchat probe`` on the node's host, to ask ``peer``."""
+``mend`` ends ``cut``."""
 
 
 class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -42,45 +41,17 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     direction: Literal["from", "to"] = "from"
     """``cut``: what the node sends is dropped after it was captured (``from``), or what is sent to it (``to``)."""
     peer: str = ""
-    """``cut``: between the node and this one only. ``probe``: the node that is asked."""
-    percent: int = 100
-    """``cut``: the share that is dropped, at random."""
-    fragments: bool = False
-    """``cut``, ``delay``: fragments of large datagrams only."""
-    firewall: bool = False
-    """``cut``: drop at the host where a message arrives, not at the switch: a capture on that host has it."""
+    """``cut``: between the node and this one only."""
     key: str = ""
     value: str = ""
     times: int = 1
     """``set``: how often the value is repeated."""
-    clock_behind: float = 0
-    """``start``: seconds by which the clock is behind that the generation_id is taken from."""
-    delay: float = 0
-    """``delay``: seconds that each datagram from and to the node is on its way. At a switch: to the node only."""
-    jitter: float = 0
-    """``delay``: up to so many seconds more, at random: datagrams overtake each other."""
-    doubled: float = 0
-    """``delay``: the share of datagrams that arrive twice."""
-
-
-class Fault(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What is wrong with a cluster, noted in the truth: the steps make it happen."""
-
-    kind: str
-    nodes: list[str]
-    """Their node_ids."""
-    since: float
-    """Seconds after the start."""
-    until: float | None = None
-    """None: until the end."""
-    sides: list[list[str]] = []
-    """The node_ids of each side, where nodes cannot reach each other."""
 
 
 class Scenario(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Nodes, and what happens to them.
 
-    Those of one end are on a loopback of MTU 1500. Two ends are joined by a veth pair, more by a switch.
+    Those of one end are on a loopback of MTU 1500. Two ends are joined by a veth pair.
     """
 
     ends: list[list[Node]]
@@ -88,12 +59,11 @@ class Scenario(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     seconds: float = 8
     """How long it takes, unless the command says otherwise."""
     steps: list[Step] = []
-    faults: list[Fault] = []
     changes: float = 2
     """Changes a second that each node makes to its keys, unless it says itself what it changes (``workload``)."""
-    words: Literal["plain", "quickwit", "ready"] = "plain"
+    words: Literal["plain", "quickwit"] = "plain"
     """Which keys and values. ``plain``: random ones. ``quickwit``: all nodes change all of Quickwit's keys, also
-    ``readiness``. ``ready``: as in Quickwit, nodes become READY after their start, and only indexers change keys."""
+    ``readiness``."""
     tunnel: Literal["", "vxlan", "geneve"] = ""
     """Of two ends: what their gossip travels in, over the veth pair. Captured is the veth, beside it the inside."""
     looks: float = 1
@@ -104,6 +74,8 @@ class Scenario(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
         Such a step is of a node that is not there then, or not in that state.
         """
+        if len(self.ends) > 2:
+            raise ValueError("a scenario has one end or two")
         if self.tunnel and len(self.ends) != 2:
             raise ValueError("a tunnel wants two ends")
         names = [name_of(node) for end in self.ends for node in end]
@@ -122,7 +94,7 @@ class Scenario(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return {name for name, do in first.items() if do == "start"}
 
 
-_OF_HOSTS = ("cut", "delay", "mend", "probe")
+_OF_HOSTS = ("cut", "mend")
 """Deeds that need a node's host only, not the node."""
 
 _TURNS = {

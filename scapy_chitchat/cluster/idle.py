@@ -2,8 +2,8 @@
 """Remember the times in which a capture has no digest of a cluster, and whether the network or the capture was down.
 
 A node's heartbeat rises by one for each round and for each message that it reads. If it has risen only by the rounds
-after a lull, the node ran and received nothing: the capture is complete. Otherwise the capture has a gap, in which
-nothing counts against any node.
+after such an idle period, the node ran and received nothing: the capture is complete. Otherwise the capture has a gap,
+in which nothing counts against any node.
 """
 
 from __future__ import annotations
@@ -11,12 +11,12 @@ from __future__ import annotations
 from collections import deque
 from dataclasses import dataclass
 
-_MOST_LULLS = 100
-"""The number of lulls that are remembered."""
+_MOST_PERIODS = 100
+"""The number of idle periods that are remembered."""
 
 
 @dataclass(slots=True)
-class Lull:
+class IdlePeriod:
     """A time of several rounds in which the capture has no digest."""
 
     since: int
@@ -34,21 +34,21 @@ class Lull:
         return self.was_busy or not self.was_deaf
 
 
-class Lulls:
-    """The lulls of one cluster."""
+class IdlePeriods:
+    """The idle periods of one cluster."""
 
     def __init__(self) -> None:
-        self.all: deque[Lull] = deque(maxlen=_MOST_LULLS)
+        self.all: deque[IdlePeriod] = deque(maxlen=_MOST_PERIODS)
         self.resumed = 0
-        """The end of the last lull; 0 if there was none."""
+        """The end of the last idle period; 0 if there was none."""
 
     def add(self, since: int, until: int, *, ends_with_start: bool) -> None:
-        """Remember a lull that has just ended."""
-        self.all.append(Lull(since, until, ends_with_start))
+        """Remember an idle period that has just ended."""
+        self.all.append(IdlePeriod(since, until, ends_with_start))
         self.resumed = until
 
     def explain(self, rise: int, rounds: int) -> None:
-        """Learn from a captured node whose heartbeat rose by ``rise`` in ``rounds`` rounds around the last lull."""
+        """Learn from a captured node whose heartbeat rose by ``rise`` in ``rounds`` rounds around the last period."""
         if rise > 2 * rounds:
             self.all[-1].was_busy = True
         elif 2 * rise >= rounds:
@@ -57,12 +57,12 @@ class Lulls:
     def watched(self, since: int, until: int, *, of_restart: bool = False) -> int:
         """Return the nanoseconds from ``since`` to ``until`` without the gaps of the capture.
 
-        ``of_restart``: the time is the downtime of a node. It includes a lull that ends with the start of a node.
+        ``of_restart``: the time is the downtime of a node. It includes a period that ends with the start of a node.
         """
         length = until - since
         if since >= self.resumed:
             return length
-        for lull in self.all:
-            if lull.is_gap and not (of_restart and lull.ends_with_start):
-                length -= max(0, min(until, lull.until) - max(since, lull.since))
+        for period in self.all:
+            if period.is_gap and not (of_restart and period.ends_with_start):
+                length -= max(0, min(until, period.until) - max(since, period.since))
         return length

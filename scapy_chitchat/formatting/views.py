@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Summarize how the living nodes of a cluster see each other, from the engine's state at one time."""
+"""Summarize how the live nodes of a cluster see each other, from the engine's state at one time."""
 
 from __future__ import annotations
 

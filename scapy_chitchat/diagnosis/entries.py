@@ -1,0 +1,119 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Make one entry of all episodes of one fault: drop its symptoms, and add up its repeats."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from scapy_chitchat.cluster.liveness import SECOND
+from scapy_chitchat.diagnosis.episode import LAG, LONG, Episode, Span, goes_on, length_of, union
+from scapy_chitchat.diagnosis.problem import SEVERITIES, ProblemKind, Severity
+
+OUTAGES: frozenset[ProblemKind] = frozenset(("split", "dead", "unreachable", "paused", "restarted", "removed"))
+"""The kinds of episodes in which nodes are out of service. They add up, whatever their kinds."""
+_FAULTS: tuple[ProblemKind, ...] = (*OUTAGES, "other-cluster", "same-name", "bad-address", "digest-limit", "stuck")
+_SYMPTOMS: dict[ProblemKind, Sequence[ProblemKind]] = {
+    **dict.fromkeys(("apart", "alone"), _FAULTS),
+    **dict.fromkeys(("ignored", "lossy", "slow"), (*_FAULTS, "alone")),
+    "behind": (*_FAULTS, "alone", "lossy"),
+}
+"""The kinds of episodes that may be symptoms, each with the kinds that cause it."""
+
+
+class Entry(NamedTuple):
+    """All episodes of one fault."""
+
+    main: Episode
+    """The episode that stands for all: one that lasts, or else the worst and longest."""
+    episodes: Sequence[Episode]
+    times: Sequence[Span]
+    severity: Severity
+    until: int | None
+    """None if an episode lasts, or if another one is likely."""
+
+
+def entries(
+    episodes: Sequence[Episode], slots: Mapping[str, str], now: int, period: tuple[float, float]
+) -> Iterator[Entry]:
+    """Yield the entries with an episode in a period. ``slots`` has the same value for a node and its successors."""
+    for same in _by_subjects(list(_unexplained(episodes)), slots):
+        if within := [each for each in same if each.overlaps(*period)]:
+            main = min(
+                within, key=lambda each: (each.until is not None, SEVERITIES.index(_severity(each)), -each.length)
+            )
+            times = main.times if len(same) == 1 else union((span for each in same for span in each.times), SECOND)
+            severity = _severity(main)
+            if severity == "note" and (len(same) > 1 and length_of(times) >= LONG):
+                severity = "warning"
+            lasts = any(each.until is None for each in same) or (severity != "note" and goes_on(times, now))
+            yield Entry(main, same, times, severity, None if lasts else times[-1][1])
+
+
+def _severity(episode: Episode) -> Severity:
+    """Return how bad an episode is. What is over is at most a warning, and a short symptom is a note."""
+    if episode.until is None:
+        return episode.severity
+    if episode.kind in (*_SYMPTOMS, "other-cluster") and episode.length < LONG:
+        return "note"
+    is_long = episode.length >= LONG and episode.kind not in (*OUTAGES, "address-taken")
+    return "warning" if episode.severity == "problem" or is_long else episode.severity
+
+
+def _causes_of(episode: Episode) -> Sequence[ProblemKind]:
+    # without ARP replies, a node on the far side of a partition cannot even send
+    return ("split",) if episode.kind == "unreachable" and episode.until else _SYMPTOMS.get(episode.kind, ())
+
+
+def _unexplained(episodes: Sequence[Episode]) -> Iterator[Episode]:
+    """Yield the episodes, without those whose nodes had a cause of them for nearly all of their time."""
+    times_of: defaultdict[tuple[str, ProblemKind], list[Span]] = defaultdict(list)
+    for episode in episodes:
+        if episode.severity != "note":
+            for node_id in (*episode.nodes, *episode.others):
+                times_of[node_id, episode.kind] += episode.times
+    for episode in episodes:
+        if episode.ending in ("restarted", "gone") and _severity(episode) == "note":
+            continue  # the last seconds of a node are a part of its end
+        causes = (
+            span
+            for node_id in episode.nodes
+            for kind in _causes_of(episode)
+            for span in times_of.get((node_id, kind), ())
+        )
+        explained = union(
+            (max(since - LAG, episode.since), min(until + LAG, episode.end))
+            for since, until in causes
+            if since - LAG <= episode.end and episode.since <= until + LAG
+        )
+        if not explained or 4 * length_of(explained) < 3 * episode.length:
+            yield episode
+
+
+def _by_subjects(episodes: Sequence[Episode], slots: Mapping[str, str]) -> Iterable[list[Episode]]:
+    """Return the episodes of each fault: outages of the same nodes, and episodes of one kind with mostly the same."""
+    parents = list(range(len(episodes)))
+
+    def root(place: int) -> int:
+        while parents[place] != place:
+            place = parents[place]
+        return place
+
+    first: dict[tuple[str, frozenset[str]], int] = {}
+    groups: defaultdict[tuple[ProblemKind, str], set[frozenset[str]]] = defaultdict(set)
+    for place, episode in enumerate(episodes):
+        if episode.severity == "note" and episode.kind in (*OUTAGES, "address-taken"):
+            continue  # routine does not add up
+        family = "outage" if episode.kind in OUTAGES else episode.kind
+        for names in filter(None, (episode.subjects or episode.nodes, episode.others)):
+            subjects = frozenset(slots.get(name, name) for name in names)
+            for subject in subjects:
+                groups[episode.kind, subject].add(subjects)
+            for other in {group for subject in subjects for group in groups[episode.kind, subject]}:
+                if 2 * len(other & subjects) >= len(other | subjects):
+                    parents[root(place)] = root(first.setdefault((family, other), place))
+    faults: defaultdict[int, list[Episode]] = defaultdict(list)
+    for place, episode in enumerate(episodes):
+        faults[root(place)].append(episode)
+    return faults.values()

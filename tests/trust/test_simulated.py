@@ -1,0 +1,56 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``diagnose`` tells the truth about simulated stories, and the judge notices if it does not.
+
+A seed always gives the same datagrams on Linux. ``python -m tools.trust`` runs any other seeds.
+"""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+from tempfile import gettempdir
+
+import pytest
+
+from scapy_chitchat.diagnosis import entries, links, outages, roles
+from tests.trust.stories import FAULTS, Story
+from tests.trust.trial import try_seed
+
+pytestmark = [
+    pytest.mark.long,
+    pytest.mark.usefixtures("peer"),
+    pytest.mark.skipif(sys.platform != "linux", reason="elsewhere, a seed does not fix the nodes' choice of peers"),
+]
+
+KEPT = Path(gettempdir()) / "chitchat-trust"
+"""Where the captures of a failure stay."""
+SEEDS = (1, 3, 4, 6, 10, 21, 22, 26, 32, 38, 55, 62, 69, 82, 85, 89, 94, 100, 111, 138)
+
+
+def test_the_seeds_have_all_kinds_of_faults_and_routine():
+    kinds = {incident.kind for story in map(Story, SEEDS) for incident in (*story.faults, *story.routine)}
+    assert kinds >= {*FAULTS, "rollout", "scale-down", "scale-up"}
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_a_story_is_diagnosed_truly(seed):
+    wrong = [str(result) for result in try_seed(seed, KEPT) if result.wrongs]
+    assert not wrong, "\n".join(wrong)
+
+
+BROKEN = {
+    "false all-clear": (4, roles.Roles, "vacancy", lambda *_: (0, "")),
+    "verdict without a fault": (15, outages.Outages, "_is_repeat", lambda *_: True),
+    "many entries": (138, entries, "_by_subjects", lambda episodes, _: [[each] for each in episodes]),
+    "never ends": (32, outages, "goes_on", lambda *_: True),
+    "wrong direction": (46, links, "_fate", lambda *_: ("lost", True)),
+}
+"""Some checks of the judge, each with a seed and a change of a rule that must make it fail."""
+
+
+@pytest.mark.parametrize("check", BROKEN)
+def test_the_judge_notices_a_broken_rule(check, monkeypatch, tmp_path):
+    seed, *change = BROKEN[check]
+    monkeypatch.setattr(*change)
+    assert check in {name for result in try_seed(seed, tmp_path) for name, _ in result.wrongs}
+    assert (tmp_path / str(seed) / "network.pcap").exists()
