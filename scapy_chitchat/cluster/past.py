@@ -21,7 +21,7 @@ _LEAVING = frozenset(("retiring", "decommissioning", "decommissioned"))
 _YEAR = 365 * 86400 * SECOND
 
 
-class Member(msgspec.Struct, frozen=True, eq=False, gc=False):
+class Lifetime(msgspec.Struct, frozen=True, eq=False, gc=False):
     """One generation of a node, from its start to its last sign of life."""
 
     node_id: str
@@ -56,7 +56,7 @@ class Member(msgspec.Struct, frozen=True, eq=False, gc=False):
 class Past(NamedTuple):
     """The history of a cluster."""
 
-    members: Sequence[Member] = ()
+    members: Sequence[Lifetime] = ()
     watched: Callable[..., int] = lambda since, until, of_restart=False: until - since
     """``IdlePeriods.watched``: the length of a time without the gaps of the capture."""
     losses: Sequence[tuple[int, str, str]] = ()
@@ -82,7 +82,7 @@ def past(tracker: Tracker, observers: list[Observer], latest: int) -> Past:
             is_gone = figures.dead > 0 and not figures.alive
         status, announced = key_of(tracker, generation, "ingester.status")
         got_at, fatal = tracker.troubles.fatal.get(address, (0, ""))
-        member = Member(
+        member = Lifetime(
             node_id=node_id,
             generation_id=generation_id,
             address=address,

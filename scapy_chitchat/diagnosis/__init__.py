@@ -22,7 +22,7 @@ from math import inf
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.cluster.liveness import SECOND
 from scapy_chitchat.deprecated import ProblemsInFigures
-from scapy_chitchat.diagnosis.entries import Entry, entries
+from scapy_chitchat.diagnosis.entries import Incident, entries_of
 from scapy_chitchat.diagnosis.episode import Episode
 from scapy_chitchat.diagnosis.facts import ClusterFacts, KeptEvents
 from scapy_chitchat.diagnosis.finders import addresses_taken, find, splits
@@ -110,7 +110,7 @@ class Diagnosis(ProblemsInFigures):
                     episodes.append(outages.with_ending(each))
             kept = [each for each in with_consequences(episodes) if (each.until or inf) >= self._forgotten_before]
             kept = [each for each in kept if with_dropped or not each.is_dropped]
-            for entry in entries(kept, outages.successors.slots, facts.now, period):
+            for entry in entries_of(kept, outages.successors.slots, facts.now, period):
                 problems.append(self._problem(entry, facts, zero, period[1]))
         return sorted(problems, key=order)
 
@@ -130,7 +130,7 @@ class Diagnosis(ProblemsInFigures):
         for cluster_id, reach in self._cluster.reach(with_past=with_past).items():
             yield ClusterFacts(max(now, reach.ended), self._events[cluster_id], reach)
 
-    def _problem(self, entry: Entry, facts: ClusterFacts, zero: int | None, end: float) -> Problem:
+    def _problem(self, entry: Incident, facts: ClusterFacts, zero: int | None, end: float) -> Problem:
         """Return an entry in words. ``zero`` and ``end`` are as in ``_time_option``."""
         text, evidence, command, check = describe(entry)
         first = min(entry.episodes, key=lambda each: each.since)

@@ -48,8 +48,9 @@ def doubts(reach: Reach, start: float = -inf, end: float = inf) -> Iterator[str]
     losses = Counter((source, destination) for time, source, destination in reach.past.losses if start <= time <= end)
     if losses.total() >= _SOME_LOSSES:
         (((source, destination), most),) = losses.most_common(1)
+        least = "At least " if len(reach.past.losses) == MOST_COUNTED else ""
         yield (
-            f"{'At least ' * (len(reach.past.losses) == MOST_COUNTED)}{losses.total():,} requests got no answer, "
+            f"{least}{losses.total():,} requests got no answer, "
             f"{most:,} of them from {short(source)} to {short(destination)}: too few for a verdict."
         )
 

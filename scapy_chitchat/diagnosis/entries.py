@@ -22,7 +22,7 @@ _SYMPTOMS: dict[ProblemKind, Sequence[ProblemKind]] = {
 """The kinds of episodes that may be symptoms, each with the kinds that cause it."""
 
 
-class Entry(NamedTuple):
+class Incident(NamedTuple):
     """All episodes of one fault."""
 
     main: Episode
@@ -34,9 +34,9 @@ class Entry(NamedTuple):
     """None if an episode lasts, or if another one is likely."""
 
 
-def entries(
+def entries_of(
     episodes: Sequence[Episode], slots: Mapping[str, str], now: int, period: tuple[float, float]
-) -> Iterator[Entry]:
+) -> Iterator[Incident]:
     """Yield the entries with an episode in a period. ``slots`` has the same value for a node and its successors."""
     for same in _by_subjects(list(_unexplained(episodes)), slots):
         if within := [each for each in same if each.overlaps(*period)]:
@@ -48,7 +48,7 @@ def entries(
             if severity == "note" and (len(same) > 1 and length_of(times) >= LONG):
                 severity = "warning"
             lasts = any(each.until is None for each in same) or (severity != "note" and goes_on(times, now))
-            yield Entry(main, same, times, severity, None if lasts else times[-1][1])
+            yield Incident(main, same, times, severity, None if lasts else times[-1][1])
 
 
 def _severity(episode: Episode) -> Severity:
@@ -82,12 +82,10 @@ def _unexplained(episodes: Sequence[Episode]) -> Iterator[Episode]:
             for kind in _causes_of(episode)
             for span in times_of.get((node_id, kind), ())
         )
-        explained = union(
-            (max(since - LAG, episode.since), min(until + LAG, episode.end))
-            for since, until in causes
-            if since - LAG <= episode.end and episode.since <= until + LAG
+        shared = (
+            min(until + LAG, episode.end) - max(since - LAG, episode.since) for since, until in union(causes, LAG)
         )
-        if not explained or 4 * length_of(explained) < 3 * episode.length:
+        if 4 * max(shared, default=-1) < 3 * episode.length:
             yield episode
 
 

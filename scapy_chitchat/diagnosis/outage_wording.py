@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from typing import Literal, NamedTuple
 
 from scapy_chitchat.cluster.liveness import SECOND
-from scapy_chitchat.cluster.past import Member
+from scapy_chitchat.cluster.past import Lifetime
 from scapy_chitchat.diagnosis.episode import Episode, Words
 from scapy_chitchat.diagnosis.problem import duration, names, short
 from scapy_chitchat.diagnosis.wording import only, read_from, timeline, verb
@@ -15,7 +15,6 @@ from scapy_chitchat.net.text import counted
 
 CRASH_LOOP = 4
 """The number of restarts in a series that is a crash loop."""
-_MOST_EVIDENCE = 10
 _IS = "is/are/was/were"
 
 Cause = Literal["gone", "unheard", "stalled", "restarted", "shut-down"]
@@ -25,7 +24,7 @@ Cause = Literal["gone", "unheard", "stalled", "restarted", "shut-down"]
 class Outage(NamedTuple):
     """A time in which a node gave no sign of life."""
 
-    member: Member
+    member: Lifetime
     cause: Cause
     since: int
     end: int
@@ -33,10 +32,10 @@ class Outage(NamedTuple):
     length: int
     """The nanoseconds without the gaps of the capture."""
     from_start: bool = False
-    successor: Member | None = None
+    successor: Lifetime | None = None
 
     @property
-    def span(self) -> tuple[Member, int, int]:
+    def span(self) -> tuple[Lifetime, int, int]:
         """The generation, the start and the end."""
         return self.member, self.since, self.end
 
@@ -109,7 +108,7 @@ def stalled(group: Sequence[Outage], episode: Episode) -> Words:
 def _restart_words(text: str, outages: Sequence[Outage], episode: Episode, check: str = "") -> Words:
     evidence = [
         f"{_successors([each])} started {_length([each])} after {short(each.member.node_id)} was last heard"
-        for each in outages[-_MOST_EVIDENCE:]
+        for each in outages
         if each.successor and each.member.lived
     ]
     is_replaced = any(each.is_replacement for each in outages)
@@ -138,7 +137,7 @@ def restarted_late(is_guess: bool, role: str, group: Sequence[Outage], episode: 
     first, check = group[0], ""
     text = f"{names(episode.nodes)} {verb(episode, _IS)} gone for {_length(group)}"
     if first.is_replacement:
-        how = f"{'perhaps ' if is_guess else ''}replaced{'' if role else ', or scaled down and up'}"
+        how = "perhaps replaced, or cut off" if is_guess else "replaced" if role else "replaced, or scaled down and up"
         text += f", until {_successors(group)} started: {how}."
     elif not first.has_bad_id:
         text += ", and then restarted."

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 import scapy_chitchat.diagnosis.outage_wording as wording
 from scapy_chitchat.cluster.lifetimes import longest_pause
 from scapy_chitchat.cluster.liveness import SECOND
-from scapy_chitchat.cluster.past import Member
+from scapy_chitchat.cluster.past import Lifetime
 from scapy_chitchat.diagnosis.episode import AGAIN_WITHIN, LAG, LONG, OFTEN, Episode, Words, goes_on
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.outage_wording import CRASH_LOOP, Cause, Outage
@@ -93,10 +93,10 @@ class Outages:
                     return replace(episode, until=outage.since, ending="restarted" if is_restart else "gone")
         return episode
 
-    def _outages_of(self, member: Member) -> Iterator[Outage]:
+    def _outages_of(self, member: Lifetime) -> Iterator[Outage]:
         reach, successor = self._reach, self.successors.of.get(member)
 
-        def outage(cause: Cause, since: int, end: int, successor: Member | None = None) -> Outage:
+        def outage(cause: Cause, since: int, end: int, successor: Lifetime | None = None) -> Outage:
             length = end - since if cause == "stalled" else reach.past.watched(since, end, of_restart=bool(successor))
             from_start = since <= min(member.first, reach.began + self._pause)
             return Outage(member, cause, since, end, length, from_start, successor)
@@ -150,7 +150,9 @@ class Outages:
 
     # --- nodes that restarted, or were replaced ---
 
-    def _restarts(self, restarts: list[Outage], gone: dict[Member, Outage], routine: list[Outage]) -> Iterator[Episode]:
+    def _restarts(
+        self, restarts: list[Outage], gone: dict[Lifetime, Outage], routine: list[Outage]
+    ) -> Iterator[Episode]:
         """Yield the episodes of restarts that are faults, and add the others to ``routine``.
 
         If a node in a crash loop is down at present, that outage is taken from ``gone``.
@@ -195,7 +197,7 @@ class Outages:
         is_intended = outage.member.announced > 0 and not self._roles.leaves_hole(outage.member, outage.since + LONG)
         return (outage.length < LONG or is_intended) and not (outage.has_bad_id or self._vacant_role([outage]))
 
-    def _often(self, restarts: list[Outage], gone: dict[Member, Outage]) -> Iterator[Episode]:
+    def _often(self, restarts: list[Outage], gone: dict[Lifetime, Outage]) -> Iterator[Episode]:
         """Yield the episode of a node that restarted again and again, unless that was over before the capture."""
         began, last = self._reach.began, restarts[-1].successor
         is_replaced = any(each.is_replacement for each in restarts)
@@ -269,7 +271,11 @@ class Outages:
             kind, severity, group, partial(wording.gone, is_followed, self._vacant_role(group), command)
         )
         live = bisect_right(self._firsts, since + self._pause) - bisect_left(self._lasts, since)
-        if 2 * len(unseen) >= live + len(group) * (not first.lived) and not (first.fatal or first.announced):
+        if (
+            2 * len(unseen) >= live + len(group) * (not first.lived)
+            and not first.fatal
+            and not 0 < first.announced <= since
+        ):
             present = (each for each in self._members if each.first <= group[0].end and each.last > since)
             if witnesses := sorted({each.node_id for each in present if each.is_captured}):
                 others = sorted({each.member.node_id for each in unseen})

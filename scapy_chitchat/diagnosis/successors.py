@@ -14,7 +14,7 @@ from typing import TypeVar
 
 from scapy_chitchat.cluster.lifetimes import longest_pause
 from scapy_chitchat.cluster.liveness import SECOND
-from scapy_chitchat.cluster.past import Member
+from scapy_chitchat.cluster.past import Lifetime
 from scapy_chitchat.cluster.reachability import Reach
 from scapy_chitchat.diagnosis.episode import AGAIN_WITHIN, LONG
 
@@ -55,24 +55,24 @@ class Successors:
 
     def __init__(self, reach: Reach) -> None:
         self._pause = longest_pause(reach.interval)
-        by_name: defaultdict[str, list[Member]] = defaultdict(list)
+        by_name: defaultdict[str, list[Lifetime]] = defaultdict(list)
         for member in sorted(
             reach.past.members, key=lambda each: (max(each.last, reach.began + SECOND), each.generation_id)
         ):
             by_name[member.node_id].append(member)
         self._names = by_name.keys()
         self.of = {old: new for members in by_name.values() for old, new in pairwise(members) if old.is_gone}
-        self.guessed: set[Member] = set()
+        self.guessed: set[Lifetime] = set()
         """The generations that a new node followed, which may or may not be their successor."""
         # a pod of a StatefulSet comes back only under its own name
         replaceable = [members for members in by_name.values() if self.number_of(members[0]) is None]
         ends = [members[-1] for members in replaceable if members[-1].is_gone]
         firsts = (members[0] for members in replaceable if members[0].started)
-        self._new: defaultdict[str, list[Member]] = defaultdict(list)
+        self._new: defaultdict[str, list[Lifetime]] = defaultdict(list)
         """The first generations of their names, by Deployment, in the order of their starts."""
         for member in sorted(firsts, key=lambda each: each.started):
             self._new[self.group_of(member)].append(member)
-        self._taken: set[Member] = set()
+        self._taken: set[Lifetime] = set()
         # those choose first whose successor is most certain
         for is_prompt in (True, False):
             for has_role in (True, False):
@@ -88,22 +88,22 @@ class Successors:
             if old.node_id != new.node_id:
                 self.slots[new.node_id] = self.slots.get(old.node_id, old.node_id)
 
-    def number_of(self, member: Member) -> int | None:
+    def number_of(self, member: Lifetime) -> int | None:
         """Return the number of a pod in its StatefulSet; None if the name is not that of such a pod."""
         parts = None if _parts_of(member.node_id) else _NUMBERED.fullmatch(member.node_id)
         return int(parts["number"]) if parts and f"{parts['set']}-0" in self._names else None
 
-    def group_of(self, member: Member) -> str:
+    def group_of(self, member: Lifetime) -> str:
         """Return the name of a pod's Deployment or StatefulSet; empty if the name is not that of a pod."""
         if parts := _parts_of(member.node_id):
             return parts["deployment"]
         return "" if self.number_of(member) is None else member.node_id.rpartition("-")[0]
 
-    def is_followed(self, member: Member) -> bool:
+    def is_followed(self, member: Lifetime) -> bool:
         """Return whether a new node may have taken the place of a generation, even if it may also have another's."""
         return self.number_of(member) is None and any(self._candidates(member, AGAIN_WITHIN, AGAIN_WITHIN))
 
-    def _match(self, ends: Sequence[Member], is_prompt: bool) -> None:
+    def _match(self, ends: Sequence[Lifetime], is_prompt: bool) -> None:
         """Give each of the ``ends`` the earliest free successor. ``is_prompt``: only as in a calm rollout.
 
         If several ended together and fewer new nodes started, none gets one: nobody knows which were replaced.
@@ -114,7 +114,7 @@ class Successors:
         ):
             before = AGAIN_WITHIN if self.group_of(group[0]) and not is_prompt else _SURGE
             after = LONG if is_prompt else AGAIN_WITHIN
-            chosen: dict[Member, Member] = {}
+            chosen: dict[Lifetime, Lifetime] = {}
             for old in group:
                 free = (each for each in self._candidates(old, before, after) if each not in self._taken)
                 if new := next((each for each in free if each not in chosen.values()), None):
@@ -126,7 +126,7 @@ class Successors:
                     if not (self.group_of(old) or (is_prompt and old.services and new.services)):
                         self.guessed.add(old)
 
-    def _candidates(self, old: Member, before: int, after: int) -> Iterator[Member]:
+    def _candidates(self, old: Lifetime, before: int, after: int) -> Iterator[Lifetime]:
         """Yield the new nodes that may have replaced a generation. They started so long before or after its end."""
         earliest, latest = (old.last - before, old.last + after) if old.lived else (0, inf)
         members = self._new[self.group_of(old)]

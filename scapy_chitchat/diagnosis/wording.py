@@ -14,7 +14,7 @@ from scapy_chitchat.cluster.exchanges import LATE_AFTER
 from scapy_chitchat.cluster.liveness import MILLISECOND, SECOND
 from scapy_chitchat.cluster.reachability import Isolated, Misaddressed
 from scapy_chitchat.cluster.splits import Split
-from scapy_chitchat.diagnosis.entries import OUTAGES, Entry
+from scapy_chitchat.diagnosis.entries import OUTAGES, Incident
 from scapy_chitchat.diagnosis.episode import Episode, Words, length_of
 from scapy_chitchat.diagnosis.problem import ProblemKind, duration, listed, names, short, side
 from scapy_chitchat.net import shell
@@ -52,7 +52,7 @@ _ENDINGS = {
 _MTU = ": IP fragments may be dropped, or the MTU is too small."
 
 
-def describe(entry: Entry) -> Words:
+def describe(entry: Incident) -> Words:
     """Return all that is said about an entry, including its consequences, its length, its end and its repeats."""
     main, times = entry.main, entry.times
     text, evidence, command, check = main.words(main)

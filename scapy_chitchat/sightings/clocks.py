@@ -219,9 +219,9 @@ def _first_after_step(apart: Sequence[int]) -> int:
     ``apart``: for each datagram, the difference between its times by the two clocks, in nanoseconds.
     """
     size = max(apart) - min(apart)
-    if size < SET:
+    step = next((index for index, difference in enumerate(apart) if abs(difference - apart[0]) > size / 2), 0)
+    if size < SET or not step:
         return 0
-    step = next(index for index, difference in enumerate(apart) if abs(difference - apart[0]) > size / 2)
     sides = apart[:step], apart[step:]
     # slow datagrams make single differences larger, but not all of them from one on
     return 0 if any(max(side) - min(side) > size / 4 for side in sides) else step

@@ -10,7 +10,7 @@ import pytest
 from scapy_chitchat.cluster import Settings
 from scapy_chitchat.cluster.lifetimes import Absence
 from scapy_chitchat.cluster.liveness import SECOND
-from scapy_chitchat.cluster.past import Member, Past
+from scapy_chitchat.cluster.past import Lifetime, Past
 from scapy_chitchat.cluster.reachability import Reach
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.diagnosis.episode import goes_on
@@ -29,7 +29,7 @@ def facts(**reach):
 
 def node(name, since=0, until=None, away=(), announced=0, **more):
     """A generation that lived between these seconds; to the end without ``until``."""
-    return Member(
+    return Lifetime(
         name,
         next(_GENERATIONS),
         started=(since or -100) * SECOND,

@@ -269,7 +269,7 @@ def test_an_exporter_says_of_how_many_nodes_it_sees_the_traffic(tmp_path, way, n
 def test_every_kind_of_problem_that_needs_an_operator_has_an_alert():
     asked = " ".join(rule["expr"].partition("unless")[0] for rule in rules())
     silent = {kind for kind in KINDS if not re.search(rf'kind=~?"([^"]*\|)?{kind}["|]', asked)}
-    assert silent == {"address-taken", "removed", "digest-limit"}, "notes, and what ChitchatDigestNearLimit measures"
+    assert silent == {"address-taken", "digest-limit"}, "notes, and what ChitchatDigestNearLimit measures"
 
 
 def test_every_alert_has_a_test():

@@ -40,9 +40,9 @@ def test_a_story_is_diagnosed_truly(seed):
 
 BROKEN = {
     "false all-clear": (4, roles.Roles, "vacancy", lambda *_: (0, "")),
-    "verdict without a fault": (15, outages.Outages, "_is_repeat", lambda *_: True),
+    "verdict without a fault": (22, outages.Outages, "_is_calm", lambda *_: False),
     "many entries": (138, entries, "_by_subjects", lambda episodes, _: [[each] for each in episodes]),
-    "never ends": (32, outages, "goes_on", lambda *_: True),
+    "never ends": (35, outages, "goes_on", lambda *_: True),
     "wrong direction": (46, links, "_fate", lambda *_: ("lost", True)),
 }
 """Some checks of the judge, each with a seed and a change of a rule that must make it fail."""

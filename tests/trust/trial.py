@@ -9,6 +9,7 @@ import random
 import shlex
 import shutil
 import time
+import traceback
 from collections import Counter
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -45,7 +46,11 @@ class Result(NamedTuple):
 def try_seed(seed, keep: Path) -> list[Result]:
     """Judge four diagnoses of a story. If one is wrong, the captures stay in a folder below ``keep``."""
     with TemporaryDirectory() as temporary:
-        results = list(_Trial(seed, Path(temporary)).results())
+        results = []
+        try:
+            results += _Trial(seed, Path(temporary)).results()
+        except Exception:
+            results.append(Result(seed, "the next view", [("exception", traceback.format_exc(-3))], [], []))
         if any(result.wrongs for result in results):
             shutil.copytree(temporary, keep / str(seed), dirs_exist_ok=True)
     kept = str(keep / str(seed))
