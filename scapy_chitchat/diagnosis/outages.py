@@ -271,11 +271,8 @@ class Outages:
             kind, severity, group, partial(wording.gone, is_followed, self._vacant_role(group), command)
         )
         live = bisect_right(self._firsts, since + self._pause) - bisect_left(self._lasts, since)
-        if (
-            2 * len(unseen) >= live + len(group) * (not first.lived)
-            and not first.fatal
-            and not 0 < first.announced <= since
-        ):
+        live += 0 if first.lived else len(group)
+        if 2 * len(unseen) >= live and not first.fatal and not 0 < first.announced <= since:
             present = (each for each in self._members if each.first <= group[0].end and each.last > since)
             if witnesses := sorted({each.node_id for each in present if each.is_captured}):
                 others = sorted({each.member.node_id for each in unseen})

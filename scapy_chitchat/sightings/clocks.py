@@ -177,7 +177,7 @@ class Clocks:
             if most - least >= REPORTED and _difference_text(least) != shown:
                 shown = f"{_difference_text(least)} to {shown}"
             late = f"; its first {self.too_late[capture]:,} messages came too late: shift it with editcap -t"
-            yield f"{self._name(capture)}: clock {shown}, corrected{late * (capture in self.too_late)}"
+            yield f"{self._name(capture)}: clock {shown}, corrected{late if capture in self.too_late else ''}"
         yield from self._steps
 
     def _name(self, capture: int) -> str:
