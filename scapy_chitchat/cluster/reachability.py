@@ -93,7 +93,7 @@ class Reach(NamedTuple):
     isolated: Sequence[Isolated] = ()
     misaddressed: Sequence[Misaddressed] = ()
     starved: frozenset[str] = frozenset()
-    """The nodes that have long lacked keys which other nodes have received. Only known if there are ``links``."""
+    """The nodes that have long lacked keys which others have. Only known for the sources of troubled links."""
     lags: dict[str, int] = {}
     """The nodes whose changes reach no other node in time, and the versions that the nearest other node lacks."""
     changes: dict[str, int] = {}
@@ -132,6 +132,7 @@ def reach(tracker: Tracker, with_past: bool) -> Reach:
     speaking = [(ids[observer.generation].node_id, observer) for observer in observers]
     pairs = tracker.recent_pairs()
     links = _links(tracker, pairs, living)
+    asking = {link.source for link in links if link.is_troubled}
     not_ready = _since(tracker, living, "readiness", "not_ready")
     return Reach(
         cluster_id=tracker.cluster_id,
@@ -151,7 +152,9 @@ def reach(tracker: Tracker, with_past: bool) -> Reach:
             != (advertised := ids[observer.generation].gossip_advertise_addr)
             and _is_unreached(pairs, observer.generation)
         ],
-        starved=frozenset(name for name, observer in speaking if links and _is_starved(observer, observers, silence)),
+        starved=frozenset(
+            name for name, observer in speaking if name in asking and _is_starved(observer, observers, silence)
+        ),
         lags={name: lag for name, observer in speaking if (lag := _lag(observer, observers, silence // 2))},
         changes={name: _changes(observer) for name, observer in speaking},
         living=[ids[generation] for generation in living],
@@ -190,9 +193,8 @@ def _links(tracker: Tracker, pairs: list[GenerationPair], living: Collection[int
     splits = list(tracker.splits.since(earliest))
     links = []
     for source, destination, pair in pairs:
-        if destination is None or source == destination or source not in living or destination not in living:
-            continue
-        if source in captured or destination in captured:
+        are_live = source != destination and source in living and destination in living
+        if destination is not None and are_live and (source in captured or destination in captured):
             ends = lives[source], lives[destination]
             breaks = [absence.until for life in ends for absence in life.absences[-1:]]
             breaks += (each.until or tracker.time for each in splits if len(each.sides_of((source, destination))) > 1)

@@ -64,7 +64,6 @@ class Episode(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     is_dropped: bool = False
     """Whether it is about nodes that the digests no longer name."""
 
-    # These are filled in later.
     seen: int = 0
     """The last time at which a rule found the episode."""
     ending: Literal["recovered", "restarted", "gone", "unknown"] = "recovered"

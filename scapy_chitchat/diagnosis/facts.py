@@ -46,7 +46,7 @@ class KeptEvents:
         """The events by kind, then by node_id."""
 
     def see(self, event: Event) -> bool:
-        """Keep the next event, if a problem may follow from it. Return whether it begins a series."""
+        """Keep the next event, if a problem may follow from it. Return whether the rules should look at once."""
         self.decimals = event.decimals
         if event.node_id is None or event.generation_id is None or event.event not in self.by_kind:
             return False
@@ -61,7 +61,7 @@ class KeptEvents:
         by_node[event.node_id] = EventSeries(event, event)
         if len(by_node) > _MOST:
             del by_node[next(iter(by_node))]
-        return True
+        return event.event not in ("dead", "restarted")
 
     def forget(self, generations: Set[Generation]) -> None:
         """Forget the events about all but these ``generations``."""
