@@ -24,7 +24,6 @@ DEAD = {"ChitchatMemberDead", "ChitchatMemberStaysDead"}
 """The warning and the page about a node that no scale-down removes."""
 
 FAULTS = {
-    CAPTURES / "unsteady.pcap.xz": {"ChitchatFlapping", "ChitchatRestarting"},
     CAPTURES / "one-name-two-living.pcap.gz": {"ChitchatSameName"},
     CAPTURES / "far-node.pcapng.gz": {"ChitchatSlow"},
     HERE / "losing.pcap.xz": {"ChitchatNotRead"},
@@ -121,6 +120,14 @@ def test_alerts_of_faults_that_are_over_end(tmp_path):
     lasting = {"ChitchatStuck", "ChitchatBadCluster", "ChitchatResets"}
     ever = lasting | {"ChitchatSplit", "ChitchatMemberDead"}
     assert ever_and_at_the_end(tmp_path, PCAPS / "story.pcap.gz", minutes=40) == (ever, lasting)
+
+
+@needs_promtool
+@needs_time
+def test_the_alert_of_a_series_ends_when_the_series_does(tmp_path):
+    """One node stalls three times in the first half of the capture, and another keeps restarting in the second."""
+    ever, at_the_end = ever_and_at_the_end(tmp_path, CAPTURES / "unsteady.pcap.xz")
+    assert (ever, at_the_end) == ({"ChitchatFlapping", "ChitchatRestarting"}, {"ChitchatRestarting"})
 
 
 @needs_promtool

@@ -40,7 +40,7 @@ def test_a_story_is_diagnosed_truly(seed):
 
 BROKEN = {
     "false all-clear": (4, roles.Roles, "vacancy", lambda *_: (0, "")),
-    "verdict without a fault": (22, outages.Outages, "_is_calm", lambda *_: False),
+    "verdict without a fault": (3, outages, "LONG", 0),
     "many entries": (138, entries, "_by_subjects", lambda episodes, _: [[each] for each in episodes]),
     "never ends": (35, outages, "goes_on", lambda *_: True),
     "wrong direction": (46, links, "_fate", lambda *_: ("lost", True)),
