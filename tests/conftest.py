@@ -74,6 +74,13 @@ def verdicts() -> list[dict[str, Any]]:
         return [json.loads(line) for line in lines]
 
 
+@pytest.fixture(autouse=True)
+def _quick_timers(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The real nodes of the tests have no slow timers, so the fuzzer need not wait for any."""
+    if "peer" in request.fixturenames:
+        monkeypatch.setattr("scapy_chitchat.fuzz.waiting.SLOWEST", 1.0)
+
+
 @pytest.fixture(scope="session")
 def peer() -> Path:
     """The program in tests/peer."""

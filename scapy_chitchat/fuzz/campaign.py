@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Divides a run between the application (key_search.py) and chitchat itself (sender.py).
 
-The application comes first, and gets up to four fifths of the time. It leaves the rest to chitchat as soon as its
-planned tests are done, unless the crate's failures are accepted: then it uses its whole share, for random values. A run
-without an end repeats this every five minutes, and a run of counted cases gives the application up to half of them.
+The application comes first, and gets four fifths of the time at most, or all while it keeps failing. It leaves the rest
+to chitchat as soon as its planned tests are done, unless the crate's failures are accepted: then it uses its whole
+share, for random values. A run without an end repeats this every five minutes, and a run of counted cases gives the
+application up to half of them.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from contextlib import ExitStack, closing
 from functools import partial
 from pathlib import Path
 
+import scapy_chitchat.fuzz.waiting as waiting
 from scapy_chitchat.fuzz.batches import BatchQueue, CaseBatch
 from scapy_chitchat.fuzz.collection import Findings
 from scapy_chitchat.fuzz.coverage.corpus import Corpus
@@ -36,9 +38,6 @@ APPLICATION_SHARE = 4 / 5
 
 CYCLE = 300.0
 """The seconds that are divided at a time if a run has no end."""
-
-WATCHED = 8.0
-"""The age to which one node is watched for late keys before the application's tests count as done."""
 
 
 class Campaign:
@@ -67,6 +66,8 @@ class Campaign:
         self.progress = CampaignProgress()
         self.keys: KeySearch | None = None
         """The search of the strategy ``keys``, once it has begun."""
+        self._is_patient = False
+        """True to wait for the application's timers also if the cases are counted or given."""
         self._watch = watch
         self._warn = warn
         self._captured = captured
@@ -89,7 +90,8 @@ class Campaign:
             while self.plan.cases != 0 and not (self.progress.cases and self._is_over()):
                 start, length = self.progress.seconds, self._period()
                 if KEYS in self._names:
-                    self._test_application(start + length * (APPLICATION_SHARE if self._others else 1))
+                    share = APPLICATION_SHARE if self._others else 1
+                    self._test_application(start + length * share, self.plan.seconds or math.inf)
                 if not self._others and (self.plan.seconds or self.progress.seconds < start + length):
                     break
                 if self._others and not (self.progress.cases and self._is_over()):
@@ -119,6 +121,7 @@ class Campaign:
         target = self.target
         self.progress.doing, target.while_starting = "starting the node", self._watch
         self._start(checks_state=KEYS not in self._names or not target.command)
+        self.progress.preparing = self.progress.seconds
         self.progress.started, self.progress.narrowing = time.monotonic(), 0.0
         if is_reachable(target.address):
             self._warn("other machines reach the target: let it listen at 127.0.0.1 only")
@@ -138,26 +141,26 @@ class Campaign:
         is_time_up = plan.seconds is not None and progress.seconds >= plan.seconds
         return is_time_up or self._findings.is_enough() or (plan.cases is not None and progress.cases >= plan.cases)
 
-    def _test_application(self, end: float) -> None:
-        """Run the tests of the strategy ``keys``, at most until the campaign has run for ``end`` seconds."""
+    def _test_application(self, end: float, last_end: float) -> None:
+        """Run the tests of the strategy ``keys`` until the campaign's time ``end``, or ``last_end`` for failures."""
         plan, progress = self.plan, self.progress
         if self.keys is None:
             most = plan.cases // 2 if plan.cases is not None and self._others else plan.cases
-            self.keys = KeySearch(self.target, partial(self._start, checks_state=False), self._findings, most)
-        search, self._findings.end = self.keys, end
+            start = partial(self._start, checks_state=False)
+            self.keys = KeySearch(self.target, start, self._findings, most, is_patient=self._is_patient or most is None)
+        search, sent = self.keys, self.keys.schedule.sent
         goes_on = not self._others or (CRATE in plan.known.patterns and plan.cases is None)
-        watch_until = 0.0 if plan.cases is not None else min(WATCHED, (end - progress.seconds) / 2)
-        # the first finding shall name its cause
-        while (progress.seconds < end or not search.tested) and (search.is_narrowing or not self._findings.is_enough()):
+        has_tested, until = True, end
+        while has_tested and (progress.seconds < until or not sent) and not self._findings.is_enough():
             self._show(KEYS)
-            tested, messages = search.tested, search.player.messages
-            has_tested = search.step(goes_on=goes_on) or search.player.watch(watch_until)
-            progress.cases += search.tested - tested
-            progress.messages += search.player.messages - messages
-            if search.tested:
-                progress.by_strategy[KEYS] = search.tested
-            if not has_tested:
-                return
+            tested, messages, causes = len(sent), search.player.messages, self._findings.causes
+            try:
+                has_tested = search.step(progress.started + until, progress.started + last_end, goes_on=goes_on)
+            finally:
+                progress.cases += len(sent) - tested
+                progress.messages += search.player.messages - messages
+                progress.by_strategy += {KEYS: len(sent) - tested}
+            until = last_end if self._findings.causes > causes else end  # one bug may have hidden the next
 
     def _test_crate(self, queue: BatchQueue, end: float) -> None:
         """Send batches until the campaign has run for ``end`` seconds, and at least one case in all."""
@@ -173,8 +176,11 @@ class Campaign:
         self._check_after(batch)
 
     def _check_after(self, batch: CaseBatch | None) -> None:
-        """Run the user's check once more after the last batch, unless the target has failed already."""
-        if batch and self.target.check and not self.target.failure() and (failure := self._sender.check_failure()):
+        """Wait for a late failure after the last batch, and run the user's check once more."""
+        if not batch or self._findings.is_enough() or self.target.failure():
+            return
+        failure = waiting.await_failure(self.target, waiting.longer(0.0)) if self._is_patient else None
+        if failure := failure or self._sender.check_failure():
             self._sender.take_failure(failure, batch)
 
     def _start(self, *, checks_state: bool = True) -> None:

@@ -67,6 +67,11 @@ class Findings:
             timeout=0.0 if target.patience == PATIENCE else target.patience,
         )
 
+    @property
+    def causes(self) -> int:
+        """The number of findings that have a cause."""
+        return sum(bool(finding.cause) for finding in self.progress.findings)
+
     def is_known(self, failure: Failure) -> bool:
         """Return True if the user has listed a failure as known."""
         return self.plan.known.has(failure.group, failure.symptom, failure.release)
@@ -83,25 +88,29 @@ class Findings:
         found = (each for each in self.progress.findings if each.group == group)
         return next((each for each in found if with_cause in (None, bool(each.cause))), None)
 
-    def save(self, finding: CampaignFinding, *, is_settled: bool = False) -> bool:
-        """List a finding and write it, in place of an earlier form of it. Return False if an earlier one is as good.
+    def same_as(self, finding: CampaignFinding) -> CampaignFinding | None:
+        """Return the listed form of a finding, or None."""
+        return next((each for each in self.progress.findings if finding._continues(each)), None)
 
-        ``is_settled``: its case is as small as it gets, so that it is tried again at once.
-        """
-        findings = self.progress.findings
-        earlier = next((each for each in findings if finding._continues(each)), None)
-        if earlier and not finding._improves(earlier):
+    def save(self, finding: CampaignFinding, *, is_better: bool = False) -> None:
+        """List a finding and write it. It replaces an earlier form of it if it ``is_better`` or has fewer members."""
+        findings, earlier = self.progress.findings, self.same_as(finding)
+        if earlier and not (is_better or finding._improves(earlier)):
             earlier.seen += 1
-            return False
+            return
         if earlier:
             finding.seen, finding.after_seconds = earlier.seen + 1, earlier.after_seconds
         place = findings.index(earlier) if earlier else len(findings)
         findings[place : place + 1] = [finding]
         is_in_place = earlier and earlier.section == finding.section
         write_finding(finding, Path(earlier.folder) if earlier and is_in_place else self._new_folder(finding))
-        if is_settled:
-            self.confirm(finding)
-        return True
+
+    def doubt(self, group: str) -> None:
+        """Take back the causes in a group, because a control has failed in that way."""
+        for finding in self.progress.findings:
+            if finding.group == group and finding.cause:
+                finding.unfinished, finding.subject = True, ""
+                write_finding(finding, Path(finding.folder))
 
     def _new_folder(self, finding: CampaignFinding) -> Path:
         return self._folder / folder_name(
@@ -120,18 +129,18 @@ class Findings:
                 write_finding(each, folder)
                 remove_finding(before)
 
-    def confirm(self, finding: CampaignFinding) -> None:
-        """Try the case of a finding on fresh nodes: once, or several times if that is quick or time does not count.
-
-        A finding of costs that no try repeats becomes a mere suspicion.
-        """
-        if finding.known or self.progress.seconds >= self.end:
-            return
+    def reproduces(self, finding: CampaignFinding) -> bool:
+        """Try a case on fresh nodes: once, or several times if that is quick. Return True if one has failed."""
         is_hurried = self.plan.seconds is not None and not self.plan.stop_on_first
         with self.reducing():
             confirm_finding(finding, self._target, 0.3 if is_hurried else QUICK_SECONDS, self._show)
-        write_finding(finding, Path(finding.folder))
-        if finding.kind in ("slow", "growth") and not finding.reproduced and not finding.cause:
+        return finding.reproduced > 0
+
+    def confirm(self, finding: CampaignFinding) -> None:
+        """Count how often the case of a listed finding fails. One of costs that no try repeats is a mere suspicion."""
+        if self.reproduces(finding) or finding.kind not in ("slow", "growth"):
+            write_finding(finding, Path(finding.folder))
+        else:
             self.withdraw(finding)
             self.progress.suspicions[finding.group] += 1
 

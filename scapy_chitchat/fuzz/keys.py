@@ -7,11 +7,14 @@ decides which of them a campaign sends together.
 
 from __future__ import annotations
 
+import heapq
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache
-from itertools import count
+from itertools import chain, count
+from operator import itemgetter
 from typing import Literal, NamedTuple
 
 from scapy_chitchat.fuzz.draw import Draw
@@ -30,12 +33,17 @@ from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 MOST_KEYS, MOST_ALIKE, MOST_BYTES = 64, 16, 32 * 1024
 """The most keys of a member, the most whose names differ only in their numbers, and the size of all of them."""
 
+VARIANT_BYTES = 32 * 2**20
+"""The memory for the wrong values of one key."""
+
 ROUND = Pause(1100)
 """The pause of a generated case in which a node with the usual gossip interval finds out who is live."""
 
 
-Life = Literal["", "returns", "restarts", "twin", "node-name", "node-address", "gossip-address", "only-key", "slow"]
-"""What else is unusual about a member. ``slow``: it changes its key only after some seconds."""
+Life = Literal[
+    "", "returns", "restarts", "twin", "node-name", "node-address", "gossip-address", "only-key", "second", "late"
+]
+"""What else is unusual about a member."""
 
 _LIVES: dict[Life, str] = {
     "returns": "a member with the real keys dies and comes back",
@@ -70,6 +78,8 @@ class Deviation(NamedTuple):
     rank: int = 0
     """How unlikely it is to meet a bug: 0 or 1 if it is the first with its fault in the whole or in a part, else 2."""
     life: Life = ""
+    turn: int = 0
+    """How many deviations of the same rank come before it in its part."""
 
     def __str__(self) -> str:
         """Return what the member does, as a sentence without its full stop."""
@@ -81,7 +91,7 @@ class Deviation(NamedTuple):
         if self.life == "only-key":
             return f"a member joins with the same keys as a real one, of which {key} = {value} is enough"
         if not self.key:
-            return "a member joins with the same keys as a real one"
+            return f"a {'second ' if self.life == 'second' else ''}member joins with the same keys as a real one"
         if self.value is None:
             return f"a member deletes the key {key}" if self.is_later else f"a member joins without the key {key}"
         if self.is_later:
@@ -100,6 +110,8 @@ class Deviation(NamedTuple):
 
 PLAIN = Deviation()
 """No deviation: a member with just the real keys."""
+SECOND, LATE, KEYLESS = Deviation(life="second"), Deviation(life="late"), Deviation(life="only-key")
+"""Further members for controls: another plain one, one that joins when others change a key, and one without keys."""
 
 
 def _quoted(text: str, most: int) -> str:
@@ -113,10 +125,16 @@ def kind_of(key: str, number: str = "0") -> str:
     return re.sub(r"[^\W_]*\d[^\W_]*", number, key)
 
 
-class RealKeys:
-    """The keys of a real member, and the deviations from them."""
+_Ranked = tuple[Wrong, int, int]
 
-    def __init__(self) -> None:
+
+class RealKeys:
+    """The keys of a real member, and the deviations from them. ``is_fixed``: only those of ``fuzz generate``."""
+
+    def __init__(self, *, is_fixed: bool = False) -> None:
+        self.seen_parts: dict[str, None] = {}
+        """Each kind of key and each part of its value, such as ``meta/cores``: also those that get no deviation."""
+        self._is_fixed = is_fixed
         self.values: dict[str, str] = {}
         """The latest value of each key, with loopback hosts instead of all others."""
         self._alike: dict[str, list[str]] = {}
@@ -146,14 +164,18 @@ class RealKeys:
             alike = self._alike.setdefault(kind_of(key), [])
             size = sum(map(len, self.values.values())) + len(value) - len(self.values.get(key, ""))
             has_room = key in self.values or (len(self.values) < MOST_KEYS and len(alike) < MOST_ALIKE)
-            if op.status == "Delete" or not (key and has_room) or size > MOST_BYTES:
+            if op.status == "Delete" or not key:
+                continue
+            if not alike:
+                self.seen_parts[key] = None
+            if not has_room or size > MOST_BYTES:
                 continue
             if key not in self.values:
                 new += [] if alike else [key]
                 alike.append(key)
             self.values[key] = value
             seen.setdefault(key, {})[value] = None
-        deviations = (each for key in new for each in _deviations(key, self.values[key], list(seen[key])[-4:]))
+        deviations = (each for key in new for each in self._deviations(key, list(seen[key])[-4:]))
         return [each for each in deviations if not has_other_host(each.name or each.key, each.value or "")]
 
     def drawn(self, draw: Draw) -> Deviation:
@@ -170,19 +192,45 @@ class RealKeys:
         value = GARBAGE if has_other_host(key, value) else value
         return Deviation(key, value, is_later=draw.chance(30), fault="other", part="drawn", rank=2)
 
+    def _deviations(self, key: str, real_values: Sequence[str]) -> Iterator[Deviation]:
+        """Yield the deviations from one key. ``real_values``: other values that real members have had."""
+        value = self.values[key]
+        yield Deviation(key)
+        yield Deviation(key, is_later=True)
+        others = (Wrong(other, "other", "/real") for other in real_values if other != value)
+        ranked: Iterable[_Ranked] = self._distinct(value, chain(self._noting(key, wrong_values(value)), others))
+        if not self._is_fixed:  # breadth first: each part gets its first values before any gets a further one
+            ranked = heapq.nsmallest(VARIANT_BYTES // (len(value) + 1000), ranked, key=itemgetter(1, 2))
+        for wrong, rank, turn in ranked:
+            deviation = Deviation(key, wrong.text, fault=wrong.fault, part=wrong.part, rank=rank, turn=turn)
+            yield deviation
+            if rank < 2 or wrong.fault == "other":
+                yield deviation._replace(is_later=True, rank=min(rank + 1, 2))
+        for wrong, rank, turn in self._distinct(key, _wrong_names(key)):
+            yield Deviation(key, value, wrong.text, False, wrong.fault, f"name{wrong.part}", max(rank, 1), turn=turn)
 
-def _deviations(key: str, value: str, real_values: Sequence[str]) -> Iterator[Deviation]:
-    """Yield the deviations from one key. ``real_values``: other values that real members have had."""
-    yield Deviation(key)
-    yield Deviation(key, is_later=True)
-    others = (Wrong(other, "other", "/real") for other in real_values)
-    for wrong, rank in _distinct(value, (*wrong_values(value), *others)):
-        deviation = Deviation(key, wrong.text, fault=wrong.fault, part=wrong.part, rank=rank)
-        yield deviation
-        if rank < 2 or wrong.fault == "other":
-            yield deviation._replace(is_later=True, rank=min(rank + 1, 2))
-    for wrong, rank in _distinct(key, _wrong_names(key)):
-        yield Deviation(key, value, wrong.text, False, wrong.fault, f"name{wrong.part}", max(rank, 1))
+    def _noting(self, key: str, wrong_texts: Iterable[Wrong]) -> Iterator[Wrong]:
+        for wrong in wrong_texts:
+            self.seen_parts[key + wrong.part] = None
+            yield wrong
+
+    def _distinct(self, real: str, wrong_texts: Iterable[Wrong]) -> Iterator[_Ranked]:
+        """Yield each text once that differs from the real one, with its rank and its turn."""
+        hashes, kinds = {hash(real)}, set()
+        turns: Counter[tuple[str, int]] = Counter()
+        for wrong in wrong_texts:
+            if (
+                hash(wrong.text) in hashes
+                or len(wrong.text.encode()) > MOST_BYTES
+                or (wrong.is_extra and self._is_fixed)
+            ):
+                continue
+            is_first = (wrong.fault, wrong.part) not in kinds
+            rank = 2 if not is_first else int(bool(wrong.part) or wrong.fault in ("large", "other"))
+            yield wrong, rank, turns[wrong.part, rank]
+            hashes.add(hash(wrong.text))
+            kinds.add((wrong.fault, wrong.part))
+            turns[wrong.part, rank] += 1
 
 
 def _wrong_names(key: str) -> Iterator[Wrong]:
@@ -192,17 +240,6 @@ def _wrong_names(key: str) -> Iterator[Wrong]:
     elif numbered := re.fullmatch(r"(\D+)(\d.*)", key):
         yield from (wrong._replace(text=numbered[1] + wrong.text) for wrong in wrong_values(numbered[2]))
     yield Wrong(key + GARBAGE, "other", "/end")
-
-
-def _distinct(real: str, wrong_texts: Iterable[Wrong]) -> Iterator[tuple[Wrong, int]]:
-    """Yield each text once that differs from the real one, with its rank."""
-    texts, kinds = {real}, set()
-    for wrong in wrong_texts:
-        if len(wrong.text.encode()) <= MOST_BYTES and wrong.text not in texts:
-            is_first = (wrong.fault, wrong.part) not in kinds
-            yield wrong, 2 if not is_first else int(bool(wrong.part) or wrong.fault in ("large", "other"))
-            texts.add(wrong.text)
-            kinds.add((wrong.fault, wrong.part))
 
 
 def keys_in(messages: Iterable[bytes]) -> Iterator[KeyValueOp]:
@@ -280,7 +317,7 @@ def _messages(updates: Sequence[_Update]) -> CaseMessages:
 
 @lru_cache(maxsize=1)
 def _from_capture(captured: tuple[bytes, ...]) -> tuple[RealKeys, list[Deviation]]:
-    real = RealKeys()
+    real = RealKeys(is_fixed=True)
     return real, [Deviation(), *sorted(real.learn(keys_in(captured)), key=lambda each: each.rank)]
 
 

@@ -8,7 +8,7 @@ from fnmatch import fnmatchcase
 from itertools import zip_longest
 
 from scapy_chitchat.fuzz.crate import is_of_crate
-from scapy_chitchat.fuzz.titles import title_of, without_reason
+from scapy_chitchat.fuzz.titles import CAUSE_UNKNOWN, title_of, without_reason
 from scapy_chitchat.net.files import Format
 
 FORMAT = Format("scapy-chitchat.known", 1)
@@ -59,7 +59,8 @@ class Known:
         title = title_of(group)
         first_word = title.partition(" ")[0] + " "  # a pattern for groups, such as *node*, must not match titles
         return any(
-            _matches(group, pattern) or (pattern.startswith(first_word) and fnmatchcase(title, pattern))
+            _matches(group, pattern)
+            or (pattern.startswith(first_word) and fnmatchcase(title, pattern.removesuffix(f" ({CAUSE_UNKNOWN})")))
             for pattern in self.patterns
         )
 

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Makes members that an application believes, and the messages of their lives.
 
-They have the keys of the real node. Where these repeat the node's name or address, each member has its own.
+They have the keys of the real node. Where these repeat the node's name, address or id, each member has its own.
 """
 
 from __future__ import annotations
@@ -19,27 +19,24 @@ from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.wire.protocol import MAX_U64
 
+_ID_FIELD = re.compile(r'("(?:node|member|peer|instance|server|broker|raft)?_?id"\s*:\s*"?)([\w.-]+)', re.IGNORECASE)
+"""A field of JSON that identifies a node: the text before the id, and the id."""
+
 
 class LifeStep(IntEnum):
     """The steps in the life of a member, in their order."""
 
     JOIN = 0
     """It is named with its keys. A listener sees them at once."""
-    SETTLE = 1
-    """The application gets a moment for slower work."""
-    LIVE = 2
+    LIVE = 1
     """It has its second and third heartbeat, and is live from the node's next round on."""
-    CHANGE = 3
+    CHANGE = 2
     """It changes a key, or a second generation joins."""
-    TIMER = 4
-    """The application gets time for a timer with which it polls its members."""
-    LATE_CHANGE = 5
-    """It changes a key that such a timer has seen."""
-    DEATH = 6
-    RETURN = 7
+    DEATH = 3
+    RETURN = 4
     """It comes back, or a new generation does."""
-    LAST_DEATH = 8
-    CHECK = 9
+    LAST_DEATH = 5
+    CHECK = 6
     """The user's command says whether the application still works."""
 
 
@@ -62,11 +59,20 @@ def _word(text: str) -> re.Pattern[str]:
     return re.compile(rf"(?<![^\W_]){re.escape(text)}(?![^\W_])")
 
 
+def _ids_in_json(keys: Mapping[str, str]) -> list[str]:
+    return [field[2] for value in keys.values() if (field := _ID_FIELD.search(value)) and re.search(r"\d", field[2])]
+
+
+def _numbered(real_id: str, number: int) -> str:
+    """Return an id that looks like a real one, and ends with a number."""
+    return f"{real_id[:-5]}{number:05}" if len(real_id) >= 8 else f"{real_id.rstrip('0123456789')}{number}"
+
+
 def _own_part(node_id: str, keys: Mapping[str, str]) -> str:
     """Return the value that is a part of the node_id and identifies the node, as ``2f9c`` in ``host-2f9c``, or ""."""
     parts = [
         value
-        for key, value in keys.items()
+        for key, value in (*keys.items(), *(("id", each) for each in _ids_in_json(keys)))
         if value != node_id and re.search(r"\d", value) and (len(value) >= 4 or "id" in key.lower())
         if _word(value).search(node_id)
     ]
@@ -84,19 +90,21 @@ class Cast:
 
     def members(self, keys: Mapping[str, str], deviations: Sequence[Deviation]) -> list[MadeUpMember]:
         """Return a new member for each deviation from the real ``keys``."""
-        part = _own_part(self._node.node_id, keys)
-        return [self._member(keys, deviation, part) for deviation in deviations]
+        part, ids = _own_part(self._node.node_id, keys), _ids_in_json(keys)
+        return [self._member(keys, deviation, part, ids) for deviation in deviations]
 
-    def _member(self, keys: Mapping[str, str], deviation: Deviation, part: str) -> MadeUpMember:
+    def _member(self, keys: Mapping[str, str], deviation: Deviation, part: str, ids: list[str]) -> MadeUpMember:
         node, identity, own_part = self._node, next(self._ids), part
+        number = next(each for each in self._numbers if all(_numbered(real, each) != real for real in (part, *ids)))
+        own_ids = {real: _numbered(real, number) for real in ids}
         if deviation.life == "node-name":
             identity = identity._replace(node_id=node.node_id, generation_id=min(self._next_generation, MAX_U64))
             self._next_generation += 1
+            own_ids = {}
         elif part:
-            number = next(self._numbers)
-            own_part = f"{part[:-5]}{number:05}" if len(part) >= 8 else f"{part.rstrip('0123456789')}{number}"
+            own_part = _numbered(part, number)
             identity = identity._replace(node_id=_word(part).sub(lambda _: own_part, node.node_id))
-        follow = _follower(node, identity, part, own_part)
+        follow = _follower(node, identity, part, own_part, own_ids)
         own_keys = {follow(key): follow(value) for key, value in keys.items()}
         value = deviation.value
         if value is not None and deviation.life != "node-address":
@@ -107,8 +115,10 @@ class Cast:
         return MadeUpMember(identity, {} if deviation.life == "only-key" else own_keys, deviation)
 
 
-def _follower(node: ChitchatId, member: ChitchatId, part: str, own_part: str) -> Callable[[str], str]:
-    """Return a function that replaces the node's name, address and ``part`` of its name by those of a member."""
+def _follower(
+    node: ChitchatId, member: ChitchatId, part: str, own_part: str, ids: Mapping[str, str]
+) -> Callable[[str], str]:
+    """Return a function that replaces the node's name, address, ``part`` of its name and ``ids`` by a member's."""
     node_host, host = (split_address(each.gossip_advertise_addr)[0] for each in (node, member))
     replacements = {node.gossip_advertise_addr: member.gossip_advertise_addr}
     if ":" not in node_host:
@@ -120,6 +130,7 @@ def _follower(node: ChitchatId, member: ChitchatId, part: str, own_part: str) ->
     def follow(text: str) -> str:
         if text in whole_values:
             return whole_values[text]
+        text = _ID_FIELD.sub(lambda field: field[1] + {**ids, **whole_values}.get(field[2], field[2]), text, count=1)
         if not any(old in text for old in replacements):
             return text
         return re.sub(pattern, lambda match: replacements[match[0]], text)
@@ -148,16 +159,15 @@ def messages_of(step: LifeStep, members: Sequence[MadeUpMember]) -> CaseMessages
     """Return the messages of some members in one step of their lives."""
     twins, restarted = _successors(members, "twin"), _successors(members, "restarts")
     returning = [member for member in members if member.deviation.life == "returns"]
+    late = [member for member in members if member.deviation.life == "late"]
+    early = [member for member in members if member.deviation.life != "late"]
     last_heartbeat = 3 + dying_heartbeats(len(members))
     if step is LifeStep.JOIN:
-        return joining_of(members)
+        return joining_of(early)
     if step is LifeStep.LIVE:
-        return _heartbeats(members, 2, 3)
+        return _heartbeats(early, 2, 3)
     if step is LifeStep.CHANGE:
-        changing = [member for member in members if member.deviation.life != "slow"]
-        return (*changes_of(changing), *joining_of(twins), *_heartbeats(twins, 2, 3))
-    if step is LifeStep.LATE_CHANGE:
-        return changes_of([member for member in members if member.deviation.life == "slow"])
+        return (*changes_of(members), *joining_of([*twins, *late]), *_heartbeats([*twins, *late], 2, 3))
     if step is LifeStep.DEATH:
         return _heartbeats([*members, *twins], 4, last_heartbeat)
     if step is LifeStep.RETURN:

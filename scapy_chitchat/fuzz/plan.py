@@ -50,6 +50,8 @@ class CampaignProgress:
     """Seconds for asking oracles, while cases ran."""
     reducing: float = 0.0
     """The part of ``narrowing`` for reducing and confirming cases, with the starts that this takes."""
+    preparing: float = 0.0
+    """Seconds for the first start of the target, which come before ``seconds``."""
 
     @property
     def starting(self) -> float:

@@ -72,7 +72,7 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
     title: str = ""
     """The name of the finding for people."""
     cause: str = ""
-    """The key and the value that make the application fail."""
+    """What makes the application fail, such as a key and its value; absent without a proof."""
     of_crate: bool = False
     """True if this is a known failure of the published chitchat crate."""
     path: str = ""
@@ -189,6 +189,8 @@ class Report(msgspec.Struct):
     """Number of them that the node took as live."""
     untried: list[str] = []
     """The strategies that got no time."""
+    unvaried: list[str] = []
+    """The application's keys, and the parts of their values, that no member has varied."""
 
     @classmethod
     def of(cls, campaign: Campaign, trouble: str = "") -> Report:
@@ -201,8 +203,8 @@ class Report(msgspec.Struct):
             seed=campaign.plan.seed,
             cases=progress.cases,
             messages=progress.messages,
-            seconds=round(progress.seconds, 3),
-            narrowing=round(progress.narrowing, 3),
+            seconds=round(progress.seconds + progress.preparing, 3),
+            narrowing=round(progress.narrowing + progress.preparing, 3),
             by_strategy=progress.by_strategy,
             kept_back=progress.kept_back,
             findings=[ReportedFinding.of(finding) for finding in progress.findings],
@@ -211,8 +213,9 @@ class Report(msgspec.Struct):
                 [finding.group for finding in progress.findings], [finding.symptom for finding in progress.findings]
             ),
             trouble=trouble,
-            keys=list(search.tested_keys) if search else [],
+            keys=search.tested_keys if search else [],
             members=search.player.members if search else 0,
             live_members=search.player.live_members if search else 0,
             untried=campaign.untried,
+            unvaried=search.unvaried if search else [],
         )

@@ -9,12 +9,13 @@ because some nodes answer one only: before 0.12 V0, and a full node of 0.13 that
 
 from __future__ import annotations
 
+import math
 import os
 import select
 import socket
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from ipaddress import ip_address
 from itertools import cycle
@@ -62,6 +63,9 @@ PATIENCE = 5.0
 CHECK_AGAIN = 0.25
 """Seconds between two runs of a check that fails."""
 
+POLL = 0.02
+"""Seconds between two looks at a node while the fuzzer waits for it."""
+
 PANIC_SECONDS = 0.02
 """Seconds to wait for the rest of a panic's text, which comes in several writes."""
 
@@ -85,6 +89,10 @@ OBSERVER = "fuzz-observer"
 
 
 # --- what happened ---
+
+
+class TimeUpError(Exception):
+    """There is no time for a further test."""
 
 
 @dataclass(frozen=True)
@@ -204,6 +212,7 @@ class Target(TargetLook):
         self.lived = 0.0
         """Seconds for which the last generation lived before a supervisor restarted it, as far as that was seen."""
         self._is_cluster_given = cluster_id is not None
+        self._deadline = math.inf
         self._port = NodePort(address)
         self._generation_start = self._first_answered = time.monotonic()
         self._versions = cycle(asking.VERSIONS)
@@ -227,6 +236,30 @@ class Target(TargetLook):
         """Return the node's own keys and values, by its last answer to a probe."""
         ops = self.view.keys(self.context.receiver).values()
         return {op.key: op.value for op in ops if op.status != "Delete"}
+
+    # --- time ---
+
+    @contextmanager
+    def _until(self, deadline: float) -> Iterator[None]:
+        """Let long waits in the block raise TimeUpError after this time of the monotonic clock."""
+        usual, self._deadline = self._deadline, deadline
+        try:
+            yield
+        finally:
+            self._deadline = usual
+
+    def _require_time(self, seconds: float = 0.0) -> None:
+        """Raise TimeUpError unless so many seconds are left."""
+        if time.monotonic() + seconds > self._deadline:
+            raise TimeUpError
+
+    def _sleep(self, seconds: float) -> None:
+        """Wait for so many seconds, or until the node has panicked or ended."""
+        until = time.monotonic() + seconds
+        while (left := until - time.monotonic()) > 0 and not self._has_crashed():
+            if left > 1:
+                self._require_time()
+            time.sleep(min(left, POLL))
 
     # --- life ---
 
@@ -264,11 +297,12 @@ class Target(TargetLook):
         if not self.check:
             return
         require_startable(self.check, "the check")
-        until = time.monotonic() + self.start_timeout
+        until, times = time.monotonic() + self.start_timeout, 0
         while why := self._run_check(self.start_timeout):
+            times += 1  # a check that hangs once uses up the time
             self._require_running("its check passed")
             self.while_starting()
-            if time.monotonic() > until:
+            if times > 1 and time.monotonic() > until:
                 raise TargetDownError(
                     f"the check does not pass within {self.start_timeout:g} s: {why}; correct it, or give the node "
                     "more time with --start-timeout"
@@ -456,7 +490,7 @@ class Target(TargetLook):
             self.recent += messages
         for message in messages:
             if isinstance(message, Pause):
-                time.sleep(message.seconds)
+                self._sleep(message.seconds)
                 continue
             if waiting >= QUEUE_MESSAGES or (waiting and size + len(message) > QUEUE_BYTES):
                 if self._ask(self.patience if patience is None else patience) is None:

@@ -67,6 +67,9 @@ TITLES = {
 }
 """The title for each group that is a fixed text."""
 
+CAUSE_UNKNOWN = "cause unknown"
+"""Stands in the title of a finding of the strategy ``keys`` in place of its subject."""
+
 
 def with_reason(group: str, reason: str) -> str:
     """Return the group of those failures of ``group`` that have this reason, such as a stack overflow."""

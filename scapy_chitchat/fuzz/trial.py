@@ -5,20 +5,25 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
+from itertools import groupby
 
+from msgspec import structs
+
+import scapy_chitchat.fuzz.waiting as waiting
 from scapy_chitchat.fuzz.amplifiers import smaller_amplifiers
 from scapy_chitchat.fuzz.finding import CampaignFinding
-from scapy_chitchat.fuzz.narrow import Fails, Narrower, grows
+from scapy_chitchat.fuzz.narrow import Narrower, grows
 from scapy_chitchat.fuzz.oracles.failures import OF_NEIGHBOURS, OF_WITNESS
 from scapy_chitchat.fuzz.oracles.witness import NODE_ID as WITNESS
+from scapy_chitchat.fuzz.pause import Pause, pause_seconds
 from scapy_chitchat.fuzz.process import TargetDownError
 from scapy_chitchat.fuzz.registry import CaseMessages
 from scapy_chitchat.fuzz.startup import Startup, translator
-from scapy_chitchat.fuzz.target import Failure, Target
+from scapy_chitchat.fuzz.target import Failure, Target, TimeUpError
 from scapy_chitchat.fuzz.titles import without_reason
 from scapy_chitchat.fuzz.variation import as_new_generations, only_members, raise_numbers, readdress, with_texts
-from scapy_chitchat.fuzz.waiting import CostWatch, await_failure
+from scapy_chitchat.fuzz.waiting import CostWatch, await_failure, longer, with_longer_pauses
 
 FIRM_TRIES = 5
 """The number of tries for a finding. A case is reproducible if it fails in all of them."""
@@ -42,10 +47,6 @@ NARROW_PATIENCE, PANIC_PATIENCE = 1.0, 0.4
 """Seconds without an answer after which a fresh target has failed: less for panics and exits, which show at once."""
 
 
-class _TimeUpError(Exception):
-    """There is no time for another start of the target."""
-
-
 def narrow_finding(
     finding: CampaignFinding,
     target: Target,
@@ -64,7 +65,7 @@ def narrow_finding(
     finding.unfinished = False
     try:
         _narrow(trial, history, seconds, tell)
-    except _TimeUpError:
+    except TimeUpError:
         finding.unfinished = True
         if not finding.tries and trial.last_failing:
             finding.messages = trial.last_failing
@@ -98,10 +99,6 @@ def _narrow(trial: Trial, history: CaseMessages, seconds: float, tell: Callable[
         tell(f"reducing, try {tries}: {finding.title}")
         return trial.fails(messages, patience)
 
-    if finding.deviations:
-        _drop_members(finding, fails, has_time)
-        _confirm(trial, [finding.messages], max(seconds, CONFIRM_SECONDS), tell)
-        return
     candidates = filter(None, _candidates(finding, history))
     # a busy node changes by itself, so what an oracle found has to occur twice
     start = next((case for case in candidates if fails(case) and (finding.kind in ENDS or fails(case))), None)
@@ -122,17 +119,51 @@ def _narrow(trial: Trial, history: CaseMessages, seconds: float, tell: Callable[
     _confirm(trial, steps, max(seconds, CONFIRM_SECONDS), tell)
 
 
-def _drop_members(finding: CampaignFinding, fails: Fails, has_time: Callable[[], bool]) -> None:
-    """Halve the members in a case of the strategy ``keys``. Their keys stay, so that they still look like real ones.
+def with_members(finding: CampaignFinding, node_ids: Collection[str]) -> CampaignFinding:
+    """Return a finding of the strategy ``keys`` with only some members. Their messages keep their times."""
+    messages = only_members(finding.messages, set(node_ids))
+    runs = [tuple(run) for _, run in groupby(messages, key=lambda each: isinstance(each, Pause))]
+    # a capture cannot store a pause at its start or end
+    before, after = (pause_seconds(runs[end]) if runs else 0.0 for end in (0, -1))
+    return structs.replace(
+        finding,
+        deviations={name: finding.deviations[name] for name in node_ids},
+        messages=tuple(each for run in runs[bool(before) : len(runs) - bool(after)] for each in run),
+        waits=finding.waits + after,
+        startup=Startup(finding.startup.late_keys, finding.startup.least_age + before),
+    )
 
-    The first member has just the real keys. So another one is left only if a case with the first has passed.
+
+def patient_trials(target: Target, finding: CampaignFinding) -> Iterator[Trial]:
+    """Yield the trials that a finding has to pass to count as fixed: they give its bug all the time it may need.
+
+    The first keeps the times of the case, and only waits longer at its end. In the second, the node is older and each
+    pause is long enough for a timer.
     """
-    while len(names := list(finding.deviations)) > 1 and has_time():
-        halves = (names[: len(names) // 2], names[len(names) // 2 :])
-        cases = ((half, only_members(finding.messages, set(half))) for half in halves)
-        if not (smaller := next((each for each in cases if fails(each[1])), None)):
-            return
-        finding.deviations, finding.messages = {name: finding.deviations[name] for name in smaller[0]}, smaller[1]
+    if finding.deviations or finding.kind in (*ENDS, "check"):
+        finding = structs.replace(finding, waits=longer(finding.waits))
+    yield Trial(target, finding)
+    if finding.deviations:
+        older = Startup(finding.startup.late_keys, max(finding.startup.least_age, waiting.SLOWEST))
+        yield Trial(target, structs.replace(finding, messages=with_longer_pauses(finding.messages), startup=older))
+
+
+def require_reproduced(finding: CampaignFinding) -> None:
+    """Raise TargetDownError unless a fresh node that passes the case of a finding shows that its bug is fixed."""
+    if not finding.reproduced:
+        raise TargetDownError(
+            "this case was never seen to fail on a fresh node, so passing it proves no fix; with the build that has "
+            f"the bug, run: {finding.minimize_command}"
+        )
+
+
+def failing_form(target: Target, finding: CampaignFinding) -> CampaignFinding | None:
+    """Return a finding with the times at which it has just failed, or None if it passes all patient trials."""
+    for trial in patient_trials(target, finding):
+        if trial.fails(trial.finding.messages, target.patience):
+            waits = min(trial.waits, max(finding.waits, trial.waited * WAIT_TIMES + LEAST_WAIT))
+            return structs.replace(trial.finding, waits=waits if trial.waited > LEAST_WAIT else finding.waits)
+    return None
 
 
 def _confirm(trial: Trial, cases: Sequence[CaseMessages], seconds: float, tell: Callable[[str], None]) -> None:
@@ -155,7 +186,12 @@ def _confirm(trial: Trial, cases: Sequence[CaseMessages], seconds: float, tell: 
                 break  # a larger case may fail every time
         if finding.confirmed:
             break
-    if finding.confirmed and finding.kind == "exit" and not finding.cause and trial.fails_alone(trial.took, FIRM_TRIES):
+    if (
+        finding.confirmed
+        and finding.kind == "exit"
+        and not finding.deviations
+        and trial.fails_alone(trial.took, FIRM_TRIES)
+    ):
         finding.reproduced = 0
     if trial.stderr:
         finding.stderr = trial.stderr
@@ -232,7 +268,7 @@ class Trial:
             return "its case.pcapng has no message"
         if not target.knows_cluster and (needs_cluster or target.is_node):
             return "the node's cluster_id is unknown; give it with --cluster-id"
-        if finding.kind == "panic" and not target.process:
+        if finding.kind == "panic" and not target.command:
             return "the case was sent and the node still answers: look for a panic in its log, or use --spawn"
         if finding.kind == "check" and not target.check:
             return "it needs the command of --check"
@@ -260,7 +296,7 @@ class Trial:
     def failure(self, messages: CaseMessages, patience: float | None = None) -> Failure | None:
         """Send the messages to a fresh target, and return how it fails, or None if it does not."""
         if not self.has_time:
-            raise _TimeUpError
+            raise TimeUpError
         self.start()
         is_stored_case = messages is self.finding.messages
         messages = self._for_this_node(messages)

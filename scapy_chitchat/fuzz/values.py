@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain
 from typing import Any, Literal, NamedTuple
 
 from scapy_chitchat.net.hosts import has_host
@@ -18,7 +19,10 @@ Fault = Literal["absent", "malformed", "small", "large", "other"]
 """What is wrong with a value. Values with the same fault in the same part mostly meet the same bug."""
 
 MOST_PARTS, DEEPEST = 8, 3
-"""How many parts of a value are made wrong, and how many levels of parts within parts."""
+"""How many parts of a value ``fuzz generate`` makes wrong, and how many levels of parts within parts."""
+
+DEEPEST_JSON = 30
+"""How many levels of JSON a campaign makes wrong."""
 
 LARGE_NUMBERS = (2**64 - 1, 100, 101, 255, 256, 65535, 65536, 2**31 - 1, 2**31, 2**32 - 1, 2**32, 2**63 - 1, 2**63)
 """Boundaries of integer types and of percentages."""
@@ -37,15 +41,21 @@ class Wrong(NamedTuple):
     fault: Fault
     part: str = ""
     """Where the value is wrong, such as ``/1`` for the second part; empty for the whole."""
+    is_extra: bool = False
+    """True if only a campaign sends it, because the cases of ``fuzz generate`` must stay the same."""
 
 
 def _all(fault: Fault, *texts: object) -> Iterator[Wrong]:
     return (Wrong(str(text), fault) for text in texts)
 
 
-def _within(name: object, wrong: Iterable[Wrong], whole: Callable[[str], str]) -> Iterator[Wrong]:
-    """Yield wrong values of a part as values of the whole. ``whole``: puts the text of the part into its place."""
-    return (Wrong(whole(text), fault, f"/{name}{part}") for text, fault, part in wrong)
+def _extra(wrong: Iterable[Wrong], is_extra: bool = True) -> Iterator[Wrong]:
+    return (each._replace(is_extra=each.is_extra or is_extra) for each in wrong)
+
+
+def _within(name: object, before: str, wrong: Iterable[Wrong], after: str = "") -> Iterator[Wrong]:
+    """Yield wrong values of a part as values of the whole, which has the texts ``before`` and ``after`` the part."""
+    return (each._replace(text=before + each.text + after, part=f"/{name}{each.part}") for each in wrong)
 
 
 def wrong_values(value: str, depth: int = 0) -> Iterator[Wrong]:
@@ -62,7 +72,7 @@ def wrong_values(value: str, depth: int = 0) -> Iterator[Wrong]:
     elif _NUMBER.fullmatch(value):
         yield from _number(value)
     elif has_host(value) and not re.search("[=@]", value):
-        return
+        yield from _extra(_all("other", *_not_ascii(value)))
     elif (separator := next((each for each in "=@:/.-_" if each in value), "")) and depth < DEEPEST:
         yield from _word(value)
         yield from parts(value, separator, depth)
@@ -71,8 +81,8 @@ def wrong_values(value: str, depth: int = 0) -> Iterator[Wrong]:
         if number := re.fullmatch(r"(\D*)(\d{1,20})(\D*)", value, re.ASCII):  # such as v2 or 512MB
             before, digits, after = number.groups()
             yield from _all("malformed", digits, before + after)
-            yield from _within("unit", _all("malformed", GARBAGE), lambda text: digits + text)
-            yield from _within("number", wrong_values(digits), lambda text: before + text + after)
+            yield from _within("unit", digits, _all("malformed", GARBAGE))
+            yield from _within("number", before, wrong_values(digits), after)
 
 
 def _number(value: str) -> Iterator[Wrong]:
@@ -83,10 +93,14 @@ def _number(value: str) -> Iterator[Wrong]:
     yield from _all("malformed", "NaN", "inf", 0.5, 2**64, f" {value}")
 
 
-def _word(value: str) -> Iterator[Wrong]:
-    # cutting after any number of bytes splits a character of one of these three
+def _not_ascii(value: str) -> tuple[str, ...]:
+    """Return texts that are no host names. Cutting after any number of bytes splits a character of one of them."""
     wide = "é" * max(len(value), 20)
-    yield from _all("other", f"{GARBAGE}{wide}", f"{GARBAGE * 2}{wide}", f"é{GARBAGE}", value.swapcase(), f"{value} ")
+    return f"{GARBAGE}{wide}", f"{GARBAGE * 2}{wide}", f"é{GARBAGE}"
+
+
+def _word(value: str) -> Iterator[Wrong]:
+    yield from _all("other", *_not_ascii(value), value.swapcase(), f"{value} ")
     yield from _all("small", value[:-1], GARBAGE * len(value), "0" * len(value))
     yield from _all("large", value + GARBAGE * 300, value + GARBAGE * 10_000)
 
@@ -96,10 +110,10 @@ def _address(address: re.Match[str]) -> Iterator[Wrong]:
     ending = f":{port}{path}" if port else path
     yield from _all("malformed", host + ending if scheme else f"http://{host}{ending}")
     hosts = (*_all("malformed", GARBAGE, ""), *_all("other", "[::1]", "::1", "localhost", "127.66.0.1"))
-    yield from _within("host", hosts, lambda text: scheme + text + ending)
+    yield from _within("host", scheme, (*hosts, *_extra(_all("large", *_not_ascii(host)))), ending)
     ports = (*_all("absent", "", ":"), *_all("malformed", ":65536", ":-1", f":{GARBAGE}", ":9:9"))
     ports += (*_all("small", ":0"), *_all("large", ":65535"))
-    yield from _within("port", ports, lambda text: scheme + host + text + path)
+    yield from _within("port", scheme + host, ports, path)
 
 
 def parts(value: str, separator: str, depth: int = 0, first: int = 0) -> Iterator[Wrong]:
@@ -116,13 +130,12 @@ def parts(value: str, separator: str, depth: int = 0, first: int = 0) -> Iterato
     yield from _all("other", joined(*rest, *rest), joined(*reversed(rest)), joined(*rest, ""))
     yield from _all("large", joined(*rest[:1] * 300))
     shapes = set()
-    for index, item in enumerate(rest[:MOST_PARTS]):
+    for index, item in enumerate(rest):
         shape = re.sub(r"\d+", "0", item) if separator in ",;|" else index  # the items of a list are read alike
         if shape not in shapes:
             shapes.add(shape)
-            before, after = rest[:index], rest[index + 1 :]
-            wrong = wrong_values(item, depth + 1)
-            yield from _within(index, wrong, lambda text, before=before, after=after: joined(*before, text, *after))  # type: ignore[misc]
+            wrong = _extra(wrong_values(item, depth + 1), index >= MOST_PARTS)
+            yield from _within(index, joined(*rest[:index], ""), wrong, separator.join(("", *rest[index + 1 :])))
 
 
 def _json_container(value: str) -> Any:
@@ -151,18 +164,32 @@ def _json(value: Any, depth: int) -> Iterator[Wrong]:
         yield from _all("small", "[]", _dumps(value[:1]))
         yield from _all("other", _dumps(value * 2), _dumps(value[::-1]))
         yield from _all("large", _dumps(value[:1] * 300))
-        for index, item in enumerate(value[:1] if depth < DEEPEST else ()):
-            rest = "".join(f",{_dumps(other)}" for other in value[1:])
-            yield from _within(index, _json(item, depth + 1), lambda text, rest=rest: f"[{text}{rest}]")  # type: ignore[misc]
+        yield from _json_parts(value, _unlike(value), depth)
     elif isinstance(value, dict):
         yield from _all("small", "{}")
         yield from _all("other", _dumps({**value, GARBAGE: 0}))
-        for name in list(value)[: MOST_PARTS if depth < DEEPEST else 0]:
-            yield from _json_member(value, name, depth)
+        yield from _json_parts(value, list(value), depth)
 
 
-def _json_member(value: dict[str, Any], name: str, depth: int) -> Iterator[Wrong]:
-    """Yield the JSON texts of an object that lacks the member ``name``, or has a wrong value for it."""
-    yield Wrong(_dumps({key: item for key, item in value.items() if key != name}), "absent", f"/{name}")
-    before, _, after = _dumps({**value, name: "\0"}).partition(_dumps("\0"))
-    yield from _within(name, _json(value[name], depth + 1), lambda text: before + text + after)
+def _unlike(items: list[Any]) -> list[int]:
+    """Return the places of the items that differ from those before them in more than their numbers."""
+    shapes = {re.sub(r"\d+", "0", _dumps(item)): place for place, item in reversed(list(enumerate(items)))}
+    return sorted(shapes.values())
+
+
+def _json_parts(whole: Any, names: Sequence[Any], depth: int) -> Iterator[Wrong]:
+    """Yield the JSON texts of an array or object in which one part is wrong. An empty one gets a part for that."""
+    is_array = isinstance(whole, list)
+    if depth >= DEEPEST_JSON:
+        return
+    for sample in () if whole else ("a", 1):
+        filled = [sample] if is_array else {"a": sample}
+        yield from _extra([Wrong(_dumps(filled), "other"), *_json_parts(filled, [0 if is_array else "a"], depth)])
+    for place, name in enumerate(names):
+        changed = whole.copy()
+        changed[name] = "\0"
+        before, _, after = _dumps(changed).partition(_dumps("\0"))
+        del changed[name]
+        absent = [] if is_array else [Wrong(_dumps(changed), "absent", f"/{name}")]
+        wrong = chain(absent, _within(name, before, _json(whole[name], depth + 1), after))
+        yield from _extra(wrong, depth >= DEEPEST or place >= (1 if is_array else MOST_PARTS))

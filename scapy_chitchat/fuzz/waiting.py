@@ -7,10 +7,18 @@ import time
 
 from scapy_chitchat.fuzz.oracles.costs import KEPT
 from scapy_chitchat.fuzz.oracles.failures import KEEPS_MUCH, SPINS
-from scapy_chitchat.fuzz.target import Failure, Target
+from scapy_chitchat.fuzz.pause import Pause
+from scapy_chitchat.fuzz.registry import CaseMessages
+from scapy_chitchat.fuzz.target import POLL, Failure, Target
 
-LONGEST_ROUND, POLL = 5.0, 0.02
-"""The most seconds to wait for a round, and the seconds between two probes meanwhile."""
+SLOWEST = 10.5
+"""Seconds that an application may need to react to a step: a timer of 10 s, and a margin."""
+
+LONGEST_DYING = 4.0
+"""The most seconds of a case's pause that the node's failure detector needs, before the application can react."""
+
+LONGEST_ROUND = 5.0
+"""The most seconds to wait for a round."""
 
 BUSY, SAMPLE = 0.4, 0.1
 """The share of a core from which a node is busy, and the seconds over which that is measured."""
@@ -36,10 +44,18 @@ def await_round(target: Target) -> Failure | None:
 
 def await_failure(target: Target, seconds: float, patience: float | None = None) -> Failure | None:
     """Wait for so many seconds, or until the node has panicked or ended. Then return how it has failed, if it has."""
-    until = time.monotonic() + seconds
-    while (left := until - time.monotonic()) > 0 and not target._has_crashed():
-        time.sleep(min(left, POLL))
+    target._sleep(seconds)
     return target.failure(patience)
+
+
+def longer(seconds: float) -> float:
+    """Return a wait that is enough for the slowest application, in place of one that was enough once."""
+    return max(seconds, SLOWEST + min(seconds, LONGEST_DYING))
+
+
+def with_longer_pauses(messages: CaseMessages) -> CaseMessages:
+    """Return a case in which the slowest application sees each step."""
+    return tuple(Pause(round(1000 * longer(each.seconds))) if isinstance(each, Pause) else each for each in messages)
 
 
 class CostWatch:

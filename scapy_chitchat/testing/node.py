@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 from scapy_chitchat.fuzz import Case, CaseMessages, Context
@@ -12,9 +12,11 @@ from scapy_chitchat.fuzz.campaign import Campaign, CampaignProgress, Plan
 from scapy_chitchat.fuzz.finding import CampaignFinding
 from scapy_chitchat.fuzz.known import Known
 from scapy_chitchat.fuzz.oracles import all_oracles
+from scapy_chitchat.fuzz.pause import pause_seconds
 from scapy_chitchat.fuzz.target import START_SECONDS, Target, free_address
-from scapy_chitchat.fuzz.variation import with_loopback_values
-from scapy_chitchat.net.text import counted, printable
+from scapy_chitchat.fuzz.variation import as_new_generations, with_loopback_values
+from scapy_chitchat.fuzz.waiting import with_longer_pauses
+from scapy_chitchat.net.text import printable
 from scapy_chitchat.replay.messages import Messages, Pace
 from scapy_chitchat.replay.rewrite import LoopbackAddresses, Rewriting
 
@@ -82,6 +84,8 @@ class NodeUnderTest:
     ) -> CampaignProgress:
         """Send cases. If the node fails, raise an AssertionError that names the finding and the folder of its case.
 
+        The call waits for timers of the application, which takes 10 s for given cases and about a minute for a count.
+
         ``cases``: the cases, or how many to generate with ``seed`` and ``strategies``. ``known``: findings that are no
         failure, by place or symptom, with wildcards; ``"crate"`` stands for those of the published crate. ``state``:
         True to check the node's state and costs, too. Raises ValueError if there is no case, if all contain addresses
@@ -93,17 +97,30 @@ class NodeUnderTest:
         count = cases if isinstance(cases, int) else None
         plan = Plan(seed, tuple(strategies), count, stop_on_first=True, known=Known(known))
         campaign = Campaign(self._target, plan, self._findings / f"{time.time_ns()}")
+        campaign._is_patient = True
         if count is not None and count > 0:
             campaign.run()
         elif not isinstance(cases, int):
             self._target.begin_oracles()
-            campaign.run_cases(case if isinstance(case, Case) else _as_case(case) for case in cases)
+            campaign.run_cases(self._with_slow_repeats(cases))
         if not campaign.progress.cases:
             why = "all cases name addresses beyond this machine's loopback"
             raise ValueError(f"nothing was sent: {why if campaign.progress.kept_back else 'there is no case'}")
         findings = [finding for finding in campaign.progress.findings if finding.fails]
         assert not findings, "\n".join(map(_describe, findings))
         return campaign.progress
+
+    def _with_slow_repeats(self, cases: Iterable[Case | CaseMessages | bytes]) -> Iterator[Case]:
+        """Yield the cases. Those that a test has given with pauses follow once more, slowly enough for any timer."""
+        paused = []
+        for case in cases:
+            if not isinstance(case, Case):
+                case = _as_case(case)
+                paused += [case.messages] if pause_seconds(case.messages) else []
+            yield case
+        for messages in paused:
+            known = self._target.ask_all().generations
+            yield _as_case(with_longer_pauses(as_new_generations(messages, known, self.context.receiver)))
 
     def replay_capture(self, *captures: str | Path, rewriting: Rewriting | None = None) -> CampaignProgress:
         """Send the messages of captures as fast as the node reads them. Raises AssertionError if the node fails.
@@ -119,7 +136,7 @@ class NodeUnderTest:
 
 
 def _describe(finding: CampaignFinding) -> str:
-    size = f"{finding.repetitions}, {counted(len(finding.messages), 'message')} in {finding.folder}"
+    size = f"{finding.repetitions}; {finding._extent}; in {finding.folder}"
     lines = [printable(finding.title), *finding.details, printable(size)]
     if finding.of_crate:
         lines.append('this is a known failure of the chitchat crate; known="crate" accepts those')

@@ -36,6 +36,17 @@ def test_values_follow_the_name_and_the_address_of_each_member():
         assert host != "127.0.0.1"
 
 
+@pytest.mark.parametrize("node_id", ["17", "web-17", "web"])
+def test_an_id_in_json_follows_the_member(node_id):
+    members = Cast(NODE._replace(node_id=node_id), []).members({"meta": '{"id": 17, "cores": 17}'}, [PLAIN] * 30)
+    metas = [json.loads(member.keys["meta"]) for member in members]
+    assert {meta["cores"] for meta in metas} == {17}
+    assert len({17, *(meta["id"] for meta in metas)}) == 31
+    assert node_id == "web" or all(
+        each.id.node_id.endswith(str(meta["id"])) for each, meta in zip(members, metas, strict=True)
+    )
+
+
 def test_members_take_the_name_and_the_addresses_of_the_node():
     members = {each.deviation.life: each for each in Cast(NODE, []).members(KEYS, lives_of(NODE, KEYS))}
     assert members["node-name"].id[:2] == (NODE.node_id, 8)
@@ -104,6 +115,8 @@ def test_bugs_that_look_alike_are_told_apart_by_their_keys(peer, tmp_path, bug):
 def test_no_findings_says_what_was_tried(peer, tmp_path):
     report = fuzz(application(peer, "none"), tmp_path, "--strategy", "keys", "-c", 60)
     assert (report["findings"], sorted(report["keys"])) == ([], ["name", "ready", "slots", "zone"])
+    assert report["unvaried"] == []
+    assert "zone" in fuzz(application(peer, "none"), tmp_path, "--strategy", "keys", "-c", 2)["unvaried"]
     assert report["members"] >= report["live_members"] > 0
     assert "order" in fuzz(application(peer, "none"), tmp_path, "--seconds", 0.001)["untried"]
 
@@ -126,6 +139,14 @@ def test_pytest_waits_for_the_check(peer, tmp_path):
     status = tmp_path / "status"
     with NodeUnderTest(application(peer, "late", status), check=f"grep -qx ok {status}"):
         assert status.read_text() == "ok"
+
+
+@pytest.mark.long
+def test_a_check_that_hangs_once_is_tried_again(peer, tmp_path):
+    with NodeUnderTest(
+        application(peer, "none"), check=f"sh -c 'mkdir {tmp_path}/hung && sleep 60; true'", start_timeout=4
+    ):
+        assert (tmp_path / "hung").exists()
 
 
 @pytest.mark.long

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The strategy that attacks an application's keys: its values, its guard, and what it finds in real applications."""
 
+import hashlib
 import json
 import re
 from itertools import islice
@@ -31,6 +32,10 @@ from tests.support.peers import FOLDER, free_port
         ("a,b", ["a", "a,b,", "?,b"]),
         ("512MB", ["512", "0MB", "512?"]),
         ('{"a":{"n":4},"b":[1]}', ["null", '{"b":[1]}', '{"a":{"n":0},"b":[1]}', '{"a":{"n":4},"b":[]}']),
+        ("[]", ['[""]', "[0]"]),
+        ('{"m":{}}', ['{"m":{"a":0}}']),
+        ('{"a":{"b":{"c":{"d":[1,"x"]}}}}', ['{"a":{"b":{"c":{"d":[1,""]}}}}']),
+        ("localhost", ["é?"]),
     ],
 )
 def test_values_are_wrong_for_what_they_look_like(value, wrong):
@@ -69,6 +74,24 @@ def test_no_value_for_an_address_is_a_host_name():
     assert real.values == {"db_host": "localhost", "api": "127.66.0.1:80"}
     names = {each.value for each in deviations if re.fullmatch(r"[\w.-]+", each.value or "")}
     assert names == {"localhost", "127.66.0.1"}
+
+
+def test_each_field_gets_its_likeliest_values_before_any_gets_further_ones():
+    value = json.dumps({f"field{number}": 4 for number in range(40)})
+    deviations = RealKeys().learn([KeyValueOp("meta", value, 1, "Set")])
+    likely = {each.part for each in deviations if each.rank < 2 and ":0" in (each.value or "")}
+    assert likely >= {f"/field{number}" for number in range(40)}
+
+
+def test_generated_cases_of_keys_keep_their_bytes():
+    value = json.dumps({"host": "db", "empty": [], **{f"field{number}": [4, "a"] for number in range(9)}})
+    captured = (encode(ack(section(FAKE_NODES[0], [KeyValueOp("meta", value, 1, "Set")]))),)
+    made = (
+        op.value
+        for case in islice(cases(1, ["keys"], Context(captured=captured)), 600)
+        for op in keys_in(case.messages)
+    )
+    assert hashlib.sha256("".join(made).encode()).hexdigest()[:16] == "90bcc36d611a639b"
 
 
 def test_cases_have_the_keys_of_a_capture_and_stay_on_this_machine():

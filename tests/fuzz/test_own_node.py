@@ -89,6 +89,7 @@ def test_reproduce_takes_a_run_and_learns_another_cluster_id(command, tmp_path):
     for name, group in (("01", failures.MADE_UP), ("02", failures.OWN_VERSION), ("03", failures.MADE_UP)):
         finding = some_finding((encode(syn_ack([entry(ChitchatId("forged", 1, "127.66.0.1:9"))], ())),))
         finding.group, finding.kind, finding.cluster_id, finding.known = group.group, group.kind, "ci", name == "03"
+        finding.reproduced = finding.tries = 1
         write_finding(finding, tmp_path / "run" / name)
     done = run("reproduce", tmp_path, "--to", f"127.0.0.1:{free_port()}", "--spawn", command, "--tries", 1)
     assert (done.returncode, done.stdout.splitlines()[-1]) == (1, "2 findings: 1 failed, 1 passed")

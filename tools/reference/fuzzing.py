@@ -210,17 +210,18 @@ def page() -> Iterator[str]:
     yield "## How the time is divided"
     yield paragraph(
         """The strategy `keys`, which tests the application, runs first. With `--seconds`, it uses up to 4/5 of the
-        time. When its planned tests are done, the strategies that test chitchat get the rest. With `--known crate`,
-        `keys` instead uses its whole share, and continues with random values."""
+        time, and the rest too while it keeps finding bugs. When its planned tests are done, the strategies that
+        test chitchat get the rest. With `--known crate`, `keys` instead uses its whole share, and continues with random
+        values."""
     )
     yield paragraph(
-        """If your application checks its members on a timer, use `--seconds`: with `--count`, the fuzzer does not wait
-        for that timer. With `--count`, `keys` gets at most half of the cases. Without either option, the fuzzer repeats
-        the plan of a five-minute run until you stop it."""
+        """`keys` first tests quickly, and then with 10 s after each step, for applications with a timer. With
+        `--count`, it leaves out the slow tests, and gets at most half of the cases. Without either option, the fuzzer
+        repeats the plan of a five-minute run until you stop it."""
     )
     yield paragraph(
-        """Minimizing a new finding takes up to a third of the remaining time. The fuzzer finishes a test that has
-        begun, so a run may take some seconds longer than `--seconds`."""
+        """Minimizing a new finding takes up to a third of the remaining time. `--seconds` counts from the end
+        of the first start, and a quick test that has begun is finished. The report has the whole time."""
     )
     yield "## What a seed fixes"
     yield table(("Command", "What the same `--seed` repeats"), FIXED)

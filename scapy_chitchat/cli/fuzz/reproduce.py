@@ -7,7 +7,7 @@ from contextlib import closing
 from pathlib import Path
 from typing import Annotated
 
-from scapy_chitchat.cli.common import BAD_INPUT, MOST, NO_TARGET, WrongUsage, complain, counted
+from scapy_chitchat.cli.common import BAD_INPUT, MOST, NO_TARGET, StatusLine, WrongUsage, complain, counted
 from scapy_chitchat.cli.declaring import Argument, Command, Option
 from scapy_chitchat.cli.fuzz.options import (
     EXIT_CODES,
@@ -20,8 +20,9 @@ from scapy_chitchat.cli.fuzz.options import (
 from scapy_chitchat.fuzz.finding import CampaignFinding, finding_folders
 from scapy_chitchat.fuzz.log import last_lines
 from scapy_chitchat.fuzz.process import TargetDownError
+from scapy_chitchat.fuzz.target import Failure, Target
 from scapy_chitchat.fuzz.titles import title_of
-from scapy_chitchat.fuzz.trial import Trial
+from scapy_chitchat.fuzz.trial import Trial, patient_trials, require_reproduced
 from scapy_chitchat.net.text import one_line, printable
 
 
@@ -49,7 +50,7 @@ def reproduce(
         print(f"{printable(finding.title)} ({one_line(finding.folder)})", flush=True)
         try:
             with closing(options.target(finding, timeout)) as target:
-                failing += _fails(Trial(target, finding), tries if target.command else 1)
+                failing += _fails(target, finding, tries if target.command else 1)
         except TargetDownError as error:
             complain(str(error))
             unchecked += 1
@@ -72,23 +73,37 @@ def _findings_in(folder: Path, options: RetryOptions) -> list[CampaignFinding]:
     return failing or [options.read(folder)]
 
 
-def _fails(trial: Trial, tries: int) -> bool:
-    """Try a finding's case, and print each result. Raises TargetDownError if the node cannot be checked."""
-    finding, failed, log = trial.finding, 0, ""
+def _fails(target: Target, finding: CampaignFinding, tries: int) -> bool:
+    """Try a finding's case, and print each result. Raises TargetDownError if passing proves nothing.
+
+    The first try gives the bug all the time that it may need. If it has needed that, so do the others.
+    """
+    trials, failed, log = list(patient_trials(target, finding)), 0, ""
+    status = StatusLine(lambda: "  waiting for timers of the application")
     for number in range(1, tries + 1):
-        if failure := trial.failure(finding.messages):
-            failed, log = failed + 1, failure.stderr
-            result = "failed" if finding.is_like(failure.group) else f"failed in another way: {title_of(failure.group)}"
-            if failure.kind == "silence" and not trial.target.command:
-                result = "failed: the node no longer answers, as after a crash or at a breakpoint"
-        else:
+        result = "passed"
+        for trial in trials:
+            status.update()
+            if failure := trial.failure(trial.finding.messages):
+                failed, log, trials = failed + 1, failure.stderr, [trial]
+                result = _how(failure, trial)
+                break
             trial.require_check()
-            result = "passed"
+        status.clear()
+        trials = trials if failed else [Trial(target, finding)]
         print(f"  {number} of {tries}: {printable(result)}", flush=True)
     print(f"  failed {failed} of {counted(tries, 'time')}", flush=True)
     if log.strip():
         print("  the node's log:", *(f"    {printable(line)}" for line in last_lines(log)), sep="\n", flush=True)
+    if not failed:
+        require_reproduced(finding)
     return bool(failed)
+
+
+def _how(failure: Failure, trial: Trial) -> str:
+    if failure.kind == "silence" and not trial.target.command:
+        return "failed: the node no longer answers, as after a crash or at a breakpoint"
+    return "failed" if trial.finding.is_like(failure.group) else f"failed in another way: {title_of(failure.group)}"
 
 
 COMMAND = Command(

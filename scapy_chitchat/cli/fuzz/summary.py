@@ -15,7 +15,7 @@ from scapy_chitchat.fuzz.titles import title_of
 from scapy_chitchat.net.text import one_line, printable
 
 MOST_KEYS = 24
-"""The number of tested keys that the text names. The JSON has all."""
+"""The number of keys that a line of the text names. The JSON has all."""
 
 
 def status_line(campaign: Campaign) -> str:
@@ -31,10 +31,11 @@ def status_line(campaign: Campaign) -> str:
 def summary(campaign: Campaign) -> Iterable[str]:
     """Yield the lines about a campaign: what was run, and what was found."""
     progress = campaign.progress
+    seconds, starting = progress.seconds + progress.preparing, progress.starting + progress.preparing
     yield (
-        f"{counted(progress.cases, 'case')}, {counted(progress.messages, 'message')} in {progress.seconds:.0f} s: "
+        f"{counted(progress.cases, 'case')}, {counted(progress.messages, 'message')} in {seconds:.0f} s: "
         f"{progress.sending:.0f} s for cases ({progress.rate:,.0f} per second), "
-        f"{progress.starting:.0f} s to restart the node, {progress.reducing:.0f} s to reduce findings"
+        f"{starting:.0f} s to start the node, {progress.reducing:.0f} s to reduce findings"
     )
     if progress.by_strategy:
         yield "  " + ", ".join(f"{name} {count:,}" for name, count in progress.by_strategy.most_common())
@@ -67,20 +68,28 @@ def _about_target(campaign: Campaign) -> Iterable[str]:
 
 def _about_application(search: KeySearch) -> Iterable[str]:
     """Yield what was tested of the application, so that a reader sees what was not."""
-    keys, player = [one_line(key) for key in search.tested_keys], search.player
-    if keys:
-        more = f" and {len(keys) - MOST_KEYS} more" if len(keys) > MOST_KEYS else ""
-        yield f"  tested keys: {', '.join(keys[:MOST_KEYS])}{more}"
+    player = search.player
+    if search.tested_keys:
+        yield f"  tested keys: {_some(search.tested_keys)}"
     elif not search.real.values:
         yield "  the node has set no keys; if its application reads those of others, give --capture"
+    if search.unvaried:
+        yield f"  not varied: {_some(search.unvaried)}"
     live = (
         f"{player.live_members:,} of them as live"
         if player.live_members
         else "none as live, so only listeners saw them"
     )
     yield f"  {counted(player.members, 'member')} played; the node took {live}"
-    if left := search.unfinished:
+    if left := len(search.schedule.unfinished):
         yield f"  {counted(left, 'planned deviation')} did not get all tests"
+    if not search.is_patient:
+        yield "  no test waited for timers of the application: that needs --seconds in place of --count"
+
+
+def _some(names: list[str]) -> str:
+    more = f" and {len(names) - MOST_KEYS} more" if len(names) > MOST_KEYS else ""
+    return ", ".join(map(one_line, names[:MOST_KEYS])) + more
 
 
 def _all_findings(campaign: Campaign) -> Iterable[str]:
@@ -127,8 +136,7 @@ def _about_finding(number: int, finding: CampaignFinding) -> Iterable[str]:
     yield from (f"     {line}" for line in finding.details)
     if finding.is_restart:
         yield "     the reason is in the node's own log; with --spawn it is printed here"
-    size = f"{counted(len(finding.messages), 'message')}, {counted(finding.size, 'byte')}"
-    yield f"     {size}; {finding.repetitions}; seen {counted(finding.seen, 'time')}"
+    yield f"     {finding._extent}; {finding.repetitions}; seen {counted(finding.seen, 'time')}"
     yield f"     found by {first}; {one_line(finding.folder)}"
     if finding.next_step:
         yield f"     {one_line(finding.next_step)}"
