@@ -35,7 +35,7 @@ from tests.support.tsharks import DISSECTOR, Tshark, write_capture
 from tools.mutations import Mutator
 
 TIMER = """
-local slowest = 0
+local slowest, PROTOCOL, dissect = 0, require("fields").PROTOCOL, require("dissector").dissect
 function PROTOCOL.dissector(tvb, pinfo, tree)
   local before = os.clock()
   local read = dissect(tvb, pinfo, tree)

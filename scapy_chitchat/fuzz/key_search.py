@@ -208,7 +208,8 @@ class KeySearch:
             return failures[-1] is again
 
         alone = [Deviation(key, value, life="only-key") for key, value in self.real.values.items()]
-        if fails([KEYLESS]) or not fails(alone):
+        control = failed.test._replace(deviations=[KEYLESS], pace=waiting.SLOWEST)
+        if self.player.play(control) or not fails(alone):
             return False
         culprit = first_culprit(alone, fails, lambda suspects: self._part_size(suspects, failed))
         if not self._name_cause(self._finding(failures[-1], [culprit])):

@@ -97,7 +97,7 @@ EXPERTS = {code: finding_expert(code, *known) for code, known in FINDINGS.items(
         "SEQUENCE",
         "Note",
         "Response not captured",
-        "Another frame shows that the node has responded, but the capture lacks the response or a part of it.",
+        "Another frame shows that the capture lacks this response, or other messages. So the node is not to blame.",
         "[Response not captured] ",
     ),
     "not-yet-seen": Expert(

@@ -27,14 +27,14 @@ class DisplayFilter(NamedTuple):
         return f"({self.like_selected}) || frame.number == ${{frame.number}}" if self.like_selected else self.condition
 
 
-_UNANSWERED = "chitchat.no_response || chitchat.late_response || (chitchat.destination_silent && !chitchat.response_in)"
-_FINDINGS = 'chitchat.finding !== "deletion"'
+_UNANSWERED = "chitchat.no_response || chitchat.late_response || chitchat.destination_silent"
+_FINDINGS = 'chitchat.finding.severity !== "Note"'
 _CHANGES = "chitchat.key_value_op"
 _PANIC = "chitchat.non_ascii_key || chitchat.lowered_max_version"
 
 FILTERS = (
     DisplayFilter("Gossip", "chitchat", "all chitchat messages"),
-    DisplayFilter("Findings", _FINDINGS, "messages with an item in Expert Information, other than a deleted key"),
+    DisplayFilter("Findings", _FINDINGS, "messages with a warning or an error in Expert Information"),
     DisplayFilter("Unanswered", _UNANSWERED, "Syns and SynAcks that got no answer in time, and late answers"),
     DisplayFilter("Changes", _CHANGES, "messages that set or delete keys"),
     DisplayFilter("Restarts", "chitchat.restart", "the first message that names a new generation of a known node"),
@@ -126,7 +126,7 @@ COLOURS = (
     ("reset", "chitchat.reset", (65535, 60000, 30000)),
     ("refused", f"chitchat.type == {MessageType.BadCluster:d}", (56000, 48000, 65535)),
     ("deletion", "chitchat.deletion", (53000, 53000, 53000)),
-    ("other findings", "chitchat.finding", (65535, 65535, 45000)),
+    ("other findings", _FINDINGS, (65535, 65535, 45000)),
     ("changes", _CHANGES, (40000, 60000, 40000)),
     ("SynAck", f"chitchat.type == {MessageType.SynAck:d}", (52000, 62000, 65535)),
     ("chitchat", "chitchat", (60000, 65000, 60000)),

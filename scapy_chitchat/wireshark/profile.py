@@ -21,20 +21,20 @@ NAME = "chitchat"
 """The name of the profile in Wireshark."""
 
 COLUMNS = (
-    ("No.", "%m", 70),
-    ("Time", "%t", 90),
-    ("Source node", "%Cus:chitchat.src || ip.src || ipv6.src:1:R", 260),
-    ("Destination node", "%Cus:chitchat.dst || ip.dst || ipv6.dst:1:R", 260),
-    ("Response time", "%Cus:chitchat.response_time:0:R", 105),
+    ("No.", "%m", 60),
+    ("Time", "%t", 115),
+    ("Source", "%s", 95),
+    ("Source node", "%Cus:chitchat.src:1:R", 200),
+    ("Destination node", "%Cus:chitchat.dst:1:R", 200),
+    ("Response time", "%Cus:chitchat.response_time:0:R", 95),
     ("Info", "%i", 900),
-    ("Source", "%s", 105),
     ("Destination", "%d", 105),
     ("Protocol", "%p", 85),
     ("Length", "%L", 60),
     ("Nodes", "%Cus:chitchat.node_op.node_id:0:R", 150),
     ("Keys", "%Cus:chitchat.key_value_op.key:0:R", 200),
 )
-"""Title, format and width (in pixels) of each column. A screen of 1,400 pixels ends within Info."""
+"""Title, format and width (in pixels) of each column. A screen of 1,366 pixels ends within Info."""
 
 VXLAN_PORTS = {8472: "(none)", 6784: "BFD"}
 """UDP ports of VXLAN besides its own (Linux and Flannel; Weave), and what Wireshark takes their packets for."""

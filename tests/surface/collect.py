@@ -64,11 +64,11 @@ def _wireshark(dissector: str) -> Iterator[tuple[str, str]]:
     """The fields, findings, preferences and statistics (``tshark -z``) of the dissector."""
     for form, name in re.findall(r'ProtoField\.(\w+)\("([\w.]+)"', dissector):
         yield f"wireshark {name}", form
-    for code in re.findall(r'^finding\("([\w-]+)"', dissector, re.MULTILINE):
+    for code in re.findall(r'^ +{ code = "([\w-]+)"', dissector, re.MULTILINE):
         yield f"wireshark chitchat.{code.replace('-', '_')}", "finding"
     for name, form in re.findall(r"PREFS\.(\w+) = Pref\.(\w+)", dissector):
         yield f"wireshark preference {name}", form
-    for name in re.findall(r'= statistic\("(\w+)"', dissector):
+    for name in re.findall(r'= new_statistic\("(\w+)"', dissector):
         yield f"wireshark -z chitchat,{name}", "statistic"
 
 

@@ -8,7 +8,6 @@ The number of a Syn or a SynAck is the heartbeat of a, and ``again 1`` has the b
 
 from __future__ import annotations
 
-from functools import cache
 from pathlib import Path
 
 import pytest
@@ -19,7 +18,7 @@ from scapy.utils import wrpcap
 from scapy_chitchat import encode
 from scapy_chitchat.records.classes import Ack, BadCluster, NodeDigest, Syn, SynAck
 from scapy_chitchat.wireshark.dissector import LIMITS
-from tests.support.tsharks import Tshark, every_dissector, open_folder
+from tests.support.tsharks import Tshark, every_dissector
 from tests.wireshark.test_dissector_behaviour import column
 
 UNITS = {"T": LIMITS["TOGETHER"], "C": LIMITS["COPIED_WITHIN"], "L": LIMITS["LATE_AFTER"] / 1000}
@@ -39,7 +38,7 @@ STORIES = {
     "1: a paused node has lost the first Syn": """
         0        a b Syn 1     | no-response
         1L       a b Syn 2     | late-response
-        2L       a b Syn 3     | destination-silent
+        2L       a b Syn 3
         2.5L     b a SynAck 2  | to 2, late-response
         2.5L     a b Ack       | to 4
         2.5L     b a SynAck 3  | to 3
@@ -82,6 +81,16 @@ STORIES = {
         0        a b Syn 1
         1L       b a SynAck 2
         1L       a b Ack       | to 2""",
+    "2: a node that knows a later heartbeat answers three Syns with it": """
+        0        a b Syn 1
+        0.1L     a b Syn 2
+        0.2L     a b Syn 3
+        0.3L     b a SynAck 3
+        0.3L     b a SynAck 3
+        0.3L     b a SynAck 3
+        0.3L     a b Ack       | to 4
+        0.3L     a b Ack       | to 5
+        0.3L     a b Ack       | to 6""",
     "3: each frame is captured twice": """
         0        a b Syn 1
         0.1C     a b again 1   | copy of 1
@@ -117,8 +126,8 @@ STORIES = {
         4.2T     a b2 Ack      | to 9""",
     "4: a Syn that comes back to its sender": """
         0        a a Syn 1""",
-    "5: an Ack proves the SynAck of its round only": """
-        0        a b Syn 1     | no-response
+    "5, 6: an Ack proves its SynAck, and that the capture lacks others": """
+        0        a b Syn 1     | response-not-captured
         0.9L     a b Syn 2     | response-not-captured
         0.9L     a b Ack""",
     "5: an Ack is not late if it may answer a SynAck that is missing": """
@@ -126,6 +135,10 @@ STORIES = {
         0.1T     b a SynAck 1  | to 1
         2L       a b Syn 2     | response-not-captured
         2L       a b Ack""",
+    "6: a capture without Syns has no late Ack": """
+        0        b a SynAck 1
+        2L       a b Ack
+        4L       b a SynAck 3  | response-not-captured""",
     "5: only the first fragment of an answer": """
         0        a b Syn 1
         0.1T     b a SynAck 1  | to 1, response-not-captured
@@ -155,24 +168,11 @@ def frames_of(story: str, number: int) -> list[IP]:
     return frames
 
 
-@cache
-def told(tshark: Tshark) -> dict[str, list[str]]:
-    """What a dissector says of each frame of each story. All are in one capture, which goes on after the last."""
-    stories = {name: frames_of(story, number) for number, (name, story) in enumerate(STORIES.items())}
-    capture = open_folder(Path("/")) / "stories.pcap"
-    wrpcap(str(capture), [*(frame for each in stories.values() for frame in each), *frames_of("0 a b Syn 1", 99)])
-    rows = column(tshark, capture, "chitchat.response_to", "chitchat.copy_of", "chitchat.finding", options=["-2"])
-    before, found = 0, {}
-    for name, frames in stories.items():
-        found[name] = []
-        for request, original, finding in rows[before : before + len(frames)]:
-            words = (request and f"to {int(request) - before}", original and f"copy of {int(original) - before}")
-            found[name].append(", ".join(filter(None, (*words, finding))))
-        before += len(frames)
-    return found
-
-
 @every_dissector
 @pytest.mark.parametrize("name", STORIES)
-def test_story(tshark: Tshark, name: str) -> None:
-    assert told(tshark)[name] == [line.partition("| ")[2] for line in STORIES[name].strip().splitlines()]
+def test_story(tshark: Tshark, name: str, tmp_path: Path) -> None:
+    """The capture goes on after the story, in another network."""
+    wrpcap(str(capture := tmp_path / "story.pcap"), [*frames_of(STORIES[name], 0), *frames_of("0 a b Syn 1", 1)])
+    rows = column(tshark, capture, "chitchat.response_to", "chitchat.copy_of", "chitchat.finding", options=["-2"])
+    said = [", ".join(filter(None, (to and f"to {to}", copy and f"copy of {copy}", found))) for to, copy, found in rows]
+    assert said[:-1] == [line.partition("| ")[2] for line in STORIES[name].strip().splitlines()]

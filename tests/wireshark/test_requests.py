@@ -80,14 +80,13 @@ def test_a_frozen_node_is_marked_in_each_pass(tshark, tmp_path):
     one, two = (flags(tshark, frozen(tmp_path), *passes) for passes in PASSES)
     late = [f"[Late response: carol, {seconds} s]" for seconds in (4.5, 3.5, 2.5, 1.5)]
     assert [*one.values()] == ["[Destination silent: carol]"] * 3 + late
-    assert [*two.values()] == [*late, "[Destination silent: carol]", *late]
-    assert one.keys() < two.keys()
+    assert [*two.values()] == [*late, *late]
 
 
 @every_tshark
 def test_tables_count_late_answers_under_the_slow_node(tshark, tmp_path):
     rows = statistic(tshark, frozen(tmp_path), "findings")
-    assert [(row["Node"], row["Count"]) for row in rows] == [("carol", "1"), ("carol", "8")]
+    assert [(row["Node"], row["Count"]) for row in rows] == [("carol", "8")]
     requests, _ = tables(tshark.run(frozen(tmp_path), "-q", "-z", "chitchat,answers"))
     assert [requests[0][name] for name in ("Request", "Answered", "Late")] == ["Syn to carol", "3", "4"]
 

@@ -13,7 +13,7 @@ import pytest
 
 from scapy_chitchat import Chitchat, ChitchatSynAck, Cluster, layers, read_messages
 from scapy_chitchat.formatting.moments import generation_text
-from scapy_chitchat.records.classes import KeyValueOp, NodeOp
+from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.wireshark.experts import EXPERTS
 from tests.support import PCAPS
 from tests.support.tsharks import DISSECTOR, Tshark, every_tshark
@@ -182,6 +182,7 @@ def test_long_names_and_keys_fit_the_window(tshark: Tshark, tmp_path: Path) -> N
             Chitchat() / ChitchatSynAck(digest=syn(**{one: 1, other: 1}).payload.digest, delta=delta),
         ),
         ("9.9.9.1", "9.9.9.2", syn(**{one: 2}) / b"trailing"),
+        ("9.9.9.2", "9.9.9.3", Chitchat() / layers.ChitchatAck(delta=delta[:1])),
     ]
     every = ("messages", "answers", "members", "keys", "prefixes", "resets", "findings")
     text = tshark.run(capture_of(tmp_path / "long.pcap", sent), "-q", *(f"-zchitchat,{name}" for name in every))
@@ -210,20 +211,16 @@ def test_bytes_by_prefix(tshark: Tshark) -> None:
 
 @every_tshark
 def test_resets_and_findings(tshark: Tshark) -> None:
-    capture = PCAPS / "v1-emptied-nodes.pcap.gz"
-    by_node, resets = Counter[str](), Counter[tuple[str, str]]()
-    node_at = names(capture)
-    for each in read_messages(capture):
-        sections = (part for part in getattr(each.message, "delta", ()) if isinstance(part, NodeOp))
-        reset = [part.node_id for part in sections if part.last_gc_version and not part.from_version_excluded]
-        by_node.update(set(reset))
-        resets.update((node, node_at[each.destination]) for node in reset)
-    rows = statistic(tshark, capture, "findings")
-    assert {row["Node"]: int(row["Count"]) for row in rows if "(reset)" in row["Finding"]} == by_node
+    """A node that was paused gets hundreds of resets for at most three copies, and a new one has none to discard."""
+    capture = PCAPS / "story.pcap.gz"
+    rows = statistic(tshark, capture, "resets")
     counted = Counter[tuple[str, str]]()
-    for row in statistic(tshark, capture, "resets"):
+    for row in rows:
         counted[row["Node"], row["Destination"].removeprefix("to ")] += int(row["Count"])
-    assert counted == resets != {}
+    assert counted["control-plane-0", "searcher-0"] in (1, 2, 3)
+    findings = statistic(tshark, capture, "findings")
+    assert {row["Node"] for row in findings if "(reset)" in row["Finding"]} == {node for node, _ in counted}
+    assert statistic(tshark, PCAPS / "v1-emptied-nodes.pcap.gz", "resets") == []
 
 
 @every_tshark

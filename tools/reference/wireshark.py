@@ -6,9 +6,10 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from scapy_chitchat.wireshark.dissector import CHITCHAT, lua
+from scapy_chitchat.wireshark.dissector import CHITCHAT, constants, lua
 from scapy_chitchat.wireshark.experts import EXPERTS
 from scapy_chitchat.wireshark.filters import FILTERS
+from scapy_chitchat.wireshark.lua.source import literal
 from scapy_chitchat.wireshark.tables import Tables
 from tools.reference.markdown import code, paragraph, table
 
@@ -38,9 +39,13 @@ def page() -> Iterator[str]:
     yield "Set them in Wireshark's preferences for the protocol, or with `tshark -o NAME:VALUE`."
     preferences = (
         (code(f"{CHITCHAT.filter}.{name}"), label, kind, code(default.replace("DEFAULT_PORTS", CHITCHAT.ports)), text)
-        for name, kind, label, default, text in _PREFERENCE.findall(lua())
+        for name, kind, label, default, text in _PREFERENCE.findall(_with_constants(lua()))
     )
     yield table(("preference", "label", "type", "default", "meaning"), preferences)
+
+
+def _with_constants(dissector: str) -> str:
+    return re.sub(r"Constants\.(\w+)", lambda found: literal(constants().get(found[1])), dissector)
 
 
 def _fields() -> Iterator[tuple[str, ...]]:

@@ -85,7 +85,7 @@ static void note_entry(const message_t *message, const node_digest_t *entry, con
         return;
     if (!checks->entries)
         checks->entries = wmem_array_new(message->pinfo->pool, sizeof(entry_t));
-    const entry_t noted = { meet_generation(message, identity), entry->heartbeat };
+    const entry_t noted = { meet_generation(message, identity), entry->heartbeat, entry->max_version };
     wmem_array_append_one(checks->entries, noted);
 }
 
@@ -155,6 +155,17 @@ static void out_of_sequence(struct checks *checks, code_t code, proto_item *item
     }
 }
 
+/* Whether a reset makes its receiver discard nothing. The first pass decides, and keeps that with the frame:
+ * under the number of the section, as the exchange has the key 0. */
+static bool is_idle(const message_t *message, const identity_t *identity, uint64_t collected)
+{
+    packet_info *pinfo = message->pinfo;
+    const uint32_t key = 1 + (message->checks->sections ? wmem_array_get_count(message->checks->sections) : 0);
+    if (!PINFO_FD_VISITED(pinfo) && is_idle_reset(speaker_of(&pinfo->dst, pinfo->destport), identity, collected))
+        p_add_proto_data(wmem_file_scope(), pinfo, protocol, key, GINT_TO_POINTER(1));
+    return p_get_proto_data(wmem_file_scope(), pinfo, protocol, key) != NULL;
+}
+
 /* Opens the section of a node, which no section was of before. */
 static void check_node_op(reader_t *reader, unsigned start, const node_op_t *op)
 {
@@ -170,7 +181,7 @@ static void check_node_op(reader_t *reader, unsigned start, const node_op_t *op)
     if (!checks->sections)
         checks->sections = wmem_array_new(message->pinfo->pool, sizeof(text_t));
     wmem_array_append_one(checks->sections, op->node_id);
-    if (op->from_version_excluded == 0 && op->last_gc_version > 0) {
+    if (op->from_version_excluded == 0 && op->last_gc_version > 0 && !is_idle(message, &identity, op->last_gc_version)) {
         message->section.flag = " [Reset]";
         const char *node = printable(message, op->node_id);
         about(remark(message, CODE_RESET, reader->tree, "node '%s', collected up to version %" PRIu64 "%s", node,

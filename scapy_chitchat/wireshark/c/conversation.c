@@ -49,11 +49,6 @@ static void track(const message_t *message, exchange_t *exchange)
         note_silence(exchange);
 }
 
-static speaker_t *speaker_of(const address *address, uint32_t port)
-{
-    return speaker_at((const uint8_t *)address->data, (unsigned)address->len, port);
-}
-
 /* On the first pass notes who speaks and what answers what. Gives what is known. */
 static const exchange_t *follow_conversation(const message_t *message)
 {
@@ -79,9 +74,14 @@ static void show_text(const message_t *message, int field, const text_t *name)
                                               message->exchange, field, message->tvb, 0, 0, (const char *)name->bytes));
 }
 
+static bool has_frame(const exchange_t *message)
+{
+    return message && !message->is_rejected;
+}
+
 static void show_frame(const message_t *message, int field, const exchange_t *other)
 {
-    if (other)
+    if (has_frame(other))
         show_generated(message->exchange, proto_tree_add_uint(message->exchange, field, message->tvb, 0, 0, other->frame));
 }
 
@@ -117,11 +117,15 @@ static void show_exchange(const message_t *message, const exchange_t *exchange, 
 {
     proto_tree *tree = message->exchange;
     const exchange_t *linked = original ? original : exchange; /* a copy has the links of its original */
-    const exchange_t *request = exchange->request ? exchange->request : linked->request;
-    const exchange_t *response = exchange->response ? exchange->response : linked->response;
+    const exchange_t *answer = exchange->request ? exchange : linked, *asker = exchange->response ? exchange : linked;
+    const exchange_t *request = are_linked(answer->request, answer) ? answer->request : NULL;
+    const exchange_t *response = are_linked(asker, asker->response) ? asker->response : NULL;
+    const exchange_t *first = has_frame(request) ? request : linked;
+    if (first == request && are_linked(request->request, request) && has_frame(request->request))
+        first = request->request;
     const bool may_be_answered = exchange->may_be_answered || linked->may_be_answered;
     show_ends(message, tree, exchange->from, exchange->to);
-    show_frame(message, field_exchange_id, !request ? linked : request->request ? request->request : request);
+    show_frame(message, field_exchange_id, first);
     show_text(message, field_cluster, cluster_of(exchange));
     show_text(message, field_src_node, name_at(exchange->from, exchange->frame));
     show_text(message, field_dst_node, name_at(exchange->to, exchange->frame));
@@ -136,9 +140,9 @@ static void show_exchange(const message_t *message, const exchange_t *exchange, 
     if (!message->is_visible)
         return;
     proto_item_append_text(tree, ": %s → %s", end_words(message, exchange->from), end_words(message, exchange->to));
-    if (request)
+    if (has_frame(request))
         proto_item_append_text(tree, ", request in %u", request->frame);
-    if (response)
+    if (has_frame(response))
         proto_item_append_text(tree, ", response in %u", response->frame);
     if ((may_be_answered && !response && !exchange->sign) || (is_answer(exchange) && !request))
         proto_item_append_text(tree, "@NO_LINK@");
@@ -161,8 +165,10 @@ static void report_answer(message_t *message, const exchange_t *exchange, code_t
     if (seconds > 0) {
         more = duration(message, seconds);
         detail = wmem_strdup_printf(pool, "after %s, where %s is late", more, duration(message, late_after()));
-    } else if (code == CODE_RESPONSE_NOT_CAPTURED) {
+    } else if (code == CODE_RESPONSE_NOT_CAPTURED && exchange->sign) {
         detail = wmem_strdup_printf(pool, "%s%u", exchange->sign, exchange->sign_frame);
+    } else if (code == CODE_RESPONSE_NOT_CAPTURED) {
+        detail = wmem_strdup_printf(pool, "the capture lacks the request of frame %u", proof_of_lack(exchange)->frame);
     } else {
         const bool has_successor = generation && generation->succeeded_in && generation->succeeded_in <= frame;
         more = has_successor && generation->last_sent < (since ? since : frame) ? "old generation" : NULL;
@@ -219,14 +225,17 @@ static void describe(message_t *message)
     const exchange_t *original = exchange ? original_of(exchange, PINFO_FD_VISITED(pinfo)) : NULL;
     if (exchange && message->exchange)
         show_exchange(message, exchange, original);
-    if (!has_header(message) && !pinfo->flags.in_error_pkt && message->root)
+    if (!exchange && !pinfo->flags.in_error_pkt && message->root)
         show_ends(message, message->root, speaker_of(&pinfo->src, pinfo->srcport), speaker_of(&pinfo->dst, pinfo->destport));
     if (exchange)
         report_events(message, exchange, original);
     char *text = wmem_strdup_printf(pinfo->pool, "%s%s", message->flags, has_header(message) ? summary(message) : "");
     proto_item_append_text(message->root, ", %s", has_header(message) ? text : g_strchomp(text));
     col_add_str(pinfo->cinfo, COL_INFO, text);
-    if (from || to)
+    /* other columns may have the two names, as in our profile */
+    const bool has_columns = message->root && !message->is_visible && proto_field_is_referenced(message->root, field_src)
+        && proto_field_is_referenced(message->root, field_dst);
+    if ((from || to) && !has_columns)
         col_append_fstr(pinfo->cinfo, COL_INFO, ", %s → %s", from ? printable(message, *from) : "?",
                         to ? printable(message, *to) : "?");
     if (message->root)

@@ -57,7 +57,7 @@ static int dissect(tvbuff_t *tvb, packet_info *pinfo, proto_tree *tree, void *da
         return (int)tvb_captured_length(tvb);
     if (!inside || is_foreign(inside, pinfo))
         return 0;
-    dissected_frame = pinfo->num;
+    has_message = true;
     col_set_str(pinfo->cinfo, COL_PROTOCOL, PROTOCOL_NAME);
     message_t message = {
         .pinfo = pinfo, .tvb = inside, .parent = tree, .trouble = NO_TROUBLE, .budget = tree_items, .flags = "",

@@ -7,6 +7,7 @@
 #define COPIED_WITHIN @COPIED_WITHIN@ /* seconds from a message to its copy */
 #define MOST_BETWEEN @MOST_BETWEEN@ /* and messages */
 #define MOST_WAITING @MOST_WAITING@ /* requests in a queue */
+#define WARM_UP @WARM_UP@ /* seconds in which an answer may be for a request from before the capture */
 #define NO_TYPE UINT64_MAX
 
 /* What is known of a frame's message from other messages. */
@@ -21,11 +22,14 @@ typedef struct exchange {
     uint64_t heartbeat, repeated;
     struct exchange *request, *response; /* those that it is linked with, or NULL */
     bool may_be_answered; /* it has a link, a doubt or a sign */
+    bool is_guessed; /* neither its time nor a heartbeat proves that it answers its request */
+    bool is_rejected; /* by a read filter, so that the next frame has its number */
     const char *sign; /* the words before `sign_frame`, or NULL */
     uint32_t sign_frame;
     struct exchange *original; /* the message that it is a copy of, or NULL */
     struct queue *queue;
     struct exchange *next; /* in that queue of requests */
+    struct exchange *skipped_before; /* among the requests that an answer has passed over */
     struct exchange *next_answer; /* among the answers of a queue */
     struct exchange *next_in_round; /* among the Syns that its sender has sent together */
     const generation_t *generation; /* of its destination, when it was sent */
@@ -45,11 +49,14 @@ typedef struct queue {
     direction_t direction;
     exchange_t *first, *last, *first_answer, *last_answer;
     unsigned count, answers;
+    exchange_t *skipped; /* the last of the requests that the last answer has passed over, or NULL */
     silence_t silence;
 } queue_t;
 
 static wmem_map_t *queues;
-static nstime_t last_time;
+static exchange_t *first_message, *last_message;
+static exchange_t *settled; /* the last message of a frame that has ended */
+static const exchange_t *lacks_request_of; /* the first answer that proves rule 6, or NULL */
 
 /* The last messages, as a ring. */
 static struct {
@@ -73,6 +80,15 @@ static void forget_exchanges(void)
     queues = wmem_map_new(wmem_file_scope(), hash_direction, is_same_direction);
     memset(recent, 0, sizeof recent);
     recent_count = 0;
+    lacks_request_of = first_message = last_message = settled = NULL;
+}
+
+/* Ends a frame of the first pass. If a message before it had its number, a read filter has rejected that one. */
+static void end_frame(uint32_t frame)
+{
+    if (settled && settled->frame == frame)
+        settled->is_rejected = true;
+    settled = last_message;
 }
 
 static queue_t *queue_of(const speaker_t *from, const speaker_t *to, uint64_t type)
@@ -134,7 +150,7 @@ static void drop(queue_t *queue, unsigned requests)
         queue->first = queue->first->next;
     if (!queue->first)
         queue->last = NULL;
-    queue->first_answer = queue->last_answer = NULL;
+    queue->first_answer = queue->last_answer = queue->skipped = NULL;
     queue->answers = 0;
 }
 
@@ -195,6 +211,10 @@ static void settle(queue_t *queue, exchange_t *const *requests, unsigned waiting
         if (each->request)
             each->request->response = each;
     }
+    if (queue->answers > waiting && queue->skipped) {
+        note_answered(queue->skipped);
+        queue->skipped = queue->skipped->skipped_before;
+    }
     answer->from->has_read = MAX(answer->from->has_read, requests[0]->frame);
     if (queue->answers > MOST_WAITING)
         drop(queue, waiting);
@@ -241,6 +261,22 @@ static void doubt_last_round(const exchange_t *answer)
     }
 }
 
+static bool is_at_home(const speaker_t *speaker)
+{
+    return speaker->generation && speaker->generation->speaker == speaker;
+}
+
+/* Rule 6. Where addresses are translated, the request may have had others. */
+static void note_lack(const exchange_t *answer)
+{
+    if (!is_at_home(answer->from) || !is_at_home(answer->to) || answer->original)
+        return;
+    if (!answer->to->lacks_request_of)
+        answer->to->lacks_request_of = answer;
+    if (!lacks_request_of)
+        lacks_request_of = answer;
+}
+
 static void note_answer(exchange_t *answer)
 {
     queue_t *queue = queue_for(answer);
@@ -254,9 +290,18 @@ static void note_answer(exchange_t *answer)
     const bool is_prompt = end > 0 && are_together(requests[end - 1], answer);
     const bool lacks_syn_ack = syn_type != NO_TYPE && !is_prompt
         && note_sign(queue_of(answer->from, answer->to, syn_type), "the Ack for it is in frame ", answer->frame);
+    if (lacks_syn_ack || (end == 0 && seconds_between(&first_message->time, &answer->time) > WARM_UP))
+        note_lack(answer);
     if (first < end) {
         if (first > 0)
             drop(queue, first);
+        for (unsigned index = 0; index < first; index++) {
+            requests[index]->skipped_before = queue->skipped;
+            queue->skipped = requests[index];
+        }
+        const exchange_t *request = requests[first];
+        const bool is_repeated = answer->repeats_heartbeat && request->states_heartbeat && request->heartbeat == answer->repeated;
+        answer->is_guessed = !are_together(request, answer) && !is_repeated;
         settle(queue, requests + first, end - first, answer, lacks_syn_ack);
     } else if (end > 0) {
         note_answered(requests[end - 1]);
@@ -318,7 +363,9 @@ static void note_request(exchange_t *request)
 /* Notes a message in the first pass. */
 static void note_exchange(exchange_t *message, text_t bytes)
 {
-    last_time = message->time;
+    last_message = message;
+    if (!first_message)
+        first_message = message;
     message->original = find_original(message, bytes);
     if (is_answer(message) && message->original && is_same_link(message->original, message)) {
         message->may_be_answered = is_request(message);
@@ -337,6 +384,8 @@ static void note_exchange(exchange_t *message, text_t bytes)
 /* The message that this one is a copy of, or NULL. A node may also send one Syn twice: then both get an answer, or none. */
 static const exchange_t *original_of(const exchange_t *message, bool is_visited)
 {
-    const bool may_be_sent_twice = message->original && !is_answer(message) && is_same_link(message->original, message);
+    if (!message->original || message->original->is_rejected)
+        return NULL;
+    const bool may_be_sent_twice = !is_answer(message) && is_same_link(message->original, message);
     return may_be_sent_twice && (!is_visited || message->response || !message->may_be_answered) ? NULL : message->original;
 }

@@ -1,17 +1,22 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
  * The first fragment of an answer is a sign of that answer, also if the others never come. IP passes no such fragment on, so
- * only a postdissector sees it. It adds nothing to the tree, and looks only at captures that have had a message.
+ * only a postdissector sees it. That also tells exchanges.c when a frame ends. It adds nothing to the tree.
  */
 
 #define MOST_HEADERS @MOST_HEADERS@ /* bytes before a message, with those of a tunnel */
 #define UDP_HEADER 8 /* two ports, the length, a checksum */
 
-static uint32_t dissected_frame; /* the last frame with a message */
+static bool has_message; /* in the present frame */
 
 static int dissect_fragment(tvbuff_t *tvb, packet_info *pinfo, proto_tree *tree _U_, void *data _U_)
 {
-    if (recent_count == 0 || PINFO_FD_VISITED(pinfo) || pinfo->num == dissected_frame)
+    const bool had_message = has_message;
+    has_message = false;
+    if (!last_message || PINFO_FD_VISITED(pinfo))
+        return 0;
+    end_frame(pinfo->num);
+    if (had_message)
         return 0;
     const int size = (int)MIN(tvb_captured_length(tvb), MOST_HEADERS);
     int at = UDP_HEADER;

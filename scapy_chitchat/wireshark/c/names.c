@@ -39,7 +39,7 @@ typedef struct node {
 /* What an entry of a digest says. */
 typedef struct {
     generation_t *generation;
-    uint64_t heartbeat;
+    uint64_t heartbeat, max_version;
 } entry_t;
 
 typedef struct {
@@ -83,6 +83,9 @@ struct speaker {
     bool is_shared; /* by two that send in turn */
     bool has_spoken;
     digest_t candidates; /* those entries that have risen with each statement */
+    digest_t digest; /* its last one, if that was read to its end */
+    const struct exchange *lacks_request_of; /* the first answer to it whose request is not in the capture, or NULL */
+    wmem_map_t *resets; /* the version of the last reset that it has got, by generation; or NULL */
     text_t heard; /* its last message with a digest */
     int own; /* the place of its own entry there, or -1 */
 };
@@ -140,6 +143,11 @@ static speaker_t *speaker_at(const uint8_t *ip, unsigned size, unsigned port)
         wmem_map_insert(speakers, &speaker->place, speaker);
     }
     return speaker;
+}
+
+static speaker_t *speaker_of(const address *address, uint32_t port)
+{
+    return speaker_at((const uint8_t *)address->data, (unsigned)address->len, port);
 }
 
 /* A copy that stays, with a NUL behind it. */
@@ -229,6 +237,22 @@ static generation_t *meet_generation(const message_t *message, const identity_t 
     return generation;
 }
 
+/* Notes a reset of a generation up to the version `collected`. Gives whether the speaker has nothing to discard: its last digest
+ * shows no keys of that generation, or it has got this reset before. */
+static bool is_idle_reset(speaker_t *speaker, const identity_t *identity, uint64_t collected)
+{
+    const generation_t *generation = (const generation_t *)wmem_map_lookup(generations, identity);
+    for (unsigned index = 0; index < speaker->digest.count; index++) {
+        if (speaker->digest.entries[index].generation != generation)
+            continue;
+        if (!speaker->resets)
+            speaker->resets = wmem_map_new(wmem_file_scope(), g_direct_hash, g_direct_equal);
+        void *now = GSIZE_TO_POINTER(collected);
+        return wmem_map_insert(speaker->resets, generation, now) == now || speaker->digest.entries[index].max_version == 0;
+    }
+    return speaker->digest.count > 0;
+}
+
 /* The place of the only entry that has risen in each digest from here, and is not behind what its node has stated; or -1. */
 static int only_rising(const message_t *message, speaker_t *speaker, const digest_t *digest)
 {
@@ -302,6 +326,8 @@ static const entry_t *hear_digest(const message_t *message, speaker_t *speaker, 
     if (!speaker->heard.bytes || !is_same_text(speaker->heard, heard)) {
         wmem_free(wmem_file_scope(), (void *)speaker->heard.bytes);
         speaker->heard = (text_t){ (const uint8_t *)wmem_memdup(wmem_file_scope(), heard.bytes, size), size };
+        drop_digest(&speaker->digest);
+        speaker->digest = keep_digest(is_complete(message, LIST_DIGEST) ? digest : &(digest_t){ 0, NULL });
         speaker->own = own_entry(message, speaker, digest);
         if (speaker->own >= 0 || (speaker->generation && message->trouble == NO_TROUBLE)) {
             speaker->has_spoken = true;

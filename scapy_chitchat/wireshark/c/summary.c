@@ -9,6 +9,7 @@ static bool has_header(const message_t *message)
         && try_val_to_str((uint32_t)message->values.version, NAMES_version) && message->trouble != CODE_BAD_MAGIC;
 }
 
+#define LONGEST_KEY @LONGEST_KEY@
 #define LONGEST_VALUE @LONGEST_VALUE@
 
 /* ", leader=node-1, lease=9 of node-0, readiness=READY of node-2" */
@@ -17,7 +18,7 @@ static void add_changes_words(const message_t *message, wmem_strbuf_t *line, con
     const change_t *end = changes->each + changes->count;
     for (const change_t *change = changes->each; change < end; change++) {
         const char *value = change->value.size > LONGEST_VALUE ? "..." : printable(message, change->value);
-        wmem_strbuf_append_printf(line, ", %s=%s", printable(message, change->key), value);
+        wmem_strbuf_append_printf(line, ", %s=%s", printable_up_to(message, change->key, LONGEST_KEY), value);
         if (change + 1 == end || !is_same_text(change[1].section, change->section))
             wmem_strbuf_append_printf(line, " of %s", printable(message, change->section));
     }
@@ -44,8 +45,8 @@ static void add_delta_words(const message_t *message, wmem_strbuf_t *line, const
     const char *whose = count == 1 && first->size ? printable(message, *first) : plural(message, count, "node");
     wmem_strbuf_append_printf(line, ", %s%s of %s", at_least, plural(message, checks->keys, "key"), whose);
     if (checks->changes.count)
-        wmem_strbuf_append_printf(
-            line, " (%s%s)", printable(message, checks->changes.each[0].key), checks->keys > 1 ? ", ..." : "");
+        wmem_strbuf_append_printf(line, " (%s%s)", printable_up_to(message, checks->changes.each[0].key, LONGEST_KEY),
+                                  checks->keys > 1 ? ", ..." : "");
 }
 
 /* The words before the count of a list: none if it is complete; NULL if nothing is known of it. */

@@ -83,15 +83,15 @@ static bool is_control(const uint8_t *at, unsigned length)
 
 /* Text off the wire made fit for one line on a screen: control characters and what turns the reading direction escaped,
  * all that is not ASCII where it is no UTF-8, and not too long. */
-static const char *printable(const message_t *message, text_t text)
+static const char *printable_up_to(const message_t *message, text_t text, unsigned longest)
 {
     unsigned size = text.size, plain = 0;
     while (plain < size && text.bytes[plain] >= 0x20 && text.bytes[plain] < 0x7F)
         plain++;
-    if (plain == size && size <= LONGEST_LABEL)
+    if (plain == size && size <= longest)
         return wmem_strndup(message->pinfo->pool, (const char *)text.bytes, size);
-    if (size > LONGEST_LABEL) {
-        size = LONGEST_LABEL;
+    if (size > longest) {
+        size = longest;
         while (size > 0 && (text.bytes[size] & 0xC0) == 0x80)
             size--;
     }
@@ -110,4 +110,9 @@ static const char *printable(const message_t *message, text_t text)
     if (size < text.size)
         wmem_strbuf_append(line, "...");
     return wmem_strbuf_get_str(line);
+}
+
+static const char *printable(const message_t *message, text_t text)
+{
+    return printable_up_to(message, text, LONGEST_LABEL);
 }

@@ -34,26 +34,45 @@ static void note_silence(exchange_t *request)
     request->silent_since = to_everybody ? to_everybody : to_sender;
 }
 
-/* The seconds between a request and its response if that is late; otherwise, or if one of them is NULL, 0. */
+/* Whether a request and its response are shown as a pair. In a capture that lacks messages, only heartbeats can prove a late
+ * one. Either may be NULL. */
+static bool are_linked(const exchange_t *request, const exchange_t *response)
+{
+    if (!request || !response)
+        return false;
+    return seconds_between(&request->time, &response->time) <= late_after() || !response->is_guessed || !lacks_request_of;
+}
+
+/* The seconds between a request and its response if that is late; otherwise 0. */
 static double lateness(const exchange_t *request, const exchange_t *response)
 {
-    const double seconds = request && response ? seconds_between(&request->time, &response->time) : 0;
+    const double seconds = are_linked(request, response) ? seconds_between(&request->time, &response->time) : 0;
     return seconds > late_after() ? seconds : 0;
+}
+
+/* The answer which shows that the capture may lack the response to a request, or NULL. Chance explains no long silence. */
+static const exchange_t *proof_of_lack(const exchange_t *request)
+{
+    if (request->to->lacks_request_of)
+        return request->to->lacks_request_of;
+    return request->silent_since ? NULL : lacks_request_of;
 }
 
 /* The finding about a request, or NO_TROUBLE: outcome() and verdict() of the Lua dissector in one. */
 static code_t verdict(const exchange_t *request, bool is_visited)
 {
+    const exchange_t *original = request->original;
     if (lateness(request, request->response) > 0)
         return CODE_LATE_RESPONSE;
-    const double waited = seconds_between(&request->time, &last_time);
-    const bool is_over = waited > late_after() || waited < -late_after() || (is_visited && request->silent_since);
-    const bool is_translated_copy = request->original && !is_same_link(request->original, request);
-    if (is_over && !request->may_be_answered && !is_translated_copy) {
-        const bool appears_later = begins_after(request->to->generations, request->frame);
-        return !request->silent_since && appears_later ? CODE_NOT_YET_SEEN : CODE_NO_RESPONSE;
+    if (request->sign && !request->response && !(original && original->response))
+        return CODE_RESPONSE_NOT_CAPTURED;
+    if (request->may_be_answered || (original && !is_same_link(original, request)))
+        return NO_TROUBLE;
+    const double waited = seconds_between(&request->time, &last_message->time);
+    if (waited > late_after() || waited < -late_after() || (is_visited && request->silent_since)) {
+        if (proof_of_lack(request))
+            return CODE_RESPONSE_NOT_CAPTURED;
+        return begins_after(request->to->generations, request->frame) ? CODE_NOT_YET_SEEN : CODE_NO_RESPONSE;
     }
-    if (request->silent_since)
-        return CODE_DESTINATION_SILENT;
-    return request->sign && !request->response ? CODE_RESPONSE_NOT_CAPTURED : NO_TROUBLE;
+    return request->silent_since && !proof_of_lack(request) ? CODE_DESTINATION_SILENT : NO_TROUBLE;
 }

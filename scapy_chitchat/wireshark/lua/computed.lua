@@ -2,6 +2,10 @@
 --
 -- Fields that are computed from the lists of a message. Each is declared in OWN_FIELDS of dissector.py.
 
+local Cache, Fields, Lists = require("cache"), require("fields"), require("lists")
+local NOTHING, F = Cache.NOTHING, Fields.F
+local add, set_generated, set_hidden = TreeItem.add, TreeItem.set_generated, TreeItem.set_hidden
+
 local COMPUTED_FIELDS = {}
 
 -- `compute(message, show)` calls show(value) for each value of the field.
@@ -10,7 +14,7 @@ local function computed(name, compute, is_hidden)
 end
 
 computed("digest_entries", function(message, show)
-  show(is_complete(message, "digest") and counted(message, "digest"))
+  show(Lists.is_complete(message, "digest") and Lists.counted(message, "digest"))
 end, true)
 
 computed("node_id", function(message, show)
@@ -33,7 +37,7 @@ end, true)
 
 local function show_computed(message)
   for _, each in ipairs(COMPUTED_FIELDS) do
-    if wanted(message, each.names) then
+    if Cache.wanted(message, each.names) then
       local mark = each.is_hidden and set_hidden or set_generated
       each.compute(message, function(value)
         if value then
@@ -43,3 +47,5 @@ local function show_computed(message)
     end
   end
 end
+
+return { show_computed = show_computed }

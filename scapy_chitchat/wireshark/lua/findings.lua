@@ -5,6 +5,11 @@
 -- There are two kinds of trouble. Where only a value is refused, refuse() notes it and reading goes on. Where the framing
 -- is lost, break_off() also notes the place in reader.at, and the function of the layer returns nil.
 
+local Constants, Fields, Protocol, Values = require("constants"), require("fields"), require("protocol"), require("values")
+local F, EXPERTS = Fields.F, Protocol.EXPERTS
+local byte, find, format, sub, concat, add = string.byte, string.find, string.format, string.sub, table.concat, TreeItem.add
+local set_hidden = TreeItem.set_hidden
+
 local MOST_REMARKS = 1000 -- of one message: each takes several items of the tree
 
 -- Adds the flag of a finding to Info, once. With a `node`, it reads "[Late response: node-0, 2.5 s]"; `more` is its last part.
@@ -12,7 +17,8 @@ local function add_flag(message, flag, node, more)
   if node then
     local named = (message[flag] or 0) + 1 -- so many nodes have had this flag
     message[flag] = named
-    flag = named <= @MOST_NAMED@ and format("%s: %s%s] ", sub(flag, 1, -3), printable(node), more and ", " .. more or "") or ""
+    local about = Values.printable(node) .. (more and ", " .. more or "")
+    flag = named <= Constants.MOST_NAMED and format("%s: %s] ", sub(flag, 1, -3), about) or ""
   end
   if not find(message.flags, flag, 1, true) then
     message.flags = message.flags .. flag
@@ -32,9 +38,9 @@ local function report(message, code, item, detail, node, more)
   if known.severity == "Error" then
     set_hidden(add(on, F.malformed, code), true)
   end
-  add_generated(on, F.finding_meaning, known.meaning)
-  add_generated(on, F.finding_node, node and printable(node))
-  add_generated(on, F.finding_detail, detail)
+  Values.add_generated(on, F.finding_meaning, known.meaning)
+  Values.add_generated(on, F.finding_node, node and Values.printable(node))
+  Values.add_generated(on, F.finding_detail, detail)
   add_flag(message, known.flag, node, more)
 end
 
@@ -81,24 +87,24 @@ local function is_cut(message)
 end
 
 -- A field ends behind the message. When there is only the first part of it, that says nothing about the message.
-function too_short(reader, at, tree, name, size, code)
+local function too_short(reader, at, tree, name, size, code)
   local detail = format("%s needs %d bytes, %d are left", name, size, reader.stop - at)
   return break_off(reader, at, tree, is_cut(reader.message) and not reader.stream and "cut" or code or "field-short", detail)
 end
 
 -- A node wants to see `room` bytes before it looks at the magic number.
-function need_room(reader, at, tree, room, code)
+local function need_room(reader, at, tree, room, code)
   if reader.stop - at < room and not is_cut(reader.message) then
     refuse(reader.message, code, tree, format("%d bytes, a header has at least %d", reader.stop - at, room))
   end
 end
 
-function wrong_magic(reader, leaf, name, value, expected, code)
+local function wrong_magic(reader, leaf, name, value, expected, code)
   refuse(reader.message, code, leaf, format("%s is %d, not %d", name, value, expected))
 end
 
-function check_text(reader, at, leaf, name, text)
-  local wrong = utf8_error(text)
+local function check_text(reader, at, leaf, name, text)
+  local wrong = Values.utf8_error(text)
   if wrong then
     refuse(reader.message, "bad-utf8", leaf, format("%s is no UTF-8%s", name, where(reader, at + wrong)))
   end
@@ -114,14 +120,20 @@ local function not_among(reader, at, what, names)
   return format("%s %d; a node knows %s", what, byte(reader.bytes, at + 1), concat(known, ", "))
 end
 
-function unknown_value(reader, at, leaf, name, names, code)
+local function unknown_value(reader, at, leaf, name, names, code)
   refuse(reader.message, code, leaf, not_among(reader, at, name .. " is", names) .. where(reader, at))
 end
 
-function break_at_value(reader, at, tree, name, names, code)
+local function break_at_value(reader, at, tree, name, names, code)
   return break_off(reader, at, tree, code, not_among(reader, at, name .. " is", names))
 end
 
-function break_at_ip_version(reader, at, tree, name, code)
+local function break_at_ip_version(reader, at, tree, name, code)
   return break_off(reader, at, tree, code, format("%s is %d, not 4 or 6", name, byte(reader.bytes, at + 1)))
 end
+
+return {
+  report = report, refuse = refuse, remark = remark, report_remarks = report_remarks, where = where, break_off = break_off,
+  too_short = too_short, need_room = need_room, wrong_magic = wrong_magic, check_text = check_text, not_among = not_among,
+  unknown_value = unknown_value, break_at_value = break_at_value, break_at_ip_version = break_at_ip_version,
+}

@@ -10,6 +10,12 @@
 -- (its end in the message), `is_complete`, and what the checks of its items note. A check may leave a function `words` for
 -- the list's line.
 
+local Cache, Constants, Fields, Findings = require("cache"), require("constants"), require("fields"), require("findings")
+local Protocol, Values = require("protocol"), require("values")
+local NOTHING, F, PREFS = Cache.NOTHING, Fields.F, Protocol.PREFS
+local byte, format, concat, add, set_hidden = string.byte, string.format, table.concat, TreeItem.add, TreeItem.set_hidden
+local range = Tvb.range
+
 -- By the name of a list of one kind: a function that may know the items without reading them. It gives the offset behind them.
 local SHORTCUTS = {}
 
@@ -49,7 +55,7 @@ local function refuse_tag(reader, at, tree, list)
   for tag, kind in pairs(list.by_tag) do
     names[tag] = kind.name
   end
-  break_off(reader, at, tree, list.refused_as, not_among(reader, at, "tag", names))
+  Findings.break_off(reader, at, tree, list.refused_as, Findings.not_among(reader, at, "tag", names))
   show_rest(reader, tree)
 end
 
@@ -57,7 +63,7 @@ end
 local function count_words(list, counts, is_section)
   local words = {}
   for _, kind in ipairs(list.counted) do
-    words[#words + 1] = not (is_section and kind.opens) and plural(counts[kind] or 0, kind.noun) or nil
+    words[#words + 1] = not (is_section and kind.opens) and Values.plural(counts[kind] or 0, kind.noun) or nil
   end
   return concat(words, ", ")
 end
@@ -79,10 +85,10 @@ local function run_out_of_room(message, branch)
   local is_first = not message.is_crowded
   if is_first then
     message.is_crowded, message.remarks = true, message.remarks or {} -- with remarks, it is not remembered
-    report(message, "tree-limit", branch, format("more than %d items", PREFS.tree_items))
+    Findings.report(message, "tree-limit", branch, format("more than %d items", PREFS.tree_items))
   end
   if is_first and not message.visible then
-    return PREFS.tree_items * @MORE_FOR_FILTERS@, false
+    return PREFS.tree_items * Constants.MORE_FOR_FILTERS, false
   end
   return -1, true
 end
@@ -143,13 +149,13 @@ local function read_list(reader, start, tree, list, count, show, read)
 end
 
 -- Reads a list that stands in the message itself, or in an item.
-function read_items(reader, start, tree, list, count)
+local function read_items(reader, start, tree, list, count)
   local message = reader.message
-  local show = tree and wanted(message, list.fields)
+  local show = tree and Cache.wanted(message, list.fields)
   if reader.list then
     return read_list(reader, start, tree, list, count, show, {})
   end
-  local stop = not show and skip(message, list.name)
+  local stop = not show and Cache.skip(message, list.name)
   if not stop then
     local read = {}
     stop = read_list(reader, start, tree, list, count, show, read)
@@ -173,3 +179,8 @@ local function counted(message, name, kind_name)
   end
   return read and read.total and (kind_name and 0 or read.total)
 end
+
+return {
+  open_branch = open_branch, show_rest = show_rest, read_item = read_item, read_list = read_list, read_items = read_items,
+  is_complete = is_complete, counted = counted, SHORTCUTS = SHORTCUTS, set_len = set_len,
+}

@@ -2,13 +2,19 @@
 --
 -- A whole message: its header, its body, and what follows them.
 
-local MESSAGE_FIELDS = @MESSAGE_FIELDS@
+local Cache, Constants, Fields, Findings = require("cache"), require("constants"), require("fields"), require("findings")
+local Layers, Lists, Protocol = require("layers"), require("lists"), require("protocol")
+local NOTHING, F, PROTOCOL, BODIES = Cache.NOTHING, Fields.F, Fields.PROTOCOL, Layers.BODIES
+local DISSECT_HEADER, PREFS = Layers.DISSECT_HEADER, Protocol.PREFS
+local format, sub, add, referenced = string.format, string.sub, TreeItem.add, TreeItem.referenced
+local set_generated, range = TreeItem.set_generated, Tvb.range
+
 local handle -- PROTOCOL.dissector, which is slow to read
 local MESSAGE = {} -- one table serves for all messages, so nothing may keep it: a new one of this size is slow to make
 
 local function read_layers(reader, tree)
   local message = reader.message
-  local show = wanted(message, MESSAGE_FIELDS) or NOTHING
+  local show = Cache.wanted(message, Constants.MESSAGE_FIELDS) or NOTHING
   local at = DISSECT_HEADER(reader, 0, tree, show)
   if not at or message.trouble then
     reader.at = at or reader.at
@@ -16,7 +22,7 @@ local function read_layers(reader, tree)
   elseif F.exchange and message.visible and not message.pinfo.in_error_pkt then -- filled in at the end
     message.exchange = set_generated(add(tree, F.exchange, range(reader.tvb, 0, 0)), true)
   end
-  local body = BODIES[message.values[SELECTS_BODY]]
+  local body = BODIES[message.values[Constants.SELECTOR]]
   if body then
     return body(reader, at, tree, show)
   end
@@ -28,7 +34,7 @@ local function remark_on_trailing_bytes(message, tvb, at)
   local rest = add(message.root, F.trailing_data, range(tvb, at, #bytes - at))
   local is_repeated = at >= 3 and sub(bytes, at + 1, at + 2) == sub(bytes, 1, 2)
   local hint = is_repeated and "; they begin like a message, so Linux may have coalesced datagrams (GRO)" or ""
-  remark(message, "trailing-bytes", rest, "bytes: %d%s", #bytes - at, hint)
+  Findings.remark(message, "trailing-bytes", rest, "bytes: %d%s", #bytes - at, hint)
 end
 
 -- Gives the message in `bytes`, as far as it can be read. `is_whole`: a node would have read it to its end.
@@ -43,7 +49,7 @@ local function read_message(bytes, tvb, pinfo, tree)
   message.parent, message.root = tree, is_asked and add(tree, PROTOCOL, range(tvb, 0, size)) or tree
   message.visible, message.is_asked, message.is_captured_short = visible, is_asked, tvb:reported_len() > size
   message.room, message.refusals, message.flags = PREFS.tree_items, 0, ""
-  message.known = recall(bytes)
+  message.known = Cache.recall(bytes)
   if message.known and not is_asked then
     message.values, message.lists = message.known.values, message.known.lists
   else
@@ -52,13 +58,15 @@ local function read_message(bytes, tvb, pinfo, tree)
     local at = read_layers(reader, root)
     message.is_whole = at and not message.trouble
     if not at then
-      show_rest(reader, root)
+      Lists.show_rest(reader, root)
     elseif at < size then
       remark_on_trailing_bytes(message, tvb, at)
     end
   end
   if message.is_captured_short and message.trouble ~= "cut" then
-    report(message, "cut", nil, format("%d bytes were captured", size))
+    Findings.report(message, "cut", nil, format("%d bytes were captured", size))
   end
   return message
 end
+
+return { read_message = read_message, MESSAGE = MESSAGE }

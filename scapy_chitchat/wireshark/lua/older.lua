@@ -2,6 +2,10 @@
 --
 -- Gossip before chitchat 0.8, which had no magic number and is not read here: it is named in one line, no more.
 
+local Fields, Values = require("fields"), require("values")
+local PROTOCOL, ADDRESS_SIZES = Fields.PROTOCOL, Values.ADDRESS_SIZES
+local min, byte, find, sub = math.min, string.byte, string.find, string.sub
+
 local OLDER = "before 0.8, without a magic number: not read"
 
 -- A message of nodes before 0.8 is its type, how many nodes it speaks of, and then the first of them: its name behind the
@@ -14,7 +18,7 @@ local function is_older(tvb)
   end
   local name = sub(head, 6, 5 + size)
   local without_run, with_run = byte(head, 6 + size), byte(head, 14 + size)
-  return not find(name, "%c") and not utf8_error(name) and (ADDRESS_SIZES[without_run] or ADDRESS_SIZES[with_run]) ~= nil
+  return not find(name, "%c") and not Values.utf8_error(name) and (ADDRESS_SIZES[without_run] or ADDRESS_SIZES[with_run]) ~= nil
 end
 
 -- Names a datagram of older gossip. Gives whether it was one.
@@ -27,3 +31,5 @@ local function show_older_release(tvb, pinfo, tree)
   pinfo.cols.info = PROTOCOL.name .. " " .. OLDER
   return true
 end
+
+return { show_older_release = show_older_release }

@@ -2,16 +2,20 @@
 --
 -- The end of a message's dissection, for a protocol whose messages tell nothing about each other.
 
+local Constants, Findings = require("constants"), require("findings")
+
 local function forget() end
 
 local function finish(message)
   if message.remarks then
-    report_remarks(message)
+    Findings.report_remarks(message)
   end
-  message.description = @ROOT@
-  message.pinfo.cols.protocol, message.pinfo.cols.info = PROTOCOL_NAME, message.flags .. message.description
+  message.description = Constants.ROOT
+  message.pinfo.cols.protocol, message.pinfo.cols.info = Constants.NAME, message.flags .. message.description
 end
 
 local function show_older_release()
   return false
 end
+
+return { forget = forget, finish = finish, show_older_release = show_older_release }

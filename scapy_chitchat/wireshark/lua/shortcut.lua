@@ -3,7 +3,16 @@
 -- Most digests name the same nodes as a recent one, and differ only in the numbers behind each node. Numbers cannot be
 -- wrong, so such a digest needs no reading: it shares `entries` (checks.lua) with the recent one.
 
+local Checks, Lists = require("checks"), require("lists")
+local NUMBERS_SIZE, SHORTCUTS = Checks.NUMBERS_SIZE, Lists.SHORTCUTS
+local sub = string.sub
+
 local MOST_DIGESTS = 64
+local RECENT_DIGESTS = {}
+
+local function forget_digests()
+  RECENT_DIGESTS = {}
+end
 
 function SHORTCUTS.digest(reader, start, count)
   local bytes, digest = reader.bytes, reader.list
@@ -33,3 +42,5 @@ local function keep_digest(message, digest)
     RECENT_DIGESTS[(digest.bytes == message.bytes and #entries or #digest.bytes) % MOST_DIGESTS] = entries
   end
 end
+
+return { forget_digests = forget_digests, keep_digest = keep_digest }

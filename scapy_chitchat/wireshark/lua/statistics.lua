@@ -6,7 +6,12 @@
 -- A tap sees the fields that its filter names, because the dissector then shows these. An extractor (Field.new) would have
 -- to be there before the first packet, and be looked for in each, whether or not anybody wants statistics.
 
-local function register_statistics() -- a function, because Lua allows only 200 local names in one
+local Addresses, Constants, Conversation = require("addresses"), require("constants"), require("conversation")
+local Exchanges, Fields, Names, Protocol = require("exchanges"), require("fields"), require("names"), require("protocol")
+local Tables, Values, Verdicts = require("tables"), require("values"), require("verdicts")
+local BAD_CLUSTER, CAPTURE, IS_REQUEST, NAMES = Conversation.BAD_CLUSTER, Exchanges.CAPTURE, Exchanges.IS_REQUEST, Fields.NAMES
+local EXPERTS = Protocol.EXPERTS
+local format, gsub, sub, concat = string.format, string.gsub, string.sub, table.concat
 
 -- Of each statistic: name, title, fields (all that it reads, by filter names without "chitchat."), start. Some have `show`,
 -- the name of a filter for the messages concerned, or `by_node`: they can be had of one node.
@@ -18,7 +23,7 @@ local function register_statistics() -- a function, because Lua allows only 200 
 -- operations up to the next.
 local STATISTICS = {}
 
-local function statistic(name, title, fields)
+local function new_statistic(name, title, fields)
   local new = { name = name, title = title, fields = fields }
   STATISTICS[#STATISTICS + 1] = new
   return new
@@ -31,7 +36,7 @@ end
 
 -- The whole text of a field. `printable` gets single characters, because it shortens, and keys may differ only at their end.
 local function words(message, name)
-  return (gsub(value(message, name) or "", "[^ -~][\128-\191]?[\128-\191]?[\128-\191]?", printable))
+  return (gsub(value(message, name) or "", "[^ -~][\128-\191]?[\128-\191]?[\128-\191]?", Values.printable))
 end
 
 local function key_of(...)
@@ -54,14 +59,14 @@ local function with_names(rows, node)
   local chosen, first_at, has_moved = {}, {}, {}
   for _, row in pairs(rows) do
     for _, speaker in pairs(row.speakers) do
-      local name = name_at(speaker, math.huge) or speaker
+      local name = Names.name_at(speaker, math.huge) or speaker
       first_at[name] = first_at[name] or speaker
       has_moved[name] = has_moved[name] or first_at[name] ~= speaker
     end
   end
   for key, row in pairs(rows) do
     for column, speaker in pairs(row.speakers) do
-      local name, address = name_at(speaker, math.huge), speaker.address
+      local name, address = Names.name_at(speaker, math.huge), speaker.address
       row[column] = has_moved[name] and format("%s (%s)", name, address) or name or address
       if not node or node == (name or address) then
         chosen[key] = row
@@ -89,7 +94,7 @@ end
 
 ---------------------------------------------------------------------------------------------------------------------------
 
-local messages = statistic("messages", "Messages and bytes", { "type", "version" })
+local messages = new_statistic("messages", "Messages and bytes", { "type", "version" })
 
 local function count_message(row, size)
   row.Count, row.Bytes = (row.Count or 0) + 1, (row.Bytes or 0) + size
@@ -108,11 +113,11 @@ function messages.start()
     end,
     text = function()
       local columns = { "Count", "Bytes", "Average", "Max" }
-      local types = tables.sorted(by_type, "-Count", "type", "version")
-      local pairs = tables.sorted(with_names(by_pair), "from", "-Count", "to")
-      return tables.text("Messages by type", "Type", columns, types, function(row)
+      local types = Tables.sorted(by_type, "-Count", "type", "version")
+      local pairs = Tables.sorted(with_names(by_pair), "from", "-Count", "to")
+      return Tables.text("Messages by type", "Type", columns, types, function(row)
         return format("%s (%s)", row.type, row.version)
-      end) .. tables.text("Messages by node", "Source / Destination", columns, pairs, function(row)
+      end) .. Tables.text("Messages by node", "Source / Destination", columns, pairs, function(row)
         return row.from, row.to
       end)
     end,
@@ -121,7 +126,7 @@ end
 
 ---------------------------------------------------------------------------------------------------------------------------
 
-local answers = statistic("answers", "Answers and response times", { "type" })
+local answers = new_statistic("answers", "Answers and response times", { "type" })
 answers.by_node, answers.show = true, "Unanswered"
 
 -- The times that half, 90 % and 99 % of the answers took at most, and the longest, in milliseconds.
@@ -135,12 +140,12 @@ end
 local COLUMN_OF = { ["in time"] = "Answered", late = "Late", unanswered = "Unanswered" }
 
 -- Counts what has become of a row's requests by now.
-local function count_outcomes(row, refusals)
+local function count_outcomes(row)
   row.times, row.Sent, row.Answered, row.Late, row.Refused, row.Unanswered, row.Unknown = {}, 0, 0, 0, 0, 0, 0
-  for _, frame in ipairs(row.frames) do
-    if not original_of(frame, row.kind, true) then
-      local result, seconds = outcome(frame, true)
-      local column = seconds and refusals[noted.responses[frame]] and "Refused" or COLUMN_OF[result] or "Unknown"
+  for _, request in ipairs(row.requests) do
+    if not Exchanges.original_of(request, true) then
+      local result, seconds = Verdicts.outcome(request, true)
+      local column = seconds and request.response.kind == BAD_CLUSTER and "Refused" or COLUMN_OF[result] or "Unknown"
       row.Sent, row[column] = row.Sent + 1, row[column] + 1
       row.times[#row.times + 1] = seconds and math.floor(seconds * 1e9 + 0.5) / 1e6
     end
@@ -148,20 +153,19 @@ local function count_outcomes(row, refusals)
 end
 
 function answers.start(node)
-  local rows, refusals = {}, {}
+  local rows = {}
   return {
     finish = function(message)
-      local kind = value(message, "type")
-      refusals[message.frame] = kind == BAD_CLUSTER or nil
-      if IS_REQUEST[kind] and noted.links[message.frame] then
-        local new = { kind = kind, type = NAMES.type[kind], speakers = message.speakers, frames = {} }
-        table.insert(row_of(rows, kind .. message.pair, new).frames, message.frame)
+      local seen = CAPTURE.messages[message.frame]
+      if seen and IS_REQUEST[seen.kind] then
+        local new = { type = NAMES.type[seen.kind], speakers = message.speakers, requests = {} }
+        table.insert(row_of(rows, seen.kind .. message.pair, new).requests, seen)
       end
     end,
     text = function()
       local chosen, timed, missed = with_names(rows, node), {}, {} -- missed: late and unanswered requests by destination
       for _, row in pairs(chosen) do
-        count_outcomes(row, refusals)
+        count_outcomes(row)
         missed[row.to] = (missed[row.to] or 0) + row.Unanswered + row.Late
       end
       for key, row in pairs(chosen) do
@@ -169,22 +173,23 @@ function answers.start(node)
         row.missed, timed[key], chosen[key] = missed[row.to], row.Max and row, row.Sent > 0 and row or nil
       end
       local function text(title, columns, sorted)
-        return tables.text(title, "Request / Source", columns, sorted, function(row)
+        return Tables.text(title, "Request / Source", columns, sorted, function(row)
           return format("%s to %s", row.type, row.to), row.from
         end)
       end
+      local late = Conversation.duration(Verdicts.late_after())
       return text(
-        format("Requests (Late: over %s; Refused: BadCluster; Unknown: not provable)", duration(late_after())),
+        format("Requests (Late: over %s; Refused: BadCluster; Unknown: not provable)", late),
         { "Sent", "Answered", "Late", "Refused", "Unanswered", "Unknown" },
-        tables.sorted(chosen, "-missed", "to", "type", "-Unanswered", "from")
-      ) .. text("Response times (ms)", { "Median", "90%", "99%", "Max" }, tables.sorted(timed, "to", "type", "from"))
+        Tables.sorted(chosen, "-missed", "to", "type", "-Unanswered", "from")
+      ) .. text("Response times (ms)", { "Median", "90%", "99%", "Max" }, Tables.sorted(timed, "to", "type", "from"))
     end,
   }
 end
 
 ---------------------------------------------------------------------------------------------------------------------------
 
-local members = statistic("members", "Members of the cluster", {
+local members = new_statistic("members", "Members of the cluster", {
   "cluster_id", "node_digest.node_id", "node_digest.generation_id", "node_digest.ip_version", "node_digest.ip",
   "node_digest.ipv6", "node_digest.port", "node_digest.heartbeat", "node_digest.last_gc_version", "node_digest.max_version",
 })
@@ -232,8 +237,8 @@ function members.start()
     text = function()
       local title = "Nodes in digests (Frame: the first; Last Beat: when the heartbeat last rose, s)"
       local columns = { "Frame", "Heartbeat", "Last Beat", "Max Version", "GC Version" }
-      local sorted = tables.sorted(runs, "cluster", "node", "run", "address")
-      return tables.text(title, "Cluster / Node / Generation", columns, sorted, function(row)
+      local sorted = Tables.sorted(runs, "cluster", "node", "run", "address")
+      return Tables.text(title, "Cluster / Node / Generation", columns, sorted, function(row)
         local cluster = row.cluster == "" and "(cluster unknown)" or shortened(row.cluster)
         return cluster, format("%s (%s)", shortened(row.node), row.address), generation_text(row.run)
       end)
@@ -247,7 +252,7 @@ local KEY_VALUE = {
   "node_op.node_id", "node_op.generation_id", "key_value_op", "key_value_op.key", "key_value_op.value",
   "key_value_op.version", "key_value_op.status",
 }
-local keys = statistic("keys", "Keys of nodes", KEY_VALUE)
+local keys = new_statistic("keys", "Keys of nodes", KEY_VALUE)
 keys.by_node = true
 
 -- Statistics over key-values: `take` is called with each, and the node and run that it is of.
@@ -285,9 +290,9 @@ function keys.start()
   return {
     on = on_key_value(take),
     text = function()
-      local columns, sorted = { "Frame", "Version", "Changes", "Sent" }, tables.sorted(rows, "node", "run", "key")
+      local columns, sorted = { "Frame", "Version", "Changes", "Sent" }, Tables.sorted(rows, "node", "run", "key")
       local title = "Last value of each key (Frame: the first with this value)"
-      return tables.text(title, "Node (Generation) / Key", columns, sorted, function(row)
+      return Tables.text(title, "Node (Generation) / Key", columns, sorted, function(row)
         return format("%s (%s)", shortened(row.node), generation_text(row.run)), key_text(row)
       end)
     end,
@@ -296,7 +301,7 @@ end
 
 ---------------------------------------------------------------------------------------------------------------------------
 
-local prefixes = statistic("prefixes", "Bytes by prefix of keys", KEY_VALUE)
+local prefixes = new_statistic("prefixes", "Bytes by prefix of keys", KEY_VALUE)
 prefixes.by_node = true
 
 function prefixes.start()
@@ -316,7 +321,7 @@ function prefixes.start()
     on = on_key_value(take),
     text = function()
       local title = "Key-values by prefix (up to the first : or /), in bytes before compression"
-      return tables.text(title, "Prefix", { "Keys", "Sent", "Bytes" }, tables.sorted(rows, "-Bytes", "prefix"), function(row)
+      return Tables.text(title, "Prefix", { "Keys", "Sent", "Bytes" }, Tables.sorted(rows, "-Bytes", "prefix"), function(row)
         return shortened(row.prefix)
       end)
     end,
@@ -325,20 +330,16 @@ end
 
 ---------------------------------------------------------------------------------------------------------------------------
 
-local resets = statistic("resets", "Resets", {
-  "node_op.node_id", "node_op.last_gc_version", "node_op.from_version_excluded",
-})
+local resets = new_statistic("resets", "Resets", { "finding", "finding.node" })
 resets.by_node, resets.show = true, "Resets"
 
 function resets.start()
   local rows = {}
   return {
     on = {
-      ["node_op.from_version_excluded"] = function(message)
-        local node = words(message, "node_op.node_id")
-        local from, collected = value(message, "node_op.from_version_excluded"), value(message, "node_op.last_gc_version")
-        local is_reset = from == UInt64(0) and collected > from -- as checks.lua has it
-        if is_reset and (not message.node or node == message.node) then
+      ["finding.node"] = function(message)
+        local node = value(message, "finding.node")
+        if value(message, "finding") == "reset" and (not message.node or node == message.node) then
           local new = { node = node, speakers = message.speakers, Count = 0, ["First (s)"] = message.time }
           local row = row_of(rows, key_of(node, message.pair), new)
           row.Count, row["Last (s)"] = row.Count + 1, message.time
@@ -347,8 +348,8 @@ function resets.start()
     },
     text = function()
       local title = "Resets (the destination discards its copy of the node)"
-      local columns, sorted = { "Count", "First (s)", "Last (s)" }, tables.sorted(with_names(rows), "node", "to", "from")
-      return tables.text(title, "Node / Destination / Source", columns, sorted, function(row)
+      local columns, sorted = { "Count", "First (s)", "Last (s)" }, Tables.sorted(with_names(rows), "node", "to", "from")
+      return Tables.text(title, "Node / Destination / Source", columns, sorted, function(row)
         return shortened(row.node), "to " .. row.to, "from " .. row.from
       end)
     end,
@@ -357,7 +358,7 @@ end
 
 ---------------------------------------------------------------------------------------------------------------------------
 
-local findings = statistic("findings", "Findings by node", { "type", "finding", "finding.node" })
+local findings = new_statistic("findings", "Findings by node", { "type", "finding", "finding.node" })
 findings.show = "Findings"
 
 local RANKS = { Error = 1, Warning = 2, Note = 3 }
@@ -367,7 +368,7 @@ local VERDICTS = { -- later frames change them, and the names of their nodes
 }
 
 function findings.start()
-  local found, kinds = {}, {} -- the frames with a finding, by code and node; the type of each frame
+  local found, exchanges = {}, {} -- the frames with a finding, by code and node; what is known of each message
   -- `about`: the name of a node, or else speakers: `to` for a finding about that end, and `from` too for one about a message.
   local function note(rows, code, about, frame)
     local node = type(about) == "string" and about or nil
@@ -375,13 +376,13 @@ function findings.start()
     local row = row_of(rows, key_of(code, node or about.to.address, not node and about.from and about.from.address or ""), new)
     row.Count, row.last = row.Count + (row.last == frame and 0 or 1), frame
   end
-  local function note_verdicts(rows, frame, kind)
-    local link = noted.links[frame]
-    local code = kind == BAD_CLUSTER and "bad-cluster" or IS_REQUEST[kind] and verdict(frame, true)
+  local function note_verdicts(rows, seen)
+    local link, frame = seen.link, seen.frame
+    local code = seen.kind == BAD_CLUSTER and "bad-cluster" or IS_REQUEST[seen.kind] and Verdicts.verdict(seen, true)
     if code then
       note(rows, code, { to = link.to }, frame)
     end
-    if lateness(frame) then
+    if Verdicts.lateness(seen) then
       note(rows, "late-response", { to = link.from }, frame)
     end
   end
@@ -400,22 +401,22 @@ function findings.start()
           note(found, each.code, each.node or message.speakers, message.frame)
         end
       end
-      kinds[message.frame] = noted.links[message.frame] and value(message, "type")
+      exchanges[#exchanges + 1] = CAPTURE.messages[message.frame]
     end,
     text = function()
       local rows = {}
       for key, row in pairs(found) do
         rows[key] = row
       end
-      for frame, kind in pairs(kinds) do
-        note_verdicts(rows, frame, kind)
+      for _, seen in ipairs(exchanges) do
+        note_verdicts(rows, seen)
       end
       with_names(rows)
       for _, row in pairs(rows) do
         row.node = row.from and format("from %s to %s", row.from, row.to) or row.to
       end
-      local sorted = tables.sorted(rows, "rank", "code", "-Count", "node")
-      return tables.text("Messages with findings", "Finding / Node", { "Count" }, sorted, function(row)
+      local sorted = Tables.sorted(rows, "rank", "code", "-Count", "node")
+      return Tables.text("Messages with findings", "Finding / Node", { "Count" }, sorted, function(row)
         local expert = EXPERTS[row.code]
         return format("%s (%s): %s", expert.severity, row.code, expert.meaning), row.node
       end)
@@ -465,7 +466,7 @@ local function gather(statistic, node, filter, show)
   local gathered = statistic.start(node)
   local changed = true
   function tap.packet(pinfo)
-    local link = link_of(pinfo)
+    local link = Addresses.link_of(pinfo)
     local message = {
       frame = pinfo.number, time = pinfo.rel_ts, node = node, last = {},
       speakers = { from = link.from, to = link.to }, pair = key_of(link.from.address, link.to.address),
@@ -502,7 +503,7 @@ local function gather_for_tshark(statistic, argument)
   end
 end
 
-local FILTERS = @FILTERS@ -- by the label of their buttons
+local FILTERS = Constants.FILTERS -- by the label of their buttons
 
 -- Lets Wireshark go through its packets again; gives whether it did. It does not while it reads a capture.
 local function read_again()
@@ -552,5 +553,3 @@ for _, each in ipairs(STATISTICS) do
     open_window(each)
   end, MENU_TOOLS_UNSORTED)
 end
-end
-register_statistics()

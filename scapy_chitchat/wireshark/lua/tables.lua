@@ -3,6 +3,8 @@
 -- Tables as text: a tree of names with numbers to its right, as in Wireshark's own statistics. A row has its values by the
 -- names of the columns.
 
+local byte, format, gsub, sub, concat = string.byte, string.format, string.gsub, string.sub, table.concat
+
 local tables = {}
 
 local WIDTH = 79 -- columns of the window

@@ -2,10 +2,15 @@
 --
 -- Numbers, texts, addresses and dates out of bytes.
 
+local Constants = require("constants")
+local byte, find, format, gsub, sub, add = string.byte, string.find, string.format, string.gsub, string.sub, TreeItem.add
+local add_packet_field, set_generated = TreeItem.add_packet_field, TreeItem.set_generated
+
+local ADDRESS_SIZES = { [4] = 4, [6] = 16 } -- by IP version
 local LONGEST_LABEL = 80 -- bytes of a text in a label
 
 -- The little-endian number in `size` bytes, at most four, from offset `at`.
-function little_endian(bytes, at, size)
+local function little_endian(bytes, at, size)
   local a, b, c, d = byte(bytes, at + 1, at + size)
   return a + (b or 0) * 256 + (c or 0) * 65536 + (d or 0) * 16777216
 end
@@ -26,7 +31,7 @@ local function halves(bytes, at)
 end
 
 -- Eight little-endian bytes as a text of decimal digits.
-function decimal(bytes, at)
+local function decimal(bytes, at)
   local high, low = halves(bytes, at)
   if high == 0 and low < 2147483648 then
     return format("%d", low)
@@ -69,10 +74,10 @@ end
 
 -- Text off the wire made fit for one line on a screen: control characters and what turns the reading direction escaped,
 -- bytes that are no UTF-8 as well, and not too long.
-function printable(text)
-  local shortened = #text > LONGEST_LABEL
+local function printable(text, longest)
+  local shortened = #text > (longest or LONGEST_LABEL)
   if shortened then
-    local last = LONGEST_LABEL
+    local last = longest or LONGEST_LABEL
     while last > 0 and byte(text, last + 1) >= 128 and byte(text, last + 1) < 192 do
       last = last - 1
     end
@@ -96,7 +101,7 @@ local function plural(count, noun)
 end
 
 -- An IP address of 4 or 16 bytes as it is written before a port: 10.0.0.1 or [::1].
-function address_text(raw)
+local function address_text(raw)
   if #raw == 4 then
     return format("%d.%d.%d.%d", byte(raw, 1, 4))
   end
@@ -115,10 +120,10 @@ end
 
 -- Shows a text. Without a value Wireshark takes the bytes for ASCII; a value ends at its first NUL; and only its own
 -- decoder makes something of invalid UTF-8.
-function add_text(tree, field, span, text)
+local function add_text(tree, field, span, text)
   if not find(text, PLAIN) and find(text, "[%z\128-\255]") then
     local leaf = add_packet_field(tree, field, span, ENC_UTF_8)
-    return find(text, "%z") and leaf:append_text("@AFTER_NUL@") or leaf
+    return find(text, "%z") and leaf:append_text(Constants.AFTER_NUL) or leaf
   end
   return add(tree, field, span, text)
 end
@@ -130,9 +135,15 @@ local function add_generated(tree, field, value)
 end
 
 -- Shows a number of eight bytes as a date, if it has as many digits as seconds or nanoseconds since 1970 have now.
-function add_time(tree, field, bytes, at)
+local function add_time(tree, field, bytes, at)
   local digits = decimal(bytes, at)
   if #digits == 10 or #digits == 19 then
     add_generated(tree, field, NSTime.new(tonumber(sub(digits, 1, 10)), tonumber(sub(digits, 11)) or 0))
   end
 end
+
+return {
+  little_endian = little_endian, big_endian = big_endian, halves = halves, decimal = decimal, utf8_error = utf8_error,
+  printable = printable, plural = plural, address_text = address_text, add_text = add_text, add_generated = add_generated,
+  add_time = add_time, ADDRESS_SIZES = ADDRESS_SIZES,
+}
