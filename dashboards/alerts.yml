@@ -87,7 +87,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A digest of {{ or $labels.exported_cluster $labels.cluster }} takes {{ $value }} bytes: above 65,403 nodes panic and do not gossip until they are restarted. Each restart adds an entry, so restart only a few nodes at a time; shorten the node_ids, or set all nodes to protocol V1 if they can read it (chitchat 0.12; docs/protocol.md names Quickwit's versions)."
+          summary: "A digest of {{ or $labels.exported_cluster $labels.cluster }} takes {{ $value }} bytes. If it grows beyond 65,403 bytes, nodes panic, and do not gossip until they are restarted. Each restart adds an entry, so restart only a few nodes at a time; shorten the node_ids, or set all nodes to protocol V1 if they can read it (chitchat 0.12; docs/protocol.md names Quickwit's versions)."
       - alert: ChitchatBadAddress
         expr: max by (cluster, exported_cluster) (chitchat_problems{kind="bad-address"}) > 0
         labels:

@@ -10,22 +10,28 @@ docs/recipes.md says what the result still reveals. The printed list of aliases 
 from __future__ import annotations
 
 import argparse
+import os
+import random
+import string
 import sys
-from collections import defaultdict
-from collections.abc import Collection
+import zlib
+from bisect import bisect_left
+from collections.abc import Collection, Iterable
+from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, ip_address
-from pathlib import Path
+from pkgutil import resolve_name
 from typing import Any
 
 from msgspec.structs import asdict
 
-from scapy_chitchat import CaptureError, encode, read_messages, sent_messages
-from scapy_chitchat.capture import Counters
+from scapy_chitchat import CaptureError, Message, encode, read_messages, sent_messages
+from scapy_chitchat.capture import Counters, expand, notes
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints
 
-PREFIXES = {"cluster_id": "cluster", "node_id": "node", "key": "k", "value": "v"}
+PREFIXES = {"value": "v", "key": "k", "cluster_id": "cluster", "node_id": "node"}
 LARGEST_PAYLOAD = {4: 65_507, 6: 65_527}
+NOISE = string.ascii_letters + string.digits + string.punctuation
 
 
 class Aliases:
@@ -33,12 +39,41 @@ class Aliases:
 
     def __init__(self, kept_keys: Collection[str]) -> None:
         self.kept_keys = kept_keys
-        self.given: dict[str, dict[str, str]] = defaultdict(dict)
+        self.unused_keys = set(kept_keys)
+        self.given: dict[str, dict[str, str]] = {field: {} for field in ("ip", *PREFIXES)}
+        self._new: list[tuple[str, str]] = []
+        """The field and the text of each key and value that the present message has shown first."""
+
+    def rebuilt(self, message: Message, size: int) -> bytes:
+        """Return the bytes of a message with aliases. Random padding in new keys and values keeps it near ``size``."""
+        self._new.clear()
+        data = encode(self.record(message))
+        paddings = [(field, text, self.given[field][text].rstrip("_")) for field, text in self._new]
+        noise = "".join(random.choices(NOISE, k=sum(len(text.encode()) for _, text in self._new)))
+
+        def with_noise(percent: int) -> bytes:
+            """Give each new text as many random characters as this share of its compressed size."""
+            at = 0
+            for field, text, name in paddings:
+                length = len(text.encode())
+                count = len(zlib.compress(text.encode())) * percent // 100
+                padding = f"_{noise[at : at + count]}".ljust(length, "_")
+                self.given[field][text] = name + padding[: max(length - len(name), 0)]
+                at += length
+            return encode(self.record(message))
+
+        if paddings and len(data) < size:
+            too_much = bisect_left(range(150), size + 1, lo=1, key=lambda percent: len(with_noise(percent)))
+            return with_noise(too_much - 1)
+        return data
 
     def text(self, field: str, text: str) -> str:
         """Return an alias that is padded to the length of the text, so that a large digest stays large."""
         given = self.given[field]
-        return text and given.setdefault(text, f"{PREFIXES[field]}{len(given) + 1}".ljust(len(text.encode()), "_"))
+        if text and text not in given:
+            given[text] = f"{PREFIXES[field]}{len(given) + 1}".ljust(len(text.encode()), "_")
+            self._new += [(field, text)] if field in ("key", "value") else []
+        return text and given[text]
 
     def ip(self, text: str) -> str:
         """Return another address of the same kind, because `diagnose` reports nodes that advertise the wrong kind."""
@@ -57,6 +92,7 @@ class Aliases:
     def record(self, record: Any) -> Any:
         """Return a message, digest entry or operation with aliases. A text field that is unknown here is an error."""
         fields = asdict(record)
+        self.unused_keys.discard(fields.get("key", ""))
         kept = ("type", "status", *(("key", "value") if fields.get("key") in self.kept_keys else ()))
         for name, value in fields.items():
             if name == "digest":
@@ -77,43 +113,76 @@ def digest_order(entry: Any) -> tuple[str, int, int, int, int]:
     return entry.node_id, entry.generation_id, ip.version, int(ip), entry.port
 
 
-def anonymize(captures: list[str], writer: CaptureWriter, aliases: Aliases) -> str:
-    """Write the rebuilt messages of the captures. Return a line that counts what was written and dropped."""
-    counters, written, dropped = Counters(), 0, 0
-    for captured in sent_messages(read_messages(captures, counters=counters)):
+def anonymize(messages: Iterable[Any], writer: CaptureWriter, aliases: Aliases) -> int:
+    """Write the rebuilt messages. Return the number of those that could not be rebuilt."""
+    dropped = 0
+    for captured in sent_messages(messages):
         old = captured.datagram
-        data = encode(aliases.record(captured.message)) if captured.message else b""
+        data = aliases.rebuilt(captured.message, len(old.data)) if captured.message else b""
         if 0 < len(data) <= LARGEST_PAYLOAD[ip_address(old.source).version]:
             ends = Endpoints(aliases.ip(old.source), old.source_port, aliases.ip(old.destination), old.destination_port)
             writer.datagram(ends, data, captured.nanoseconds)
-            written += 1
         else:
             dropped += 1
-    return (
-        f"Wrote {written:,} messages. Dropped {dropped:,} that could not be rebuilt, "
-        f"{counters.incomplete:,} with missing fragments, and {counters.other:,} other datagrams."
-    )
+    return dropped
+
+
+def parse_arguments() -> argparse.Namespace:
+    """Return the arguments. Exit if the output would replace a file, or receive the list of aliases."""
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("captures", nargs="+", metavar="CAPTURE", help="a file, a folder, or - for standard input")
+    parser.add_argument("-o", dest="output", required=True, help="a new file, or - for standard output")
+    parser.add_argument("--keep", action="append", default=[], metavar="KEY", help="publish this key and its values")
+    parser.add_argument("--port", action="append", type=int, help="as in scapy-chitchat read")
+    wrapped = parser.add_mutually_exclusive_group()
+    wrapped.add_argument("--skip-bytes", type=int, default=0, metavar="N", help="as in scapy-chitchat read")
+    wrapped.add_argument("--unwrap", metavar="MODULE:FUNCTION", help="as in scapy-chitchat read")
+    arguments = parser.parse_args()
+    if arguments.output == "-":
+        if os.path.sameopenfile(sys.stdout.fileno(), sys.stderr.fileno()):
+            sys.exit("Standard error gets the private list of aliases: redirect only standard output, with > FILE.")
+    elif os.path.lexists(arguments.output):
+        sys.exit(f"{arguments.output} exists: name a new file, or - for standard output.")
+    sys.path.append(os.getcwd())
+    try:
+        arguments.unwrap = arguments.unwrap and resolve_name(arguments.unwrap)
+    except (ImportError, AttributeError, ValueError) as error:
+        sys.exit(f"--unwrap {arguments.unwrap}: {error}")
+    return arguments
 
 
 def main() -> None:
-    """Write the new capture, and print the aliases of the nodes."""
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("captures", nargs="+", metavar="CAPTURE")
-    parser.add_argument("-o", dest="output", type=Path, required=True, help="the new capture, which must not exist")
-    parser.add_argument("--keep", action="append", default=[], metavar="KEY", help="publish this key and its values")
-    arguments = parser.parse_args()
-    aliases = Aliases(arguments.keep)
+    """Write the new capture, and print the aliases. The exit code is 1 if anything went wrong."""
+    arguments = parse_arguments()
+    aliases, counters, troubles = Aliases(arguments.keep), Counters(), list[object]()
     try:
-        with arguments.output.open("xb") as file, CaptureWriter(file) as writer:  # "x" never overwrites a file
-            counts = anonymize(arguments.captures, writer, aliases)
-    except CaptureError as error:
-        arguments.output.unlink()
-        sys.exit(f"{error}\nNothing was written.")
-    except OSError as error:
+        messages = read_messages(
+            expand(arguments.captures),
+            arguments.port,
+            counters=counters,
+            unwrap=arguments.unwrap,
+            skip_bytes=arguments.skip_bytes,
+            on_error=troubles.append,
+        )
+        with CaptureWriter(arguments.output) as writer:  # with -, print writes to standard error from here on
+            dropped = anonymize(messages, writer, aliases)
+    except (CaptureError, OSError) as error:
         sys.exit(str(error))
-    for node_id, alias in aliases.given["node_id"].items():
-        print(f"{alias.rstrip('_')} is {node_id!r}")
-    print(counts)
+    for field, given in aliases.given.items():
+        for text, alias in given.items():
+            print(f"{alias if field == 'ip' else alias.partition('_')[0]} is {text!r}")
+    print(f"Messages written: {writer.packets:,}. Dropped, because they could not be rebuilt: {dropped:,}.")
+    for note in notes(counters):
+        print(note)
+    if not writer.packets:
+        troubles.append("No message could be rebuilt, so nothing was written.")
+        if arguments.output != "-":
+            with suppress(FileNotFoundError):
+                os.unlink(arguments.output)
+    else:
+        troubles += [f"--keep {key}: no message has this key." for key in sorted(aliases.unused_keys)]
+    if troubles:
+        sys.exit("\n".join(map(str, troubles)))
 
 
 if __name__ == "__main__":

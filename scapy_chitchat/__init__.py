@@ -11,6 +11,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 
 from scapy_chitchat.wire.late_binding import bind_now, bind_with_scapy
+from scapy_chitchat.wire.protocol import LAYER_NAMES
 
 if TYPE_CHECKING:
     from scapy.config import ScapyExt
@@ -59,18 +60,7 @@ _HOMES = {
     "records.codec": ("DecodeError", "decode", "encode"),
     "sightings": ("sent_messages",),
     "wire.binding": ("bind",),
-    "wire.layers": (
-        "Block",
-        "Chitchat",
-        "ChitchatAck",
-        "ChitchatBadCluster",
-        "ChitchatSyn",
-        "ChitchatSynAck",
-        "KeyValueOp",
-        "NodeDigest",
-        "NodeOp",
-        "SetMaxVersionOp",
-    ),
+    "wire.layers": ("Block", "Chitchat", "NodeDigest", *LAYER_NAMES),
 }
 
 __all__ = [
@@ -107,6 +97,7 @@ __all__ = [
     "read_messages",
     "sent_messages",
 ]
+__all__ += [name for name in LAYER_NAMES if name not in __all__]  # type checkers read only the list above
 
 
 def __dir__() -> list[str]:

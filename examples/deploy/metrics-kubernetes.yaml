@@ -1,7 +1,8 @@
 # One exporter on each host, in the host's network namespace.
 # It starts as root, because Kubernetes gives capabilities only to root. SETUID and SETGID let it switch to nobody.
 # --dedup is necessary, because the packets of a pod pass several interfaces of the host.
-# --tunnels is not: on the pod's interface, packets are not encapsulated yet.
+# Add --probe HOST:PORT for a node on the host, so that a restarted exporter knows the keys (docs/monitoring.md).
+# --tunnels is not needed: on the pod's interface, packets are not encapsulated yet.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -20,7 +21,7 @@ spec:
       containers:
         - name: sniff
           image: scapy-chitchat  # your image, from the Dockerfile in this folder
-          command: [scapy-chitchat, sniff, -i, any, --dedup, --metrics, "$(HOST_IP):9117"]
+          command: [scapy-chitchat, sniff, -i, any, --dedup, --metrics, "[$(HOST_IP)]:9117"]  # IPv4 or IPv6
           env:
             - name: HOST_IP
               valueFrom: {fieldRef: {fieldPath: status.hostIP}}

@@ -43,8 +43,8 @@ class Datagram(NamedTuple):
     destination: str
     destination_port: int
     data: bytes
-    cut: bool
-    """True if the capture has only the first part of the data."""
+    cut: int
+    """The number of bytes that the capture lacks at the end of the data; false if it has all."""
     tunnel: tuple[str, ...] = ()
     """The tunnels around the datagram, outermost first, such as "vxlan 5001 10.0.0.1 > 10.0.0.2"."""
     frames: tuple[Frame, ...] = ()
@@ -356,7 +356,7 @@ class DatagramReader:
             if opener is not None and _is_tunnel(opener, data):
                 return self._open_headers(frame, opener, data, 0, packet, cut=cut or len(payload) < length)
         ends = (source, source_port, destination, destination_port)
-        is_cut = cut and len(data) < length - UDP_HEADER_SIZE
+        missing = max(length - UDP_HEADER_SIZE - len(data), 0) if cut else False
         # what Linux joined is in one frame
         if data.find(_MAGIC, 2) > 0 and length <= frame.length:
             size = joined_size(source + destination, payload)
@@ -365,24 +365,25 @@ class DatagramReader:
             elif size:
                 for place, start in enumerate(range(0, len(data), size)):
                     part = data[start : start + size]
-                    is_last = start + size >= len(data)
-                    datagram = self._datagram(frame, ends, part, is_cut and is_last, ident and ident + place, way)
+                    lacks = missing and min(missing, size - len(part))
+                    datagram = self._datagram(frame, ends, part, lacks, ident and ident + place, way)
                     if datagram:
                         self._joined.append(datagram)
                 return None
-        return self._datagram(frame, ends, data, is_cut, ident, way)
+        return self._datagram(frame, ends, data, missing, ident, way)
 
     def _datagram(
-        self, frame: Frame, ends: tuple[bytes, int, bytes, int], data: bytes, cut: bool, ident: int, way: _Way
+        self, frame: Frame, ends: tuple[bytes, int, bytes, int], data: bytes, cut: int, ident: int, way: _Way
     ) -> Datagram | None:
         """Return a new Datagram, or None if it was captured before and the reader drops duplicates.
 
-        ``cut``: the capture lacks the end of the data. ``ident``: the identification of the IP packet, or 0 if it has
+        ``cut``: the bytes that were not captured. ``ident``: the identification of the IP packet, or 0 if it has
         none. ``way``: the tunnels and virtual networks around the packet.
         """
         if self._duplicates:
             header = frame.data[: USUAL_HEADERS.get(frame.linktype, (0, 0))[1]]
-            sight = Sight(frame.time / 10**frame.decimals, frame.number, (frame.interface, header), ident, way.tunnel)
+            seconds = frame.time / 10**frame.decimals
+            sight = Sight(seconds, frame.number, (frame.interface, header), ident, way.tunnel, frame.capture)
             if self._duplicates.is_copy(ends, data, sight):
                 self.counters.duplicates += 1
                 return None

@@ -6,10 +6,11 @@ they are copies in these cases:
 
 - Their IP packets have the same identification.
 - One of them was captured in a tunnel, and the other was not.
+- They are in two captures that ran at the same time.
 - They are SynAcks: a node changes its heartbeat before each answer.
 
-A pair of equal SynAcks also shows how this capture doubles packets: on two interfaces, with two link headers, or at a
-fixed distance in frames. Other equal datagrams that differ in the same way are copies, too.
+A pair of equal SynAcks also shows how this capture doubles packets: with different interfaces or link headers, or at a
+fixed distance in frames. Other equal datagrams that differ like that are copies, too, from any sender.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ MOST_REMEMBERED = 8192
 """How many different datagrams are remembered at most."""
 _MOST_OF_ONE = 16
 """How many equal datagrams are remembered at most."""
-_MOST_WAYS = 64
+_MOST_DISTANCES = 64
 
 
 class Sight(NamedTuple):
@@ -40,6 +41,7 @@ class Sight(NamedTuple):
     ident: int
     """The identification of its IP packet, or 0 if it has none."""
     tunnel: tuple[str, ...]
+    capture: int = 0
 
 
 class Duplicates:
@@ -47,11 +49,13 @@ class Duplicates:
 
     def __init__(self) -> None:
         self._seen: OrderedDict[object, list[Sight]] = OrderedDict()
-        self._ways: set[tuple[tuple[int, bytes], tuple[int, bytes]]] = set()
+        self._began: dict[int, float] = {}  # by capture
+        self._has_two_ways = False
         self._distances: dict[int, float] = {}  # frames between the two: the most seconds
 
     def is_copy(self, ends: tuple[bytes, int, bytes, int], data: bytes, sight: Sight) -> bool:
         """Return True if a datagram was captured before. Otherwise remember it. ``ends``: both addresses and ports."""
+        self._began.setdefault(sight.capture, sight.time)
         # not hash(), which another process that goes on from here has otherwise
         key = ends, sight.ident, len(data), crc32(data)
         seen = self._seen.get(key)
@@ -75,19 +79,20 @@ class Duplicates:
     def _same(self, first: Sight, second: Sight, data: bytes) -> bool:
         if second.ident or first.tunnel != second.tunnel:
             return True
+        if first.capture != second.capture and self._began[second.capture] <= first.time:
+            return True
         if stated_type(data) == MessageType.SynAck:
             self._learn(first, second)
             return True
         if first.way != second.way:
-            return (first.way, second.way) in self._ways
+            return self._has_two_ways
         apart = self._distances.get(second.frame - first.frame)
         return apart is not None and second.time - first.time <= 2 * apart
 
     def _learn(self, first: Sight, second: Sight) -> None:
         if first.way != second.way:
-            if len(self._ways) < _MOST_WAYS:
-                self._ways.add((first.way, second.way))
+            self._has_two_ways = True
             return
         frames = second.frame - first.frame
-        if frames in self._distances or len(self._distances) < _MOST_WAYS:
+        if frames in self._distances or len(self._distances) < _MOST_DISTANCES:
             self._distances[frames] = max(second.time - first.time, self._distances.get(frames, 0.0))

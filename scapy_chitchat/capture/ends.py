@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterable
 from functools import lru_cache, partial
 
+from scapy_chitchat.net.addresses import as_in_packets
 from scapy_chitchat.net.text import Patterns, each_of, matches
 
 
@@ -19,13 +20,13 @@ class End:
         ``addresses``: addresses with ports that match as well. ``learn`` adds more to this set of the caller.
         """
         self.patterns = each_of(patterns)
-        self.means = lru_cache(maxsize=4096)(partial(matches, self.patterns))
+        self.means = lru_cache(maxsize=4096)(partial(matches, (*self.patterns, *map(as_in_packets, self.patterns))))
         """Returns True if a node_id or an address matches the pattern. The results are cached."""
         self._addresses = set() if addresses is None else addresses
 
     def learn(self, addresses: Iterable[str | None]) -> None:
         """Add addresses that digests have for a node that the user named. None, from a damaged digest, is ignored."""
-        self._addresses.update(address for address in addresses if address is not None)
+        self._addresses.update(map(as_in_packets, filter(None, addresses)))
 
     def is_at(self, address: str, address_and_port: str) -> bool:
         """Return True if this address belongs to the sender or receiver that the user named."""
@@ -39,7 +40,7 @@ class End:
 
 def names_a_node(patterns: Patterns) -> bool:
     """Return True if a pattern can only be a node_id, because no IP address or port looks like it."""
-    return not all(map(_LIKE_ADDRESS.fullmatch, each_of(patterns)))
+    return not all(map(_LIKE_ADDRESS.fullmatch, map(as_in_packets, each_of(patterns))))
 
 
 _LIKE_ADDRESS = re.compile(r"[0-9.*?]+|[0-9a-fA-F.*?\[\]]*:[0-9a-fA-F.:*?\[\]]*")

@@ -120,7 +120,7 @@ def drop(account: Account | None) -> str:
     """
     if account and not account.uid:
         return ""
-    folders = _open_import_folders() if hasattr(os, "O_DIRECTORY") else {}
+    folders = _open_module_folders() if hasattr(os, "O_DIRECTORY") else {}
     with _changing():
         if account:
             if sys.platform == "linux":
@@ -128,7 +128,7 @@ def drop(account: Account | None) -> str:
             _set_groups(account.groups)
             os.setgid(account.gid)
             os.setuid(account.uid)
-    unreadable = _import_through(folders)
+    unreadable = _reach_modules_by_descriptor(folders)
     advice = f"the user {account.name if account else os.environ.get('USER', '')} cannot read {unreadable}"
     if not _keep_capabilities(1 << _CAP_DAC_READ_SEARCH if unreadable else 0):
         raise CaptureError(f"{advice}: make it readable with chmod -R o+rX, or add --user root")
@@ -141,8 +141,11 @@ def _search_paths() -> list[list[str]]:
     return [sys.path, *(path for path in paths if isinstance(path, list))]
 
 
-def _open_import_folders() -> dict[str, int]:
-    """Open the folders with modules, except those that anybody can reach from another of them."""
+def _open_module_folders() -> dict[str, int]:
+    """Return a descriptor for each folder that Python imports from, so that imports still work without root.
+
+    A folder needs none if its parent is such a folder, too, and every user may enter that.
+    """
     folders, opened = {folder for path in _search_paths() for folder in path}, {}
     for folder in folders:
         with suppress(OSError):  # it may not exist, or be a zip file
@@ -151,8 +154,11 @@ def _open_import_folders() -> dict[str, int]:
     return opened
 
 
-def _import_through(folders: dict[str, int]) -> str:
-    """Replace the folders that cannot be reached by their open descriptors. Return a package that stays unreadable."""
+def _reach_modules_by_descriptor(folders: dict[str, int]) -> str:
+    """Let Python import through /proc/self/fd from the ``folders`` that this user cannot reach.
+
+    Return the folder of a package that is still unreadable, or an empty text.
+    """
     unreadable, instead = [], {}
     for folder, descriptor in folders.items():
         if os.access(folder, os.R_OK | os.X_OK):

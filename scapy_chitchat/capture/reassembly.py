@@ -52,11 +52,11 @@ came in if they are to be kept. A plain tuple: of nothing else are so many made 
 class _Waiting:
     """The fragments of an IP packet that is not complete yet."""
 
-    __slots__ = ("cost", "covered", "echo", "full", "overlaps", "pieces", "since", "size")
+    __slots__ = ("cost", "covered", "full", "is_repeat", "overlaps", "pieces", "since", "size")
 
-    def __init__(self, since: float, echo: bool) -> None:
+    def __init__(self, since: float, is_repeat: bool) -> None:
         self.since = since
-        self.echo = echo
+        self.is_repeat = is_repeat
         """True if all fragments so far are copies from a complete packet."""
         self.overlaps = False
         """True if fragments overlapped: the rest of the packet is dropped as well."""
@@ -131,7 +131,7 @@ class Reassembler:
         """
         self.counters.fragments += 1
         packet = self._waiting.get(key)
-        if packet is None or packet.echo:
+        if packet is None or packet.is_repeat:
             packet = self._begin(key, packet, now, piece)
         elif now - packet.since > FRAGMENT_TIMEOUT and (
             sure - packet.since > FRAGMENT_TIMEOUT or packet.overlaps or packet.contradicts(piece)
@@ -164,12 +164,12 @@ class Reassembler:
 
         ``copies``: an incomplete packet that has only such repeated fragments, or None.
         """
-        echo = self._is_echo(packet_id, now, piece)
+        is_repeat = self._repeats_complete_packet(packet_id, now, piece)
         if copies is not None:
-            if echo:
+            if is_repeat:
                 return copies
             self._forget(packet_id)
-        packet = self._waiting[packet_id] = _Waiting(now, echo)
+        packet = self._waiting[packet_id] = _Waiting(now, is_repeat)
         self._cost += packet.cost
         return packet
 
@@ -196,7 +196,7 @@ class Reassembler:
         packet.overlaps = True
         self._cost += packet.cost
 
-    def _is_echo(self, packet_id: Hashable, now: float, piece: Piece) -> bool:
+    def _repeats_complete_packet(self, packet_id: Hashable, now: float, piece: Piece) -> bool:
         """Return True if a fragment repeats one of a complete packet."""
         done = self._done.get(packet_id)
         if done is None or now - done.time > FRAGMENT_TIMEOUT:
@@ -214,7 +214,7 @@ class Reassembler:
 
     def _give_up(self, packet_id: Hashable) -> None:
         packet = self._forget(packet_id)
-        if not packet.echo and not packet.overlaps:
+        if not packet.is_repeat and not packet.overlaps:
             self.counters.incomplete += 1
             self.counters.first_only += list(packet.pieces) == [0]
 
@@ -231,7 +231,7 @@ class Reassembler:
     def lone_first_fragments(self, before: float) -> Iterator[bytes]:
         """Yield the data of first fragments from before a time, in seconds since 1970, to which no other has come."""
         for packet in takewhile(lambda packet: packet.since < before, self._waiting.values()):
-            if list(packet.pieces) == [0] and not packet.echo:
+            if list(packet.pieces) == [0] and not packet.is_repeat:
                 yield packet.pieces[0][1][3]
 
     def finish(self) -> None:

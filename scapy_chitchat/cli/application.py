@@ -35,5 +35,6 @@ def run(arguments: list[str]) -> int:
         # one line instead of typer's box; none where the help was printed
         context = getattr(error, "ctx", None)
         if text := error.format_message().removeprefix("Invalid value: "):
-            complain(f"{text.rstrip('.')}; see {context.command_path if context else PROGRAM} -h")
+            see = " See" if text.endswith("?") else "; see"
+            complain(f"{text.rstrip('.')}{see} {context.command_path if context else PROGRAM} -h")
         return WRONG_USAGE

@@ -11,6 +11,7 @@ from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.capture.ends import End, names_a_node
 from scapy_chitchat.cli.options import MessageOptions, MessageSubjects, Period
 from scapy_chitchat.formatting.moments import TimeRange
+from scapy_chitchat.net.addresses import as_in_packets
 from scapy_chitchat.net.text import Patterns, matches
 from scapy_chitchat.records.base import JsonObject
 from scapy_chitchat.records.classes import KeyValueOp, NodeOp, Syn
@@ -118,7 +119,8 @@ def _names_or_address(asked: Patterns, captured: CapturedMessage, address: str) 
     """Return one end of a message in the form that the user asked for: the node_ids at its address, or the address."""
     if not names_a_node(asked):
         return [address]
-    return [entry.node_id for entry in digest_of(captured.message) if entry.gossip_advertise_addr == address]
+    digest = digest_of(captured.message)
+    return [entry.node_id for entry in digest if as_in_packets(entry.gossip_advertise_addr) == address]
 
 
 def _key_values(captured: CapturedMessage, node: Patterns = "") -> Iterator[KeyValueOp]:

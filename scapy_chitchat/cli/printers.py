@@ -8,24 +8,22 @@ import sys
 from collections.abc import Callable, Sequence
 from datetime import datetime, timezone
 from functools import lru_cache
-from types import SimpleNamespace
 from typing import TYPE_CHECKING
 
-from msgspec import structs, to_builtins
+from msgspec import UNSET, structs, to_builtins
 
 from scapy_chitchat.capture.decode_cache import MOST_RECENT
 from scapy_chitchat.cli.common import is_coloured
 from scapy_chitchat.cli.filters import selected_entries, selected_key_values
 from scapy_chitchat.cli.fitting import terminal_width, wrapped
 from scapy_chitchat.net.addresses import join_address
-from scapy_chitchat.net.text import printable
+from scapy_chitchat.net.text import counted, printable
 from scapy_chitchat.wire.protocol import MessageType
 
 if TYPE_CHECKING:
     from scapy_chitchat.capture import CapturedMessage
     from scapy_chitchat.cli.options import MessageOptions
     from scapy_chitchat.records.base import JsonObject
-    from scapy_chitchat.records.classes import Message
 
 _TYPE_COLOURS = {
     MessageType.Syn.name: "green",
@@ -96,6 +94,7 @@ _COMMON_FIELDS: dict[str, Callable[[CapturedMessage], object]] = {
     "source": lambda captured: captured.source,
     "destination": lambda captured: captured.destination,
     "length": lambda captured: len(captured.data),
+    "wire_length": lambda captured: captured.wire_length,
     "tunnel": lambda captured: ", ".join(captured.tunnel),
     "error": lambda captured: captured.error.code if captured.error else "",
 }
@@ -139,7 +138,7 @@ class ColumnPrinter(Printer):
                 values[name] = _COMMON_FIELDS[name](captured)
             elif name == "findings":
                 values[name] = [finding.as_dict() for finding in captured.findings]
-            elif name in record:
+            elif record.get(name, UNSET) is not UNSET:  # UNSET: only other protocol versions have the field
                 values[name] = to_builtins(record[name])
         return values
 
@@ -176,8 +175,8 @@ class LinePrinter(Printer):
         if self.width and may_hide:
             self.hidden = [part for part, needed in _COLUMNS_FOR.items() if self.width < needed]
         self._write = sys.stdout.write  # a third of what print costs
-        self._known: dict[tuple[bytes, bool], str] = {}
-        """The texts of the latest datagrams by their bytes, and by whether they were cut: half of them come again."""
+        self._known: dict[tuple[bytes, int], str] = {}
+        """The texts of the latest datagrams by their bytes and the number of missing ones: half of them come again."""
         if options.verbose:
             from scapy.config import conf
             from scapy.themes import DefaultTheme, NoTheme
@@ -194,7 +193,7 @@ class LinePrinter(Printer):
         if self.options.findings:
             for finding in captured.findings:
                 severity = self._paint(finding.severity, _SEVERITY_COLOURS[finding.severity])
-                place = f"{finding.stream} byte {finding.offset}".lstrip()
+                place = f"{finding.stream or ''} byte {finding.offset}".lstrip()
                 detail = f" Here: {finding.detail}." if finding.detail else ""
                 self._print_detail(f"{severity} {finding.code} ({place}): {printable(finding.text + detail)}")
         if self.options.verbose:
@@ -235,14 +234,14 @@ class LinePrinter(Printer):
 
     def _describe(self, captured: CapturedMessage) -> str:
         """Return type, version, size and contents of a message, and codes for what is wrong in it: ``[bad-utf8]``."""
-        message = captured.message or SimpleNamespace(**captured.values())
-        kind = getattr(message, "type", "?")
-        version = getattr(message, "version", None)
+        message = captured.message
+        values = structs.asdict(message) if message else captured.values()
+        kind, version = values.get("type", "?"), values.get("version")
         parts = {
             "type": self._paint(kind.ljust(6 if self.hidden else 10), _TYPE_COLOURS.get(kind)),
             "version": "-" if version is None else f"V{version}",
-            "size": f"{len(captured.data)!s:>5} B",
-            **_contents(message),
+            "size": f"{captured.wire_length!s:>5} B",
+            **_contents(values, is_whole=message is not None),
         }
         words = [text for part, text in parts.items() if part not in self.hidden]
         if findings := captured.findings:
@@ -287,15 +286,18 @@ def _iso_second(seconds: str) -> str | None:
         return None
 
 
-def _contents(message: Message | SimpleNamespace) -> dict[str, str]:
-    """Return what a message contains, as far as it could be read: ``{"digest": "digest=3"}``."""
-    words = {}
-    if (cluster_id := getattr(message, "cluster_id", None)) is not None:
-        words["cluster"] = f"cluster={printable(cluster_id)}"
-    if (digest := getattr(message, "digest", None)) is not None:
-        words["digest"] = f"digest={len(digest)}"
-    if (delta := getattr(message, "delta", None)) is not None:
-        # most deltas are empty
-        ops = delta and [op["op"] if isinstance(op, dict) else op.__struct_config__.tag for op in delta]
-        words["delta"] = f"delta={ops.count('Node')} nodes/{ops.count('KeyValue')} keys"
-    return words
+def _contents(values: JsonObject, *, is_whole: bool) -> dict[str, str]:
+    """Return the words for each field of a message's body, as far as it could be read: ``{"digest": "digest=3"}``."""
+    words = {"cluster_id": ""}  # the first, although it is the last on the wire
+    last = "delta" if "delta" in values else "digest"
+    for name, value in values.items():
+        at_least = "" if is_whole or name != last else "at least "
+        if name == "digest":
+            words[name] = f"digest={at_least}{len(value)}"
+        elif name == "delta":
+            ops = [op["op"] if isinstance(op, dict) else op.__struct_config__.tag for op in value]
+            nodes, keys = counted(ops.count("Node"), "node"), counted(ops.count("KeyValue"), "key")
+            words[name] = f"delta={at_least}{nodes}/{keys}"
+        elif name not in ("type", "version") and value is not UNSET:
+            words[name] = f"{name.replace('cluster_id', 'cluster')}={printable(value)}"
+    return {name: text for name, text in words.items() if text}

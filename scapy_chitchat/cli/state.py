@@ -98,8 +98,8 @@ def _print_clusters(
     lacking = {coverage.cluster_id: coverage.text for coverage in reader.cluster.coverage()}
     for part, whole in states[:_MOST_CLUSTERS]:
         if not whole.nodes:
-            stray = f"{counted(whole.messages, 'message')} of cluster {printable(whole.cluster_id)}"
-            console().print(f"No node is named in {stray}.\n", markup=False)
+            messages = f"{counted(whole.messages, 'message')} of cluster {printable(whole.cluster_id)}"
+            console().print(f"No node is named in {messages}.\n", markup=False)
             continue
         if not (options.observer or options.key or options.node or options.differences):
             own_problems = [problem for problem in problems if problem.cluster_id == part.cluster_id]

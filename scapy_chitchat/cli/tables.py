@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 MOST_ROWS = 20
 """The rows in a table of clusters, pairs or receivers, before one that sums up the rest."""
 
-_SIZES_FIT = Fit(optional=("bytes", "largest", "mean"))
+_SIZES_FIT = Fit(optional=("bytes", "in frame", "largest", "mean"))
 
 
 def _status_in_value(row: Row) -> Row:
@@ -41,22 +41,23 @@ KEYS_FIT = Fit(
 
 
 class _Sizes:
-    """The sizes of some messages: their number, their bytes altogether, and the bytes of the largest."""
+    """The sizes of some messages: their number, their bytes altogether, and the bytes and frame of the largest."""
 
-    TITLES = ("messages", "bytes", "mean", "largest")
+    TITLES = ("messages", "bytes", "mean", "largest", "in frame")
 
     def __init__(self) -> None:
-        self.count = self.total = self.largest = 0
+        self.count = self.total = self.largest = self.frame = 0
 
-    def add(self, size: int, count: int = 1, largest: int = 0) -> None:
-        """Add ``count`` messages with ``size`` bytes altogether. ``largest``: the size of the largest."""
+    def add(self, size: int, frame: int, count: int = 1, largest: int = 0) -> None:
+        """Add ``count`` messages with ``size`` bytes altogether. ``largest`` and ``frame`` are those of the largest."""
         self.count += count
         self.total += size
-        self.largest = max(self.largest, largest or size)
+        if (largest or size) > self.largest:
+            self.largest, self.frame = largest or size, frame
 
     def cells(self) -> list[str]:
         mean = self.total / self.count if self.count else 0
-        return [f"{self.count:,}", f"{self.total:,}", f"{mean:,.0f}", f"{self.largest:,}"]
+        return [f"{self.count:,}", f"{self.total:,}", f"{mean:,.0f}", f"{self.largest:,}", str(self.frame)]
 
 
 class Summary:
@@ -72,12 +73,11 @@ class Summary:
 
     def add(self, captured: CapturedMessage) -> None:
         """Count a message."""
-        message = captured.message
-        kind = message.type if message else captured.values().get("type", "?")
-        version = f"V{message.version}" if message else "refused"
-        size = len(captured.data)
-        self.types.setdefault((kind, version), _Sizes()).add(size)
-        self.pairs.setdefault((captured.source, captured.destination), _Sizes()).add(size)
+        message, size = captured.message, captured.wire_length
+        header = {"type": message.type, "version": message.version} if message else captured.values()
+        version = "refused" if captured.error else f"V{header.get('version', '?')}"
+        self.types.setdefault((str(header.get("type", "?")), version), _Sizes()).add(size, captured.frame)
+        self.pairs.setdefault((captured.source, captured.destination), _Sizes()).add(size, captured.frame)
         if message and message.type == "Syn":
             self.clusters[message.cluster_id] += 1
         for code in dict.fromkeys(finding.code for finding in captured.findings):
@@ -88,7 +88,7 @@ class Summary:
         """Add the counts of the summary of later messages."""
         for own, others in ((self.types, later.types), (self.pairs, later.pairs)):
             for name, sizes in others.items():
-                own.setdefault(name, _Sizes()).add(sizes.total, sizes.count, sizes.largest)
+                own.setdefault(name, _Sizes()).add(sizes.total, sizes.frame, sizes.count, sizes.largest)
         self.clusters.update(later.clusters)
         self.codes.update(later.codes)
         self.findings.update(later.findings)

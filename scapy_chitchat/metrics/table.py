@@ -19,7 +19,7 @@ _CLUSTER = ("cluster",)
 
 _METRICS = (
     # counted message by message
-    Metric("chitchat_messages_total", "counter", ("type",), "Messages by type; unreadable: the header is damaged."),
+    Metric("chitchat_messages_total", "counter", ("type",), "Messages by type; unreadable: those that a node refuses."),
     Metric("chitchat_bytes_total", "counter", ("type",), "Bytes of these messages, without IP and UDP headers."),
     Metric("chitchat_refused_total", "counter", ("code",), "Messages that a node refuses, by the code of the finding."),
     Metric("chitchat_lost_total", "counter", ("reason",), "Frames and datagrams that could not be read."),

@@ -136,16 +136,15 @@ class Tally:
 
     def take(self, message: CapturedMessage) -> None:
         """Pass a message to the engine, and count the message and the events that follow from it."""
-        cluster, data = self.cluster, message.datagram.data
-        unread = cluster.unread
+        cluster, refused = self.cluster, self.cluster.refused
         for event in cluster.feed(message):
             self._count_event(event)
         for event in self.poll(cluster) if self.poll else ():
             self._count_event(event)
-        kind = type_of(data) if cluster.unread == unread else None  # message.type would decode the whole message
+        kind = type_of(message.data) if cluster.refused == refused else None  # message.error would decode it all
         traffic = self.traffic[UNREADABLE if kind is None else kind.name]
         traffic.messages += 1
-        traffic.bytes += len(data)
+        traffic.bytes += message.wire_length
         self._last = message
         if kind is None and message.error is not None:
             self.refused[message.error.code] += 1

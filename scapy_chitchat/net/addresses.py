@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import ipaddress
+import re
 import socket
 from functools import lru_cache
 
@@ -45,6 +46,15 @@ def join_address(ip: str, port: int) -> str:
     """Return address and port as one text, such as ``[::1]:7280``."""
     return f"[{ip}]:{port}" if ":" in ip else f"{ip}:{port}"
 
+
+@lru_cache(maxsize=8192)
+def as_in_packets(address: str) -> str:
+    """Return an address, with or without a port, as packets have it: without a zone, and as IPv4 if it is mapped."""
+    return _MAPPED.sub(r"\1", _ZONE.sub("", address))
+
+
+_MAPPED = re.compile(r"^\[?::ffff:([\d*?]+\.[\d.*?]+)\]?", re.IGNORECASE)
+_ZONE = re.compile(r"(?<=[\da-fA-F:])%[\w.-]+(?=\]|$)")
 
 ADDRESS_SIZES = {4: 4, 6: 16}
 """The size of an address in bytes, by the IP version in front of it."""

@@ -5,10 +5,10 @@ from __future__ import annotations
 
 import socket
 from functools import lru_cache
-from ipaddress import IPv6Address, ip_address
+from ipaddress import ip_address
 from typing import cast
 
-from scapy_chitchat.net.addresses import split_address
+from scapy_chitchat.net.addresses import as_in_packets, split_address
 from scapy_chitchat.net.udp import Address
 
 
@@ -42,30 +42,24 @@ def addresses_of(target: str, default_port: int, *, allow_remote: bool = False) 
     except (OSError, UnicodeError) as error:
         raise NoSuchHostError(f"{host}: {getattr(error, 'strerror', None) or 'no such name'}") from None
     addresses = [cast(Address, address) for *_, address in found]  # others are for a Python built without IPv6
-    away = [str(address[0]) for address in addresses if not is_here(str(address[0]))]
+    away = [str(address[0]) for address in addresses if not is_here(address)]
     if away and not allow_remote:
         raise TargetError(f"{target}: {away[0]} is not on this machine; to send there, add --allow-remote")
     return addresses
 
 
-def is_here(host: str) -> bool:
-    """Return True if an IP address, maybe with a zone, belongs to this machine."""
-    ip = ip_address(host.partition("%")[0])
-    if isinstance(ip, IPv6Address) and ip.ipv4_mapped:
-        ip = ip.ipv4_mapped
-        host = str(ip)
-    return ip.is_loopback or ip.is_unspecified or _sends_to_itself(host)
-
-
-def _sends_to_itself(host: str) -> bool:
-    """Return True if packets to an IP address would have the same source address: then it is on this machine."""
-    family = socket.AF_INET6 if ":" in host else socket.AF_INET
-    with socket.socket(family, socket.SOCK_DGRAM) as probe:
+def is_here(address: Address) -> bool:
+    """Return True if a socket address belongs to this machine. A link-local one does so only in its zone."""
+    host = as_in_packets(address[0])
+    ip = ip_address(host)
+    if ip.is_loopback or ip.is_unspecified:
+        return True
+    with socket.socket(socket.AF_INET6 if ip.version == 6 else socket.AF_INET, socket.SOCK_DGRAM) as probe:
         try:
-            probe.connect((host, 9))  # a UDP socket: nothing is sent
-        except (OSError, UnicodeError):
+            probe.connect((host, 9, *address[2:]) if ip.version == 6 else (host, 9))  # with UDP, nothing is sent
+        except OSError:
             return False
-        return ip_address(probe.getsockname()[0].partition("%")[0]) == ip_address(host.partition("%")[0])
+        return ip_address(as_in_packets(probe.getsockname()[0])) == ip  # only its own packets have that source
 
 
 @lru_cache(maxsize=4096)
@@ -75,7 +69,5 @@ def stays_here(address: str, own: str = "") -> bool:
     A node sends gossip to each address that it reads in messages. ``own``: the gossip address of this node. The result
     is True for loopback addresses, and for ``own`` if this machine has it, because only the node itself listens there.
     """
-    ip = ip_address(split_address(address)[0])
-    if isinstance(ip, IPv6Address) and ip.ipv4_mapped:
-        ip = ip.ipv4_mapped
-    return ip.is_loopback or (address == own and not ip.is_unspecified and is_here(str(ip)))
+    ip = ip_address(split_address(as_in_packets(address))[0])
+    return ip.is_loopback or (address == own and not ip.is_unspecified and is_here((str(ip), 0)))

@@ -112,7 +112,7 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
         if UDP not in req or not (IP in req or IPv6 in req) or type_of(_message(req)) is not MessageType.Syn:
             return False
         ip = _ip(req)
-        if not (self.allow_remote or is_here(ip.src)):
+        if not (self.allow_remote or is_here((ip.src, 0))):
             return False
         if self._socket():
             return True  # it listens where it listens

@@ -133,9 +133,14 @@ class _KnownMember:
 
 
 class CollectedAnswers:
-    """Collects what one node tells about the members of its cluster in several answers."""
+    """Collects what one node tells about the members of its cluster in several answers.
 
-    def __init__(self) -> None:
+    ``unnamed``: an address whose members no request may name. A node whose own address has a zone would add such an
+    entry as a second member, because digests have no zones. It then repeats its own keys in each answer.
+    """
+
+    def __init__(self, unnamed: str = "") -> None:
+        self._unnamed = unnamed
         self.has_digest = False
         """True if the node has sent a digest, and not only key-values."""
         self._members: dict[ChitchatId, _KnownMember] = {}
@@ -154,7 +159,8 @@ class CollectedAnswers:
 
     def is_late(self, message: SynAck | Ack) -> bool:
         """Return True if a message answers an earlier question than the last one: it repeats known changes."""
-        return any(self._member(section.node).is_ahead_of(section.node) for section in sections(message.delta))
+        openings = (each.node for each in sections(message.delta) if each.node.gossip_advertise_addr != self._unnamed)
+        return any(self._member(opening).is_ahead_of(opening) for opening in openings)
 
     def _member(self, part: NodeDigest | NodeOp) -> _KnownMember:
         """Return the member that a digest entry or a Node operation names. Add the member if it is new."""
@@ -176,7 +182,8 @@ class CollectedAnswers:
 
     def digest(self) -> tuple[NodeDigest, ...]:
         """Return the digest that asks the probed node for everything that it has not told yet."""
-        return tuple(known.request_entry() for known in self._members.values())
+        entries = (known.request_entry() for known in self._members.values())
+        return tuple(entry for entry in entries if entry.gossip_advertise_addr != self._unnamed)
 
     def members(self, *, watched: bool) -> list[ToldMember]:
         """Return the members in the order of the node's digest. Raises ValueError if a member's state is impossible.

@@ -72,7 +72,7 @@ class ClusterGuard:
         if answer is None and answer_to(self.address, other_than(cluster_id), len(VERSIONS)) is None:
             self.is_silent = True
             # A node of another cluster answers each Syn that it reads. A stalled one has not read them.
-            queue = queue_at(self.address) if is_here(str(self.address[0])) else None
+            queue = queue_at(self.address) if is_here(self.address) else None
             self._is_no_node = queue is not None and not queue.waiting and not self.others
             return
         # A node that refuses another cluster but is silent to this one has a SynAck that fits no datagram (chitchat

@@ -135,7 +135,7 @@ class _Probe:
         self.versions = versions
         self.timeout = timeout
         self.tries = tries
-        self.collected = CollectedAnswers()
+        self.collected = CollectedAnswers(self.name if any(address[3:]) else "")
         self.answers = self.size = 0
         self.sent = self.arrived = 0.0  # the last question, the last answer
         self.digests: list[float] = []  # the times of answers with a digest

@@ -64,7 +64,7 @@ class ToNode:
         self.socket.setblocking(False)
         self._window = window
         self._address = self.socket.getpeername()
-        self._is_here = is_here(str(self._address[0]))
+        self._is_here = is_here(self._address)
         self._used = 0
         self._stuck_at = -1  # the number of answers when the node was last waited for in vain
         before = self._queue()
@@ -290,7 +290,7 @@ def guard_of_listeners(rewriting: Rewriting) -> Callable[[Datagram, str | None],
     @lru_cache(maxsize=4096)
     def guard_at(ip: str, port: int) -> ClusterGuard | None:
         address = rewriting.endpoint(ip, port)
-        return ClusterGuard(address, rewriting.cluster_id) if is_here(address[0]) and queue_at(address) else None
+        return ClusterGuard(address, rewriting.cluster_id) if is_here(address) and queue_at(address) else None
 
     def allows(datagram: Datagram, cluster_id: str | None) -> bool:
         guard = guard_at(datagram.destination, datagram.destination_port)

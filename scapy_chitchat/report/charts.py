@@ -389,6 +389,6 @@ def _digest(digests: Bins[DigestSize], clock: Clock) -> DigestChart:
     return DigestChart(
         axis=_axis(digests, clock),
         sizes=[digest.size if digest else None for digest in digests.all()],
-        entries=[digest.entries if digest else None for digest in digests.all()],
+        entries=[digest.entries if digest and digest.entries else None for digest in digests.all()],
         limit=DIGEST_PANICS_ABOVE,
     )

@@ -162,7 +162,7 @@
 
     types(chart, data) {
       const { axis, types } = data.load;
-      const lines = { Syn: [BLUE, "solid"], SynAck: [GREEN, "dash"], Ack: [ORANGE, "dot"], BadCluster: [PINK, "dashdot"], refused: [GREY, "longdash"] };
+      const lines = { Syn: [BLUE, "solid"], SynAck: [GREEN, "dash"], Ack: [ORANGE, "dot"], BadCluster: [PINK, "dashdot"], cut: [GREY, "dot"], refused: [GREY, "longdash"] };
       return draw(chart, Object.entries(types).map(([kind, counts]) => ({
         type: "scatter", mode: "lines", name: kind, x: axis.at, y: counts.map((count) => count / axis.width),
         line: { color: lines[kind][0], dash: lines[kind][1], width: 2 }, hoverinfo: "text",
@@ -201,7 +201,7 @@
       const traces = [{
         type: "scatter", mode: "lines+markers", name: "largest Syn", x: axis.at, y: sizes, line: { color: BLUE, width: 2 },
         marker: { size: 4 }, hoverinfo: "text", connectgaps: true,
-        hovertext: sizes.map((size, at) => `${size} bytes, ${entries[at]} entries at ${axis.at[at]}`),
+        hovertext: sizes.map((size, at) => `${size} bytes, ${entries[at] ?? "unknown"} entries at ${axis.at[at]}`),
       }, {
         type: "scatter", mode: "lines", name: "nodes can panic above", x: [axis.at[0], axis.at[axis.at.length - 1]],
         y: [limit, limit], line: { color: ORANGE, dash: "dash", width: 2 }, hoverinfo: "name",

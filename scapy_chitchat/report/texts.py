@@ -189,7 +189,8 @@ def digest_text(traffic: Traffic) -> str:
     """Return sentences about the largest digest, and about the number of nodes above which digests are too large."""
     largest = traffic.largest_digest()
     if not largest.entries:
-        return "The capture has no Syn with a digest entry."
+        size = f" Its largest Syn has {largest.size:,} bytes." if largest.size else ""
+        return f"The capture does not show the size of a digest entry.{size}"
     entry_size = largest.size / largest.entries
     most_nodes = int(DIGEST_PANICS_ABOVE / entry_size)
     is_rough = largest.protocol_version and largest.size < _SMALL_DIGEST

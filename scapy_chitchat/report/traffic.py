@@ -23,8 +23,8 @@ from scapy_chitchat.records.sections import delta_of, digest_of
 from scapy_chitchat.report.bins import Bins, count_bounded
 from scapy_chitchat.wire.protocol import MessageType
 
-TYPES = (*MessageType.__members__, "refused")
-"""The types by which messages are counted. The last one counts those that a node refuses."""
+TYPES = (*MessageType.__members__, "cut", "refused")
+"""The types by which messages are counted: see ``CapturedMessage._kind``."""
 
 MOST_PREFIXES = 200
 """The most prefixes of keys that are distinguished."""
@@ -38,8 +38,8 @@ _MOST_RECEIVERS = 1000
 class MessageFigures(NamedTuple):
     """The figures of one message that the report counts."""
 
-    type: str | None
-    """None: a node refuses the message."""
+    type: str
+    """One of TYPES."""
     protocol_version: int = 0
     digest_entries: int = 0
     key_sizes: Sequence[tuple[str, int]] = ()
@@ -59,7 +59,7 @@ def figures_of(message: CapturedMessage) -> MessageFigures:
                 return MessageFigures(parts.type, parts.version, entries, sizes)
     record, findings = message.message, message.findings
     if record is None:
-        return MessageFigures(None, findings=findings)
+        return MessageFigures(message._kind, findings=findings)
     return MessageFigures(record.type, record.version, len(digest_of(record)), key_sizes(delta_of(record)), findings)
 
 
@@ -100,9 +100,9 @@ class Traffic:
 
     def add(self, message: CapturedMessage, time: int, figures: MessageFigures) -> None:
         """Count a message at ``time``, in nanoseconds since 1970. ``figures``: what ``figures_of`` decoded from it."""
-        size = len(message.datagram.data)
+        size = message.wire_length
         self.bytes += size
-        self.types.at(time)[-1 if figures.type is None else TYPES.index(figures.type)] += 1
+        self.types.at(time)[TYPES.index(figures.type)] += 1
         for code in dict.fromkeys(finding.code for finding in figures.findings):
             count = self.findings.setdefault(code, FindingCount(message.frame))
             count.messages += 1

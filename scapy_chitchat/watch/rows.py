@@ -20,6 +20,7 @@ from scapy_chitchat.formatting.events import STYLES, together, when
 from scapy_chitchat.formatting.moments import Clock
 from scapy_chitchat.formatting.nodes import ViewsInWords, key_count, start_text
 from scapy_chitchat.formatting.views import WHY_BEHIND
+from scapy_chitchat.net.addresses import as_in_packets
 from scapy_chitchat.net.text import printable, short_names, without_middle
 from scapy_chitchat.records.classes import Ack, Syn, SynAck
 from scapy_chitchat.records.identity import ChitchatId, id_of
@@ -298,8 +299,8 @@ def peers(
             peer = message.destination if message.source == address else message.source
             count = counts.setdefault(peer, Counter())
             count["messages"] += 1
-            count["bytes"] += len(message.data)
-            count[message.message.type if message.message else "refused"] += 1
+            count["bytes"] += message.wire_length
+            count[message._kind] += 1
             last[peer] = message.datagram.nanoseconds
     rows = []
     _, *number_columns, _ = COLUMNS["peers"]
@@ -313,7 +314,7 @@ def peers(
 def nodes_by_address(state: ClusterState) -> dict[str, str]:
     """Return the node_id at each address: that of the current generation, if several generations had the address."""
     ordered = sorted(state.nodes, key=lambda node: node.run == "current")
-    return {node.gossip_advertise_addr: node.node_id for node in ordered}
+    return {as_in_packets(node.gossip_advertise_addr): node.node_id for node in ordered}
 
 
 _ARROW_LENGTH = 36
@@ -325,7 +326,7 @@ def messages(recent: Iterable[CapturedMessage], left: str, right: str, clock: Cl
     for message in recent:
         if {message.source, message.destination} != {left, right}:
             continue
-        kind = message.message.type if message.message else "refused"
+        kind = message._kind
         line = f" {kind} ".center(_ARROW_LENGTH - 2, "─")
         arrow = f"{line}─▶" if message.source == left else f"◀─{line}"
         # a Syn begins an exchange
@@ -338,7 +339,7 @@ def messages(recent: Iterable[CapturedMessage], left: str, right: str, clock: Cl
 
 def _contents(message: CapturedMessage) -> str:
     """Return a summary of a message, such as ``900 B, digest of 3 nodes, empty delta`` or ``12 B, bad-tag``."""
-    parts = [f"{len(message.data):,} B"]
+    parts = [f"{message.wire_length:,} B"]
     record = message.message
     if isinstance(record, Syn | SynAck):
         parts.append(f"digest of {len(record.digest):,} nodes")
@@ -346,4 +347,6 @@ def _contents(message: CapturedMessage) -> str:
         parts.append(f"delta of {len(record.delta):,} operations" if record.delta else "empty delta")
     if message.error:
         parts.append(message.error.code)
+    elif record is None:
+        parts.append(message.findings[0].code)
     return ", ".join(parts)

@@ -13,12 +13,13 @@ from scapy_chitchat.wire.conditions import inner
 from scapy_chitchat.wire.fields import TagField
 from scapy_chitchat.wire.lists import READERS, ItemsField
 from scapy_chitchat.wire.packet import WirePacket
+from scapy_chitchat.wire.protocol import FIRST_VERSIONS
 
 
 def checksum(layers: Iterable[type[WirePacket]]) -> int:
     """Return a checksum of the layers' fields: their names, classes, sizes, conditions and known values."""
     described = [(layer.__name__, *map(_described, layer.fields_desc)) for layer in layers]
-    return zlib.crc32(repr(described).encode())
+    return zlib.crc32(repr([*described, *FIRST_VERSIONS.items()]).encode())
 
 
 def _described(field: Any) -> tuple[object, ...]:

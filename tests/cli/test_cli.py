@@ -65,7 +65,7 @@ def test_a_line_a_message() -> None:
     assert len(lines) == 564
     assert re.search(
         r"^ +3  2026-11-24T06:24:56.380576Z  127.0.0.1:7280 > 127.0.0.3:7280  SynAck +V0 +260 B  "
-        r"digest=2  delta=1 nodes/5 keys$",
+        r"digest=2  delta=1 node/5 keys$",
         lines[2],
     )
 

@@ -72,7 +72,8 @@ def check(path: Path) -> None:
     items = [item for cluster in reported(path) for item in cluster]
     assert len(items) == len(expected)
     for each in expected:
-        (item,) = [item for item in items if item[1].startswith(each["text"]) and item[3] == each["next"]]
+        command = f"{each['next'].rpartition(' ')[0]} {path.name}"  # the page names no folder
+        (item,) = [item for item in items if item[1].startswith(each["text"]) and item[3] == command]
         assert item[0] == each["severity"]
         assert all(evidence in item[2] for evidence in each["evidence"])
         assert (" to " in item[1].rpartition("(")[2]) == (each["until"] is not None)

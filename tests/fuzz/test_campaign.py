@@ -126,8 +126,9 @@ def test_a_strategy_that_only_makes_a_known_failure_is_taken_seldom_but_goes_on(
         assert share_of(name, tmp_path / "fails", failing=True) == pytest.approx(least, abs=0.05)
 
 
-def test_each_trap_has_its_turn_early(tmp_path: Path) -> None:
+def test_each_trap_has_its_turn_early(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A run of a few minutes has some hundred batches, because what is found is narrowed in between."""
+    monkeypatch.setattr("scapy_chitchat.fuzz.waiting.SLOWEST", 0.0)
     batches: list[str] = []
     target = QuietTarget(lambda _: batches.append(running.progress.doing))
     running = Campaign(target, Plan(rate=1e9), tmp_path, watch=lambda: enough(Counter(batches), 150))

@@ -52,7 +52,7 @@ def test_messages_are_shown_as_they_come(host: str) -> None:
         send(port, ACK, host=host)
         (line,) = lines_of(process, 1)
         assert "Ack         V1" in line
-        assert line.endswith("delta=1 nodes/1 keys")
+        assert line.endswith("delta=1 node/1 key")
 
 
 @needs_root

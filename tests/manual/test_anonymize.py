@@ -2,8 +2,10 @@
 """examples/anonymize.py leaves no name, key, value or address in a capture, and the capture is still of use."""
 
 import json
+import random
 import re
 import runpy
+import subprocess
 import sys
 from ipaddress import ip_address
 
@@ -16,6 +18,7 @@ from scapy.layers.vxlan import VXLAN
 
 from scapy_chitchat import encode, read_messages
 from scapy_chitchat.capture.writing import CaptureWriter
+from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.records.classes import Ack, BadCluster, KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
 from tests.support import PCAPS, ROOT
 from tests.support.commands import run
@@ -116,8 +119,9 @@ def test_nothing_of_an_ipv6_cluster_or_around_its_messages_is_left(anonymize, ip
     for secret in (SECRET, bytes.fromhex(MAC.replace(":", "")), ip_address(TUNNEL_END).packed):
         assert secret in ipv6.read_bytes()
         assert secret not in decompressed(public.read_bytes())
-    counts = "Wrote 4 messages. Dropped 2 that could not be rebuilt, 0 with missing fragments, and 1 other datagrams.\n"
-    assert capsys.readouterr().out.endswith(counts)
+    printed = capsys.readouterr().out
+    assert re.search(r"written: 4\..* rebuilt: 2\.", printed)
+    assert all(f" is {text!r}\n" in printed for text in ("payments", "billing-03", "pässword", "10.91.92.93"))
     assert [captured.findings for captured in read_messages(public)] == [[]] * 4, "node10 is sorted before node2"
 
 
@@ -181,8 +185,37 @@ def test_no_file_is_overwritten(anonymize, ipv6):
     assert ipv6.read_bytes() == before
 
 
-def test_a_damaged_capture_leaves_no_file(anonymize, ipv6, tmp_path):
+def test_a_cut_file_gives_its_whole_messages(anonymize, ipv6, tmp_path):
     ipv6.write_bytes(ipv6.read_bytes()[:-9])
-    with pytest.raises(SystemExit, match="Nothing was written"):
+    with pytest.raises(SystemExit, match="cut off"):
         anonymize(ipv6)
+    assert len(list(read_messages(tmp_path / "public.pcapng"))) == 4
+
+
+def test_a_result_without_messages_and_a_key_that_is_nowhere_are_reported(anonymize, ipv6, tmp_path):
+    with pytest.raises(SystemExit, match="nothing was written"):
+        anonymize(ipv6, "--skip-bytes", "1")
     assert list(tmp_path.iterdir()) == [ipv6]
+    with pytest.raises(SystemExit, match="--keep pasword"):
+        anonymize(ipv6, "--keep", "pasword")
+
+
+@pytest.mark.long
+def test_the_list_of_aliases_never_goes_where_the_capture_goes(ipv6):
+    command = [sys.executable, ROOT / "examples" / "anonymize.py", "-", "-o", "-"]
+    apart = subprocess.run(command, input=ipv6.read_bytes(), capture_output=True, check=True)
+    assert (b"billing" in apart.stdout, b"node1_" in apart.stdout, b"billing" in apart.stderr) == (False, True, True)
+    mixed = subprocess.run(command, input=ipv6.read_bytes(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    assert (mixed.returncode, b"billing" in mixed.stdout) == (1, False)
+
+
+def test_messages_keep_their_size_however_well_their_values_compress(anonymize, tmp_path):
+    pick, original = random.Random(1), tmp_path / "original.pcapng"
+    kinds = (lambda: pick.randbytes(2500).hex(), lambda: "x" * 5000, lambda: json.dumps(pick.sample(range(999), 900)))
+    with CaptureWriter(original) as writer:
+        for second in range(30):
+            values = [KeyValueOp(f"shard:{n}", pick.choice(kinds)(), n, "Set") for n in range(1, pick.randint(2, 9))]
+            data = encode(Ack(delta=(NodeOp("a", 1, "10.0.0.1:7280", 0, 0), *values)))
+            writer.datagram(Endpoints("10.0.0.1", 7280, "10.0.0.2", 7280), data, (second + 1) * 10**9)
+    for old, new in zip(read_messages(original), read_messages(anonymize(original)), strict=True):
+        assert len(new.data) == pytest.approx(len(old.data), rel=0.05, abs=60)

@@ -139,11 +139,8 @@ def check_alert(folder: Path, name: str, series: dict[str, str], firing: dict[st
 @needs_promtool
 def test_the_alert_of_large_digests_fires_before_nodes_panic_and_while_they_are_silent(tmp_path: Path) -> None:
     size, limit = 'chitchat_digest_bytes{cluster="prod",instance="a"}', 'chitchat_digest_limit_bytes{instance="a"}'
-    large = (
-        "A digest of prod takes 60000 bytes: above 65,403 nodes panic and do not gossip until they are restarted. Each "
-        "restart adds an entry, so restart only a few nodes at a time; shorten the node_ids, or set all nodes to "
-        "protocol V1 if they can read it (chitchat 0.12; docs/protocol.md names Quickwit's versions)."
-    )
+    summary = next(rule for rule in rules() if rule["alert"] == "ChitchatDigestNearLimit")["annotations"]["summary"]
+    large = re.sub(r"{{.*?}}", "prod", summary.replace("{{ $value }}", "60000"))
     name = "ChitchatDigestNearLimit"
     check_alert(tmp_path, name, {size: "30000x90 58000x30", limit: "65507x120"}, {"1h": [], "2h": []})
     # ten minutes of 30,000 bytes, two of 60,000, and then no member sends a Syn

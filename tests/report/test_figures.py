@@ -38,7 +38,7 @@ def test_traffic_is_counted_by_type_and_time() -> None:
     for later in (0, 0, 3):
         for message in gossip.sent:
             traffic.add(message, gossip.now + later * SECOND, figures_of(message))
-    assert traffic.types.all() == [[2, 2, 2, 2, 0], None, None, [1, 1, 1, 1, 0]]
+    assert traffic.types.all() == [[2, 2, 2, 2, 0, 0], None, None, [1, 1, 1, 1, 0, 0]]
     chart = charts._traffic(cast(Any, SimpleNamespace(traffic=traffic, unanswered={})), cast(Any, None), CLOCK)
     assert chart.types == {key: [2, 0, 0, 1] for key in ("Syn", "SynAck", "Ack", "BadCluster")}
     assert traffic.bytes == 3 * sum(len(message.data) for message in gossip.sent)
@@ -132,7 +132,7 @@ def test_a_long_capture_has_wider_bins_with_the_same_sums() -> None:
     for place in (0, 1, MOST_BINS):
         traffic.add(gossip.sent[0], place * FIRST_WIDTH, figures_of(gossip.sent[0]))
     assert traffic.types.width == 2 * FIRST_WIDTH
-    assert traffic.types.all() == [[2, 0, 0, 0, 0], *[None] * (MOST_BINS // 2 - 1), [1, 0, 0, 0, 0]]
+    assert traffic.types.all() == [[2, 0, 0, 0, 0, 0], *[None] * (MOST_BINS // 2 - 1), [1, 0, 0, 0, 0, 0]]
 
 
 def test_resets_are_counted_while_there_is_room(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -18,6 +18,7 @@ import json
 import os
 import re
 import shutil
+import stat
 import struct
 import subprocess
 import tempfile
@@ -59,10 +60,17 @@ Leaf = tuple[str, bytes]
 # --- tsharks ---
 
 
+def temporary(root: Path) -> Path:
+    """The folder for temporary files of the system at ``root``: TMPDIR for this one, unless others cannot enter it."""
+    own = Path(tempfile.gettempdir()).resolve()
+    is_open = all(folder.stat().st_mode & stat.S_IXOTH for folder in (own, *own.parents))
+    return own if own.is_relative_to(root) and is_open else root / "tmp"
+
+
 @cache
 def open_folder(root: Path) -> Path:
     """A folder below ``root`` that any user can read, for as long as this process lives."""
-    folder = Path(tempfile.mkdtemp(prefix="chitchat-tests-", dir=root / "tmp"))
+    folder = Path(tempfile.mkdtemp(prefix="chitchat-tests-", dir=temporary(root)))
     folder.chmod(0o755)
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
     return folder
@@ -132,7 +140,7 @@ class Tshark:
         text = dissector.c()
         flags = ["-Werror", *(GUARDS if self.is_guarded else ())]
         name = hashlib.sha256("".join([text, *compiled.FLAGS, *flags]).encode()).hexdigest()[:16]
-        home = self.root / "tmp" / f"chitchat-plugin-{name}"
+        home = temporary(self.root) / f"chitchat-plugin-{name}"
         plugins = home / ".local/lib/wireshark/plugins" / compiled.built_for(self.within()) / "epan"
         if not (plugins / PLUGIN_NAME).exists():
             plugins.mkdir(parents=True, exist_ok=True)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 import re
+import subprocess
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
@@ -22,6 +23,18 @@ def load() -> dict[str, str]:
     """The released entries, each with what is to stay the same."""
     entries: dict[str, str] = json.loads(FILE.read_text("utf-8"))
     return entries
+
+
+def committed() -> dict[str, str]:
+    """The released entries without those that were added since the last commit, which may still be renamed."""
+    try:
+        before = subprocess.check_output(
+            ["git", "show", f"HEAD:./{FILE.name}"], cwd=FILE.parent, stderr=subprocess.PIPE
+        )
+    except (OSError, subprocess.CalledProcessError):
+        return load()
+    names = json.loads(before)
+    return {name: value for name, value in load().items() if name in names}
 
 
 def add(released: Mapping[str, str], now: Mapping[str, str]) -> None:

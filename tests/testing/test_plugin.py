@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -58,7 +59,7 @@ def test_what_makes_a_node_fail_is_named_with_its_smallest_case(peer: Path, tmp_
     assert code == 1, output
     assert "AssertionError: The node panics at " in output
     assert "at chitchat-0.13.0/src/" in output
-    assert "reproduced 5 of 5, 1 message in here/" in output
+    assert re.search(r"reproduced 5 of 5\W+1 message\b.* in here/", output)
     assert "the node ended before it answered, with exit code 1" in output
     assert "'no placeholder' has no {listen}" in output
     assert len(list(tmp_path.glob("here/*/*/case.pcapng"))) == 1

@@ -143,7 +143,7 @@ def test_records_and_packets_mix():
 def test_a_summary_says_what_is_sent():
     assert (Chitchat(type=2) / ChitchatSyn()).summary().startswith("Chitchat V0 type=Ack Syn ")
     assert (Chitchat(type=0) / Raw(b"x")).summary() == "Chitchat V0 type=Syn / Raw"
-    assert "1 nodes/1 keys" in ChitchatAck(delta=NodeOp() / KeyValueOp()).summary()
+    assert "1 node/1 key" in ChitchatAck(delta=NodeOp() / KeyValueOp()).summary()
 
 
 def test_a_body_without_its_header_says_so():
@@ -209,7 +209,7 @@ def test_the_example_of_the_manual_gives_a_real_node_a_key_and_then_a_panic(peer
         finally:
             node.kill()
             node.communicate()
-    ack = "Chitchat V0 Ack delta=1 nodes/1 keys\n"
+    ack = "Chitchat V0 Ack delta=1 node/1 key\n"
     assert ack in ignored.stdout, ignored.stderr
     assert "made-up" not in ignored.stdout
     assert ack in done.stdout, done.stderr

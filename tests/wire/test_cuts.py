@@ -15,14 +15,19 @@ from scapy_chitchat.wire.conditions import inner
 from scapy_chitchat.wire.fields import StringField
 from scapy_chitchat.wire.layers import MESSAGES
 from scapy_chitchat.wire.lists import BlocksField, ItemsField
-from scapy_chitchat.wire.protocol import STREAM_LIMIT, BlockType, MessageType, ProtocolVersion
+from scapy_chitchat.wire.protocol import STREAM_LIMIT, BlockType, MessageType, ProtocolVersion, first_version
 
 SHORT = {"too-short", "bad-type", "field-short", "string-short", "block-short"}
 """The finding codes for missing bytes."""
 
 pytestmark = pytest.mark.parametrize(
     ("version", "kind"),
-    [pytest.param(version, kind, id=f"{version.name}-{kind.name}") for version in ProtocolVersion for kind in MESSAGES],
+    [
+        pytest.param(version, kind, id=f"{version.name}-{kind.name}")
+        for kind in MESSAGES
+        for version in ProtocolVersion
+        if version >= first_version(kind)
+    ],
 )
 
 
@@ -31,7 +36,9 @@ def filled(layer: Any, version: int, ip: str = "10.0.0.1") -> Any:
     values: dict[str, object] = {}
     for field in (inner(each) for each in layer.fields_desc if each is inner(each) or each.cond.holds(version)):
         if isinstance(field, ItemsField):
-            values[field.name] = [filled(item, version, each) for each in ("10.0.0.1", "::1") for item in field.layers]
+            later = [field.by_tag[tag] for tag, first in field.first_versions.items() if first > version]
+            items = [item for item in field.layers if item not in later]
+            values[field.name] = [filled(item, version, each) for each in ("10.0.0.1", "::1") for item in items]
         elif isinstance(field, StringField):
             values[field.name] = "text"
         elif isinstance(field, LELongField):

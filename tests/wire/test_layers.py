@@ -353,7 +353,7 @@ def test_other_ports_can_be_bound() -> None:
     [
         (
             Chitchat(version=1) / ChitchatSynAck(digest=digest() * 5, delta=delta()),
-            "SynAck digest=5 delta=1 nodes/1 keys",
+            "SynAck digest=5 delta=1 node/1 key",
         ),
         (Chitchat(version=1) / ChitchatSyn(cluster_id="a\x1b[2J"), "Syn cluster=a\\x1b[2J digest=0"),
         (Chitchat(version=1) / ChitchatAck(), "Ack delta=0 nodes/0 keys"),

@@ -90,8 +90,12 @@ def wrongs_of(tshark, seed, folder):
     captured = [each for each in Simulation(story).captured() if each[0] >= since]
     capture = write(folder / f"{seed}.pcap", captured)
     pods = [pod for machine in story.machines for pod in machine.pods]
-    lost = {(f"{datagram.source[2]}", f"{datagram.destination[2]}") for _, datagram in captured if not datagram.arrived}
-    is_healthy = not lost and not story.faults
+    is_healthy = not story.faults and all(datagram.arrived for _, datagram in captured)
+
+    def could_be_answered(frame):
+        """Nodes go on sending to a pod that was replaced or scaled down, and a warning about that is true."""
+        time = float(frame.identity[0]) - EPOCH
+        return any(pod.host == frame.identity[2] and pod.since <= time < pod.until - 1 for pod in pods)
 
     def is_true(frame, end):
         """A name is that of the pod which runs at the address, or if none does, of any that has had it or will."""
@@ -103,7 +107,7 @@ def wrongs_of(tshark, seed, folder):
     for view, frames in (("whole", whole), *parts_of(tshark, capture, whole, pick, folder)):
         if not all(is_true(frame, end) for frame in frames for end in (0, 1)):
             yield view, "wrong name"
-        if is_healthy and any(frame.warnings for frame in frames):
+        if is_healthy and any(frame.warnings and could_be_answered(frame) for frame in frames):
             yield view, "warning on a healthy cluster"
         elif excess(frames, whole):
             yield view, "warning that the whole lacks"

@@ -25,7 +25,7 @@ from pathlib import Path
 
 from scapy_chitchat.wire import layers
 from tools.codec import packets, records
-from tools.codec.values import check_layers
+from tools.codec.values import UnsupportedError, check_layers
 
 PACKAGE = Path(layers.__file__).parents[1]
 
@@ -37,8 +37,8 @@ def sources() -> dict[Path, str]:
 
 
 def formatted(path: Path, source: str) -> str:
-    """Return a module as ruff formats it, or unchanged if ruff is not installed."""
+    """Return a module as ruff formats it. Raises UnsupportedError if ruff is not installed."""
     if not find_spec("ruff"):
-        return source
+        raise UnsupportedError("ruff formats the generated code: install it with pip install -e '.[dev]'")
     command = [sys.executable, "-m", "ruff", "format", "--stdin-filename", str(path)]
     return subprocess.run(command, input=source, capture_output=True, encoding="utf-8", check=True).stdout

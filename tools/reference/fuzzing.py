@@ -172,9 +172,8 @@ FIXED = (
     ("`fuzz generate`", "Every byte, on every machine."),
     (
         "`fuzz run --count`",
-        """The number and contents of each strategy's cases, but not their order. The cases of `liar` and `variation`
-        differ, because they build on the node's answers. If the node's identity differs, so do the cases that name it.
-        If the node's keys differ, so do the cases of `keys` and the number of all other cases.""",
+        """Each strategy's cases, but not their order, if the node has the same identity and keys as before. The cases
+        of `liar` and `variation` differ anyway, because they build on the node's answers.""",
     ),
     (
         "`fuzz run --seconds`",

@@ -88,6 +88,7 @@ def read() -> Keys:
         "source": "The address and port of the sender.",
         "destination": "The address and port of the receiver.",
         "length": "The number of captured bytes of the datagram.",
+        "wire_length": "The size of the datagram on the wire; in JSON, only if the capture has cut it.",
         "tunnel": "The list of tunnels around the message, outermost first; absent if there are none.",
         "version": "The protocol version: 0, or 1 with compressed digests.",
         "type": "`Syn`, `SynAck`, `Ack` or `BadCluster`.",

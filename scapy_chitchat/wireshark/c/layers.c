@@ -6,6 +6,7 @@
 @LAYERS@
 @HEADER@
 static const field_t *const BODIES[] = { @BODIES@ }; /* by the type of a message */
+static const unsigned SINCE[] = { @SINCE@ }; /* the first protocol version that has the type */
 
 static const kind_t KINDS[KIND_COUNT] = {
 @KINDS@
@@ -149,14 +150,17 @@ static bool read_layers(reader_t *reader)
 {
     message_t *message = reader->message;
     TRY(read_fields(reader, FIELDS_OF_CHITCHAT, &message->values));
+    const unsigned type = (unsigned)message->values.type;
+    if (message->trouble == NO_TROUBLE && type < array_length(SINCE) && message->values.version < SINCE[type])
+        refuse(message, CODE_BAD_TYPE, reader->tree, "type %u needs version %u", type, SINCE[type]);
     if (message->trouble == NO_TROUBLE && !message->pinfo->flags.in_error_pkt) {
         message->exchange = proto_item_add_subtree(show(reader, field_exchange, 0, 0, ENC_NA), branch_exchange);
         show_generated(message->root, message->exchange);
     }
     if (message->trouble != NO_TROUBLE)
         show_rest(reader);
-    else if (message->values.type < array_length(BODIES) && BODIES[message->values.type])
-        return read_fields(reader, BODIES[message->values.type], &message->values);
+    else if (type < array_length(BODIES) && BODIES[type])
+        return read_fields(reader, BODIES[type], &message->values);
     return true;
 }
 

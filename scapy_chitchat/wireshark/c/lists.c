@@ -106,8 +106,14 @@ static kind_id_t kind_at(reader_t *reader, const list_t *list)
         return KIND_COUNT;
     }
     const unsigned tag = reader->bytes[reader->at];
-    if (tag < list->tags && list->by_tag[tag] != KIND_COUNT)
-        return list->by_tag[tag];
+    if (tag < list->tags && list->by_tag[tag] != KIND_COUNT) {
+        const unsigned since = KINDS[list->by_tag[tag]].since;
+        if (reader->message->values.version >= since)
+            return list->by_tag[tag];
+        refuse(reader->message, list->refused_as, reader->tree, "tag %u needs version %u%s", tag, since,
+               where(reader, reader->at));
+        return KIND_COUNT;
+    }
     wmem_strbuf_t *known = wmem_strbuf_new(reader->message->pinfo->pool, "");
     for (unsigned each = 0; each < list->tags; each++) {
         if (list->by_tag[each] != KIND_COUNT)

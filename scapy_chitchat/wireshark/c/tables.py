@@ -45,6 +45,7 @@ def written(tables: Tables) -> dict[str, str]:
         "KINDS": "\n".join(f"    {_kind(tables, layer)}," for layer in tables.items),
         "LISTS": "\n".join(f"    {_list(tables, row)}," for row in lists.values()),
         "BODIES": " ".join(bodies),
+        "SINCE": " ".join(f"[{value}] = {tables.since(layer)}," for value, layer in tables.bodies.items()),
     }
 
 
@@ -137,7 +138,7 @@ def _kind(tables: Tables, layer: Layer) -> str:
     key, name, fields = facts["key"], _values(facts["name"]), _table_name(layer)
     lists = f"{_pointers(facts['section_fields'])}, {_pointers(facts.get('opens', []))}"
     forms = ", ".join(_summary(tables, layer, form) for form in facts["summaries"])
-    words = f"(const summary_t[]){{ {forms} }}, {_values(facts['noun'] or None)}"
+    words = f"(const summary_t[]){{ {forms} }}, {_values(facts['noun'] or None)}, {facts['since']}"
     return f"{{ {name}, &field_{key}, &branch_{key}, {fields}, {len(facts['shows'])}, {lists}, {words} }}"
 
 

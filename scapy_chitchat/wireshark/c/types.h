@@ -145,6 +145,7 @@ typedef struct {
     int *const *opens; /* where it opens a section: those fields of the others, to a NULL */
     const summary_t *summaries; /* the last has no condition */
     const char *noun; /* with which lists and sections count it, or NULL */
+    unsigned since; /* the first protocol version that has it */
 } kind_t;
 
 /* A list of items: of one kind, or of kinds that their first byte tells apart. */

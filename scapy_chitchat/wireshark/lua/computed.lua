@@ -10,7 +10,8 @@ local COMPUTED_FIELDS = {}
 
 -- `compute(message, show)` calls show(value) for each value of the field.
 local function computed(name, compute, is_hidden)
-  COMPUTED_FIELDS[#COMPUTED_FIELDS + 1] = { names = { name }, field = F[name], compute = compute, is_hidden = is_hidden }
+  local key = name:gsub("%.", "_")
+  COMPUTED_FIELDS[#COMPUTED_FIELDS + 1] = { names = { key }, field = F[key], compute = compute, is_hidden = is_hidden }
 end
 
 computed("digest_entries", function(message, show)

@@ -4,7 +4,8 @@
 --
 -- A list has a name, a key in F, `fields` (all that are shown in it), `counted` (the kinds that its line counts), and either
 -- `only`, the kind of all its items, or `by_tag`, the kinds by their first byte. A kind has a name, a key, `dissect`, `size`
--- (in items of the tree), a noun for counting, and `opens` if the items behind it belong to its section.
+-- (in items of the tree), a noun for counting, `since` if older protocol versions lack it, and `opens` if the items behind it
+-- belong to its section.
 --
 -- What was read of a list is in message.lists under its name, and in reader.list: `total`, the count of each kind, `stop`
 -- (its end in the message), `is_complete`, and what the checks of its items note. A check may leave a function `words` for
@@ -50,12 +51,12 @@ local function read_item(reader, start, tree, kind, show)
   return branch, at, block_type, data_at, size
 end
 
-local function refuse_tag(reader, at, tree, list)
+local function refuse_tag(reader, at, tree, list, why)
   local names = {}
   for tag, kind in pairs(list.by_tag) do
     names[tag] = kind.name
   end
-  Findings.break_off(reader, at, tree, list.refused_as, Findings.not_among(reader, at, "tag", names))
+  Findings.break_off(reader, at, tree, list.refused_as, why or Findings.not_among(reader, at, "tag", names))
   show_rest(reader, tree)
 end
 
@@ -101,7 +102,9 @@ local function read_each_item(reader, at, branch, list, count, show)
     if section and kind and kind.opens then
       tree, section = branch, close_section(reader, at, list, section)
     end
-    if kind then
+    if kind and kind.since and message.values.version < kind.since then
+      at = refuse_tag(reader, at, tree, list, format("tag %d needs version %d", byte(bytes, at + 1), kind.since))
+    elseif kind then
       item, at = read_item(reader, at, tree, kind, show)
     else
       at = refuse_tag(reader, at, tree, list)

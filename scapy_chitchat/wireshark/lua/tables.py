@@ -22,7 +22,8 @@ _BYTES = 'base.DEC + base.UNIT_STRING, { " byte", " bytes" }, nil'
 _CALLED = {
     "Values": ("ADDRESS_SIZES", "add_text", "add_time", "address_text", "decimal", "little_endian", "printable"),
     "Findings": (
-        "break_at_ip_version", "break_at_value", "check_text", "need_room", "too_short", "unknown_value", "wrong_magic",
+        "break_at_ip_version", "break_at_value", "check_text", "need_room", "refuse", "too_short", "unknown_value",
+        "wrong_magic",
     ),
     "Lists": ("read_items",),
     "Stream": ("read_blocks", "read_held"),
