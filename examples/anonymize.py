@@ -69,9 +69,9 @@ class Aliases:
 
     def text(self, field: str, text: str) -> str:
         """Return an alias that is padded to the length of the text, so that a large digest stays large."""
-        given = self.given[field]
+        given = self.given.setdefault(field, {})
         if text and text not in given:
-            given[text] = f"{PREFIXES[field]}{len(given) + 1}".ljust(len(text.encode()), "_")
+            given[text] = f"{PREFIXES.get(field, 'text')}{len(given) + 1}".ljust(len(text.encode()), "_")
             self._new += [(field, text)] if field in ("key", "value") else []
         return text and given[text]
 
@@ -90,7 +90,7 @@ class Aliases:
         return given.setdefault(text, str(ip_address(first) + len(given)))
 
     def record(self, record: Any) -> Any:
-        """Return a message, digest entry or operation with aliases. A text field that is unknown here is an error."""
+        """Return a message, digest entry or operation with aliases. A text field that is unknown here gets one, too."""
         fields = asdict(record)
         self.unused_keys.discard(fields.get("key", ""))
         kept = ("type", "status", *(("key", "value") if fields.get("key") in self.kept_keys else ()))
