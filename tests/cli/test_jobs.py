@@ -70,7 +70,9 @@ def test_files_that_end_badly_are_told_in_their_place() -> None:
 @pytest.mark.usefixtures("small_batches")
 def test_fragments_over_the_end_of_a_file_are_whole(tmp_path: Path) -> None:
     parts = rotated(MIXED, tmp_path)
-    assert run("read", "--jobs", 2, "--summary", *parts) == run("read", "--summary", MIXED)
+    fields = ("--fields", "time,source,type,length")  # not the frame, because each file numbers its own
+    assert run("read", "--jobs", 2, *fields, *parts) == run("read", *fields, MIXED)
+    assert run("read", "--jobs", 2, "--summary", *parts) == run("read", "--summary", *parts)
 
 
 @pytest.mark.usefixtures("small_batches")
