@@ -113,6 +113,7 @@ class KeySearch:
             deviations = [each for each in deviations if each.life] or deviations
         last = LifeStep.JOIN if stage is Stage.JOINING else LifeStep(self._last_step)
         pace = {Stage.JOINING: 0.0, Stage.QUICK: QUICK_PACE, Stage.SLOW: waiting.SLOWEST}[stage]
+        self.player.learns_keys = True
         with suppress(TimeUpError, NewKeysError):
             with self._target._until(end if self.schedule.sent else math.inf):
                 self.schedule.sent.update(dict.fromkeys(deviations))
@@ -120,6 +121,7 @@ class KeySearch:
             if failed is None:
                 self.schedule.advance(deviations, stage)
             elif self._target.command:
+                self.player.learns_keys = False
                 with self._target._until(last_end):
                     self._explain(failed)
             else:

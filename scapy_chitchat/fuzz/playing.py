@@ -111,6 +111,8 @@ class Player:
         self.live_members = 0
         """The number of them that the node held with three heartbeats for a round, which makes them live."""
         self.checks_costs = True
+        self.learns_keys = True
+        """False while a failure is explained: its control and its bisection need the keys with which it occurred."""
         self._target = target
         self._start = start
         self._on_keys = on_keys
@@ -201,6 +203,7 @@ class Player:
         is_worth_a_start = bool(self._held) and (self.is_start_quick or test.needs_fresh_node)
         if target.command and (self._is_spent or is_full or is_worth_a_start or target.starts != self._start_number):
             self._start()
+            self._watch.restart(target._own_keys())
             self._cast = Cast(target.context.receiver, target.view.generations)
             self._held, self._played, self._start_number = [], [], target.starts
         if test.least_age > target.age:
@@ -284,7 +287,7 @@ class Player:
             lag = time.monotonic() - started
             if failure := target.failure():
                 return failure, lag
-            if self.learn() and target.command:
+            if self.learns_keys and self.learn() and target.command:
                 raise NewKeysError
             if lag > 1:
                 target._require_time()

@@ -74,17 +74,20 @@ class StartupWatch:
         """The node's age after which a change of its keys is no part of its start."""
         self._startup = startup
         self._seen = set(shapes(keys))
+        self._names = set(keys)
+        self._never_settles = False
+        self.restart(keys)
+
+    def restart(self, keys: Keys) -> None:
+        """Take the first keys of a fresh node. A known key is not late, even if a random id gives it a new shape."""
+        self._seen.update(shapes({key: value for key, value in keys.items() if key in self._names}))
         self._of_this_node: set[str] = set()
         """The shapes that the present node has had."""
         self._changes = 0
-        self._age = 0.0
-        self._never_settles = False
 
     def see(self, keys: Keys, age: float) -> bool:
         """Take the node's keys, ``age`` seconds after its first answer. Return True if it has only now got some."""
-        if age < self._age:  # it was restarted
-            self._of_this_node, self._changes = set(), 0
-        present, late, self._age = set(shapes(keys)), self._startup.late_keys, age
+        present, late = set(shapes(keys)), self._startup.late_keys
         if self._never_settles or age > self.longest:
             return False
         passed = self._of_this_node - present  # steps on the way

@@ -69,6 +69,15 @@ def test_a_start_is_over_when_the_late_keys_are_there():
     assert startup.is_over({"state": "starting"}, 60.0), "a key that is long overdue is not waited for"
 
 
+def test_a_random_id_without_a_digit_is_no_late_key():
+    startup = Startup()
+    watch = StartupWatch(startup, {"owner": "node-Ef3bQx7p", "state": "starting"})
+    watch.restart({"owner": "node-KdTwbqZr", "state": "starting"})
+    assert not watch.see({"owner": "node-KdTwbqZr", "state": "starting"}, 0.5)
+    assert watch.see({"owner": "node-KdTwbqZr", "state": "ready"}, 1.0)
+    assert list(startup.late_keys) == ["state=ready"]
+
+
 def test_a_random_seed_is_printed_and_repeats_the_cases(tmp_path):
     first = run("generate", "--seed", "random", "-c", 20, "-w", tmp_path / "a.pcapng")
     seed = re.search(r"--seed (\d+)", first.stderr)[1]

@@ -82,7 +82,7 @@ def _about_application(search: KeySearch) -> Iterable[str]:
     )
     yield f"  {counted(player.members, 'member')} played; the node took {live}"
     if left := len(search.schedule.unfinished):
-        yield f"  {counted(left, 'planned deviation')} did not get all tests"
+        yield f"  the time ran out before {counted(left, 'member')} with unusual keys or lives had been fully tested"
     if not search.is_patient:
         yield "  no test waited for timers of the application: that needs --seconds in place of --count"
 
