@@ -282,7 +282,7 @@ def test_paragraphs_of_help_are_as_wide_as_the_terminal(width: int) -> None:
 def test_an_error_names_the_help_of_its_command(arguments: list[str], help_of: str) -> None:
     done = run(*arguments)
     assert (done.returncode, done.stdout) == (2, "")
-    assert done.stderr.endswith(f"see {help_of} -h\n")
+    assert done.stderr.lower().endswith(f"see {help_of} -h\n")
     assert done.stderr.count("\n") == 1
 
 

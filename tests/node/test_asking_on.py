@@ -256,6 +256,8 @@ def test_a_probe_keeps_no_dead_member_alive_and_brings_none_back(version: str, p
     with running(asked) as nodes:
         with running({**plain, "node_id": "mortal", "keys": {"k": "v"}}):
             assert eventually(lambda: has_lived(nodes, "mortal"))
+        # its last messages may still wait in the socket, and this answer comes after them
+        probe(nodes.address["asked"], "test", version=protocol, timeout=2)
         heartbeat = nodes.known("asked")["mortal"]["heartbeat"]
         states: list[str] = []
 
