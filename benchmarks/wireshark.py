@@ -44,7 +44,8 @@ def commands(tshark: Tshark, scripts: list[Path], capture: Path, key: str, use: 
         return [*of.command(), *dissector, "-n", "-r", of.path_of(capture), *options]
 
     found = {"tshark alone": command(tshark, [], "udp.port == 1")}
-    found |= {script.name: command(tshark, tshark.dissector(script)) for script in scripts}
+    for script in scripts:
+        found["Lua" if script == DISSECTOR else str(script)] = command(tshark, tshark.dissector(script))
     try:
         built_for(tshark.within())
         found["C"] = command(replace(tshark, in_c=True), [])
