@@ -27,6 +27,7 @@ from scapy_chitchat.capture.recording import Recording
 from scapy_chitchat.capture.sources import CaptureError
 from scapy_chitchat.capture.writing import WriteError
 from scapy_chitchat.net.interfaces import LinkWatch
+from scapy_chitchat.net.interrupts import on_ctrl_c
 from scapy_chitchat.net.programs import find_program
 from scapy_chitchat.net.text import counted
 
@@ -111,9 +112,11 @@ class LiveSource:
 
     def _handle_signals(self, undo: ExitStack) -> None:
         def interrupt(*_: object) -> None:
+            if self.is_interrupted:  # a second Ctrl-C ends the command at once
+                signal.signal(signal.SIGINT, signal.SIG_DFL)
+                signal.raise_signal(signal.SIGINT)
             self.is_interrupted = True
             self.stop()
-            signal.signal(signal.SIGINT, signal.SIG_DFL)  # a second Ctrl-C ends the command at once
 
         def count(*_: object) -> None:
             self._wants_counts, self._next_chores = True, 0.0
@@ -121,10 +124,12 @@ class LiveSource:
         def flush(*_: object) -> None:
             self._next_chores = 0.0
 
-        for name, handler in (("SIGINT", interrupt), ("SIGUSR1", count), ("SIGINFO", count), ("SIGUSR2", flush)):
+        undo.callback(signal.signal, signal.SIGINT, signal.getsignal(signal.SIGINT))
+        on_ctrl_c(interrupt)
+        for name, handler in (("SIGUSR1", count), ("SIGINFO", count), ("SIGUSR2", flush)):
             if hasattr(signal, name):
-                before = signal.signal(getattr(signal, name), handler)
-                undo.callback(signal.signal, getattr(signal, name), before if name == "SIGINT" else signal.SIG_IGN)
+                signal.signal(getattr(signal, name), handler)
+                undo.callback(signal.signal, getattr(signal, name), signal.SIG_IGN)
 
     def stop(self) -> None:
         """End the capture now. Frames that have been captured already are still yielded, or at least saved."""

@@ -10,6 +10,8 @@ import sys
 import time
 from contextlib import suppress
 
+from scapy_chitchat.net.interrupts import on_ctrl_c
+
 BLOCKED_AFTER = 2.0
 """Seconds after the signal from which an output that takes nothing is discarded."""
 DEADLINE = 8.0
@@ -21,6 +23,8 @@ _has_deadline = False
 
 def end_like_ctrl_c() -> None:
     """Let SIGTERM, SIGHUP and Windows' Ctrl-Break do the same as Ctrl-C, unless they are ignored, as after nohup."""
+    if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
+        on_ctrl_c(signal.default_int_handler)
     for number in _ENDING:
         if signal.getsignal(number) is signal.SIG_DFL:
             signal.signal(number, _press_ctrl_c)
@@ -33,11 +37,10 @@ def set_deadline() -> None:
 
 
 def _press_ctrl_c(number: int, _: object) -> None:
-    # a terminal that closes and ``timeout`` send their signal twice, and a second Ctrl-C would stop the writing
-    for each in _ENDING:
+    for each in _ENDING:  # a repeat would move the deadline
         signal.signal(each, signal.SIG_IGN)
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:  # a shell does so for programs in the background
-        signal.signal(signal.SIGINT, signal.default_int_handler)
+        on_ctrl_c(signal.default_int_handler)
     if hasattr(signal, "setitimer"):
         deadline = time.monotonic() + DEADLINE
         signal.signal(signal.SIGALRM, lambda *_: _unblock(number, deadline))

@@ -8,6 +8,7 @@ import os
 import signal
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
@@ -19,7 +20,7 @@ from tools.live import PROGRAM
 pytestmark = pytest.mark.long
 
 
-@pytest.mark.parametrize(("command", "way"), [("report", "SIGTERM"), ("export", "SIGHUP")])
+@pytest.mark.parametrize(("command", "way"), [("report", "SIGTERM"), ("report", "SIGINT"), ("export", "SIGHUP")])
 def test_what_was_read_so_far_is_written(command: str, way: str, tmp_path: Path) -> None:
     """The signal comes twice, as ``timeout`` and a terminal that closes send it."""
     written = tmp_path / "written"
@@ -35,6 +36,7 @@ def test_what_was_read_so_far_is_written(command: str, way: str, tmp_path: Path)
         process.stdin.flush()
         for _ in range(2):
             os.kill(process.pid, signal.Signals[way])
+            time.sleep(0.02)  # or the kernel makes one of them
         assert process.wait(PATIENCE) == 130
         assert b"interrupted: the " in process.stderr.read()
     assert written.exists()

@@ -97,6 +97,8 @@ def test_a_signal_stops_it_cleanly_with_all_that_came_before(way: signal.Signals
     with sniffing(*arguments, output=(tmp_path / "out").open("w")) as process:
         send(port, *[SYN, ACK] * 100)
         process.send_signal(way)
+        time.sleep(0.002)
+        process.send_signal(way)  # as timeout does
         _, said = process.communicate(timeout=PATIENCE)
     assert process.returncode == 0
     shown = (tmp_path / "out").read_text("utf-8").splitlines()
