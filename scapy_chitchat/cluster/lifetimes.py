@@ -214,7 +214,7 @@ class Owners:
         life.pause, life.is_doubted = None, False
         if 2 * (life.heartbeat - pause.heartbeat) * interval >= length:
             return
-        life.stalled = pause.since, pause.until
+        life.stalled, life.active_since = (pause.since, pause.until), pause.until
         if was_doubted:
             self._emit_silence(generation, "subject", pause.since, pause.until)
         if length >= _LEAST_PAUSE:

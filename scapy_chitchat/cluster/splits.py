@@ -84,7 +84,9 @@ class Splits:
         unheard = self._unheard(active, now)
         if not self._lasting and not any(unheard.values()):
             return
-        groups = _groups(active, unheard)
+        # that others hear a deaf node proves no end: only its own digest does
+        deaf = (split.groups[1 - split.lost_from] for split in self._lasting if split.lost_from is not None)
+        groups = _groups(active.difference(*deaf) | unheard.keys(), unheard)
         groups.sort(key=lambda group: (-len(group), _sides([group], self._tracker)))
         for split in self._lasting:
             self._continue_split(split, groups, active, now)

@@ -77,15 +77,14 @@ def _unexplained(episodes: Sequence[Episode]) -> Iterator[Episode]:
         if episode.ending in ("restarted", "gone") and _severity(episode) == "note":
             continue  # the last seconds of a node are a part of its end
         causes = (
-            span
+            (since - LAG, until + LAG)
             for node_id in episode.nodes
             for kind in _causes_of(episode)
-            for span in times_of.get((node_id, kind), ())
+            for since, until in times_of.get((node_id, kind), ())
         )
-        shared = (
-            min(until + LAG, episode.end) - max(since - LAG, episode.since) for since, until in union(causes, LAG)
-        )
-        if 4 * max(shared, default=-1) < 3 * episode.length:
+        shared = [(max(since, episode.since), min(until, episode.end)) for since, until in union(causes)]
+        shared = [(since, until) for since, until in shared if since <= until]
+        if not shared or 4 * length_of(shared) < 3 * episode.length:
             yield episode
 
 

@@ -117,10 +117,12 @@ class Outages:
     def _behind_a_cut(self, restart: Outage, cuts: Sequence[Outage]) -> Outage:
         """Return a restart, or the cut that it spans: behind a partition, a successor is heard only with the others."""
         first, last = (bisect_left(cuts, restart.end + each * self._pause, key=attrgetter("end")) for each in (-1, 1))
-        spanned = (cut for cut in cuts[first:last] if restart.since <= cut.since + self._pause)
-        return next(
-            (cut._replace(member=restart.member) for cut in spanned if cut.member is not restart.member), restart
-        )
+        for cut in (each for each in cuts[first:last] if each.member is not restart.member):
+            if restart.since <= cut.since + self._pause:
+                return cut._replace(member=restart.member)
+            if restart.successor and restart.length >= LONG:
+                return cut._replace(member=restart.successor)
+        return restart
 
     def _together(self, outages: Iterable[Outage]) -> Iterator[list[Outage]]:
         """Yield the groups of outages that began together."""
@@ -272,7 +274,8 @@ class Outages:
         )
         live = bisect_right(self._firsts, since + self._pause) - bisect_left(self._lasts, since)
         live += 0 if first.lived else len(group)
-        if 2 * len(unseen) >= live and not first.fatal and not 0 < first.announced <= since:
+        is_explained = all(each.member.fatal or 0 < each.member.announced <= since for each in group)
+        if 2 * len(unseen) >= live and not is_explained:
             present = (each for each in self._members if each.first <= group[0].end and each.last > since)
             if witnesses := sorted({each.node_id for each in present if each.is_captured}):
                 others = sorted({each.member.node_id for each in unseen})

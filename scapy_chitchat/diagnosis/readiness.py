@@ -90,7 +90,8 @@ def with_consequences(episodes: Sequence[Episode]) -> list[Episode]:
 
 def _is_caused_by(unready: Episode, outage: Episode) -> bool:
     """Return whether a node turned NOT_READY while an outage hid the metastore from it, and was READY soon after."""
-    is_cut_off = outage.kind in ("split", "unreachable") and unready.nodes[0] in (*outage.nodes, *outage.others)
+    is_named = unready.nodes[0] in (*outage.nodes, *outage.others)
+    is_cut_off = outage.kind == "split" or (outage.kind == "unreachable" and is_named)  # a split has all nodes
     is_during = (
         outage.overlaps(unready.since - _RECOVERY, unready.since + _RECOVERY // 2)
         and unready.end <= outage.end + _RECOVERY

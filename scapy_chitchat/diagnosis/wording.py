@@ -241,9 +241,9 @@ def large_digest(events: Sequence[Event], episode: Episode) -> Words:
 
 
 def unsent_answers(first: Event, times: int, episode: Episode) -> Words:
-    """Describe answers that were too large for a datagram."""
+    """Describe missing answers that fill a datagram. The capture may be from the other end of their way."""
     return Words(
-        f"Answers of {names(episode.nodes)} did not fit a datagram and were not sent.",
+        f"Large answers of {names(episode.nodes)} are missing: they did not fit a datagram, or the network lost them.",
         [f"{_frame(first)}: the first of {times:,}"],
         "timeline --kind oversized-answer",
     )

@@ -137,13 +137,13 @@ class Judge:
 
     def is_hidden(self, incident, margin=MARGIN):
         """Whether another fault keeps gossip from the capture, or from some nodes, during an incident."""
-        others = [each for each in self.story.faults if each is not incident and self._hides(each)]
+        others = [each for each in self.incidents if each is not incident and self._hides(each)]
         spans = [(since - margin, until + margin) for each in others for since, until in each.spans]
         return (self.story.has_large_keys and incident.kind in _BY_KEYS) or overlap(incident.spans, spans) > 0
 
     def _hides(self, fault):
         is_at_capture = len(self.view.machines) < len(self.story.machines) and {*fault.machines} & {*self.view.machines}
-        return fault.kind in (*CUTS, "mtu") or (fault.kind in (*STOPS, "pause") and bool(is_at_capture))
+        return fault.kind in (*CUTS, "mtu") or (fault.kind in (*STOPS, "pause", "scale-down") and bool(is_at_capture))
 
     def harms(self, fault):
         """The seconds for which an announced shutdown leaves its role without a node or a hole, or is overdue."""
@@ -166,7 +166,7 @@ class Judge:
             # without names or keys, nothing tells that no other indexer is left
             return self.harms(fault) >= LONG and fault.machines[0].naming == "stateful" and not self.is_hidden(fault)
         if fault.kind in (*STOPS, "pause"):
-            return overlap(spans, self._watched()) >= LONG
+            return overlap(spans, self.watched()) >= LONG
         if fault.kind in CUTS:
             return any(self._missed_peers(machine, fault, spans) >= LONG for machine in self.view.machines)
         if fault.kind == "twins":  # the capture may have only one of them until the partition heals
@@ -174,9 +174,9 @@ class Judge:
             spans = [(zombie.spans[0][1], spans[0][1])]
         if fault.kind in LINKS:
             return self._shows_link(fault, spans) and not self.is_hidden(fault)
-        return overlap(spans, self._watched()) >= LONG and not self.is_hidden(fault)
+        return overlap(spans, self.watched()) >= LONG and not self.is_hidden(fault)
 
-    def _watched(self):
+    def watched(self):
         """The times in which the capture has messages."""
         times = sorted(time for machine in self.view.machines[:3] for time, _ in self.simulation.captured(machine))
         return [(one, other) for one, other in pairwise(times) if other - one < 10]
@@ -193,7 +193,7 @@ class Judge:
     def _shows_link(self, fault, spans):
         """Whether many messages from or to a capturing machine were lost or late, for a minute."""
         numbers = {machine.number for machine in self.view.machines}
-        if overlap(spans, self._watched()) < 60:
+        if overlap(spans, self.watched()) < 60:
             return False
         if fault.kind == "delay":  # a capture on the slow machine has no faster link to compare with
             return self.view.machines != fault.machines
@@ -353,7 +353,9 @@ CHECKS = {
 
 
 def disagreements(whole: Judge, part: Judge) -> list[Incident]:
-    """The faults that have a verdict in the whole capture, and none in a part that they fill."""
+    """The faults that have a verdict in the whole capture, and none in a part that they fill, if it has messages."""
     in_whole, in_part = ({cause for causes in each.causes.values() for cause in causes} for each in (whole, part))
+    if not overlap(part.watched(), [(part.view.since, part.view.until)]):
+        return []
     lacking = [fault for fault in _must_be_reported(part) if fault in in_whole - in_part]
     return [fault for fault in lacking if not (part.verdicts and part.is_hidden(fault))]
