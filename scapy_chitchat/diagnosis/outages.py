@@ -11,6 +11,8 @@ from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
+from itertools import pairwise
+from math import inf
 from operator import attrgetter
 
 from msgspec.structs import replace
@@ -159,14 +161,8 @@ class Outages:
 
         If a node in a crash loop is down at present, that outage is taken from ``gone``.
         """
-        by_slot: defaultdict[str, list[list[Outage]]] = defaultdict(list)
-        for outage in restarts:
-            all_series = by_slot[self.successors.slots.get(outage.member.node_id, outage.member.node_id)]
-            if not (all_series and self._is_repeat(all_series[-1][-1], outage, restarts)):
-                all_series.append([])
-            all_series[-1].append(outage)
         late: list[Outage] = []
-        for all_series in by_slot.values():
+        for all_series in self._series_by_node(restarts):
             faults: list[Outage] = []
             for series in all_series:
                 if len(series) >= OFTEN:
@@ -181,18 +177,24 @@ class Outages:
             )
             yield self._episode("removed" if group[0].is_replacement else "restarted", "warning", group, words)
 
-    def _is_repeat(self, earlier: Outage, outage: Outage, restarts: list[Outage]) -> bool:
-        """Return whether a node restarted again by itself, and not because a rollout came round again.
-
-        In a rollout, other nodes take their turn in between, and are down for about as long.
-        """
-        life, downtime = outage.since - earlier.end, min(earlier.length, outage.length)
-        if not LONG <= life <= AGAIN_WITHIN:
-            return life < LONG
-        first, last = (
-            bisect_right(restarts, time, key=attrgetter("since")) for time in (earlier.since, outage.since - 1)
-        )
-        return not any(downtime <= max(_PLAIN_RESTART, 2 * each.length) for each in restarts[first:last])
+    def _series_by_node(self, restarts: list[Outage]) -> Iterator[list[list[Outage]]]:
+        """Yield the restarts of each node and its successors, divided into series of repeats."""
+        by_slot: defaultdict[str, list[Outage]] = defaultdict(list)
+        for outage in restarts:
+            by_slot[self.successors.slots.get(outage.member.node_id, outage.member.node_id)].append(outage)
+        # the time to the nearest other restart of the node; the next one may be just after the capture
+        periods: dict[Outage, float] = dict.fromkeys(restarts, inf)
+        periods.update((own[-1], self._now - own[-1].since) for own in by_slot.values())
+        for earlier, later in (pair for own in by_slot.values() for pair in pairwise(own)):
+            for outage in (earlier, later):
+                periods[outage] = min(periods[outage], later.since - earlier.since)
+        for own in by_slot.values():
+            all_series = [own[:1]]
+            for earlier, later in pairwise(own):
+                if not _is_repeat(earlier, later, restarts, periods if len(own) >= OFTEN else {}):
+                    all_series.append([])
+                all_series[-1].append(later)
+            yield all_series
 
     def _is_calm(self, outage: Outage) -> bool:
         """Return whether a single restart is routine: it is quick or was announced, and others did the node's work."""
@@ -294,3 +296,17 @@ class Outages:
                 yield self._episode("removed", "problem", [outage], partial(wording.draining, role))
             elif end - since > _LONGEST_DRAIN:
                 yield self._episode("removed", "warning", [outage], partial(wording.draining, ""))
+
+
+def _is_repeat(earlier: Outage, later: Outage, restarts: list[Outage], periods: Mapping[Outage, float]) -> bool:
+    """Return whether a node restarted again by itself, and not because a rollout came round again.
+
+    In a rollout, another node takes its turn in between. It is down for about as long, and restarts about as often.
+    ``periods`` shows the latter. It is empty if the node itself has too few restarts to compare.
+    """
+    life, downtime = later.since - earlier.end, min(earlier.length, later.length)
+    if not LONG <= life <= AGAIN_WITHIN:
+        return life < LONG
+    first, last = (bisect_right(restarts, time, key=attrgetter("since")) for time in (earlier.since, later.since - 1))
+    alike = (each for each in restarts[first:last] if downtime <= max(_PLAIN_RESTART, 2 * each.length))
+    return not any(periods.get(each, 0) <= 1.5 * (later.since - earlier.since) for each in alike)

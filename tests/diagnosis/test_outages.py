@@ -112,6 +112,13 @@ def test_restarts_are_routine_if_nodes_take_turns(others, entries):
 OLD, OTHER, NEW, LAST = (f"web-5d8f9c7b6-{letter * 5}" for letter in "bcdf")
 
 
+def test_a_rollout_excuses_no_node_that_restarts_more_often_than_the_others():
+    often = restarting("a", (100, 120), (160, 180), (220, 240))
+    assert found(*often, *restarting("b", (130, 150), (190, 210), (250, 270))) == ["note restarted a,b"]
+    once = [*restarting("b", (130, 150)), *restarting("c", (190, 210))]
+    assert found(*often, *once) == ["warning restarted a", "note restarted b,c"]
+
+
 def test_the_outages_of_a_role_add_up_under_new_names():
     rollout = [*restarting("db-0", (200, 220)), node("db-1")]
     pods = [node(OLD, until=100), node(NEW, 120, 300), node(LAST, 320)]

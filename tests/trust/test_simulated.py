@@ -24,7 +24,7 @@ pytestmark = [
 
 KEPT = Path(gettempdir()) / "chitchat-trust"
 """Where the captures of a failure stay."""
-SEEDS = (1, 3, 4, 21, 22, 26, 32, 38, 62, 69, 82, 85, 89, 138, 10087, 10214, 20072, 20076, 20079, 20121)
+SEEDS = (1, 3, 4, 21, 22, 26, 38, 62, 69, 82, 85, 89, 138, 10087, 10214, 20072, 20076, 20079, 20121, 30079)
 
 
 def test_the_seeds_have_all_kinds_of_faults_and_routine():
