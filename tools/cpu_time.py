@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""CPU time and peak memory of commands, compared with another checkout in the same run.
+"""CPU time and peak memory of commands, compared with an earlier commit in the same run.
 
-python -m tools.cpu_time OTHER_CHECKOUT [--times 10] [COMMAND ...]
+python -m tools.cpu_time COMMIT [--times 10] [COMMAND ...]
 """
 
 from __future__ import annotations
@@ -14,7 +14,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from tests.replay.targets import mock_node
-from tests.support import PCAPS, ROOT
+from tests.support import PCAPS
+from tools.checkouts import checkout, environment
 
 COMMANDS = ["read --json", "replay -w OUT", "replay -w OUT --cluster-id x", "diagnose"]
 """OUT stands for a file, and NODE for a socket that answers like a node. ``dissect`` and ``build`` use the layers."""
@@ -34,37 +35,37 @@ else:
 """
 
 
-def cost(checkout: Path, words: list[str]) -> tuple[float, float]:
+def cost(product: Path, words: list[str]) -> tuple[float, float]:
     """Return the CPU seconds and the peak megabytes of a command."""
     command = [
         sys.executable,
         *(("-c", LAYERS) if words[0] in ("dissect", "build") else ("-m", "scapy_chitchat")),
         *words,
     ]
-    environment = {**os.environ, "PYTHONPATH": str(checkout)}
     quiet = subprocess.DEVNULL
-    process = subprocess.Popen(command, cwd=checkout, env=environment, stdout=quiet, stderr=quiet)
+    process = subprocess.Popen(command, cwd=product, env=environment(product), stdout=quiet, stderr=quiet)
     _, status, usage = os.wait4(process.pid, 0)
     process.returncode = os.waitstatus_to_exitcode(status)
     if process.returncode not in (0, 3):
-        sys.exit(f"{' '.join(words)}: exit code {process.returncode} in {checkout}")
+        sys.exit(f"{' '.join(words)}: exit code {process.returncode} in {product}")
     return usage.ru_utime + usage.ru_stime, usage.ru_maxrss / 1024
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("other", type=Path)
+    parser.add_argument("commit")
     parser.add_argument("commands", nargs="*", default=COMMANDS)
     parser.add_argument("--times", type=int, default=10, help="how often the capture is repeated")
     parser.add_argument("--runs", type=int, default=5)
     options = parser.parse_intermixed_args()
+    old, new = checkout(options.commit), checkout(None)
     with TemporaryDirectory() as folder, mock_node("x") as (node, _):
         capture = f"{folder}/long.pcapng"
         repeat = ["--loop", str(options.times), "--heartbeat-offset", "1000", str(PCAPS / "story.pcap.gz")]
-        cost(ROOT, ["replay", "-w", capture, *repeat])
+        cost(new, ["replay", "-w", capture, *repeat])
         for command in options.commands:
             words = [*command.replace("OUT", f"{folder}/out").replace("NODE", node).split(), capture]
-            pairs = [(cost(ROOT, words), cost(options.other, words)) for _ in range(options.runs)]
+            pairs = [(cost(new, words), cost(old, words)) for _ in range(options.runs)]
             (seconds, megabytes), (other_seconds, other_megabytes) = map(min, zip(*pairs, strict=True))
             print(
                 f"{command:<32} {seconds:.2f} s, {seconds / other_seconds:.2f} times; "
