@@ -40,8 +40,14 @@ class Strategy(StrategyDifferent):
 
 Strategy.__init__ = with_different(Strategy.__init__)  # type: ignore[method-assign]
 
+ORDER = (
+    "keys", "liar", "lives", "scapy-fuzz", "lengths", "truncation", "blocks", "mutation", "new-versions",
+    "numbers", "strings", "order", "addresses", "receiver", "sequences", "limit", "room", "traps", "variation",
+)  # fmt: skip
+"""The order in which strategies take turns, so the cases of a seed depend on it. Any others follow by name."""
+
 STRATEGIES: dict[str, Strategy] = {}
-"""All strategies, by name."""
+"""All strategies by name, in the order in which they take turns."""
 
 KEYS = "keys"
 """The strategy that needs the keys of a real member: from a capture, or in a campaign also from the target."""
@@ -64,9 +70,17 @@ def strategy(
         name = make.__name__.replace("_", "-")
         text = (make.__doc__ or "").strip()
         STRATEGIES[name] = Strategy(name, text, share, structured, make, learns, single_cases)
+        _sort_strategies()
         return make
 
     return enter
+
+
+def _sort_strategies() -> None:
+    """Put STRATEGIES into ORDER, so that it does not matter which module is imported first."""
+    for name in (*ORDER, *sorted(STRATEGIES.keys() - ORDER)):
+        if name in STRATEGIES:
+            STRATEGIES[name] = STRATEGIES.pop(name)
 
 
 class Case(NamedTuple):

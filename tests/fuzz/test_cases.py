@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from scapy_chitchat import DecodeError, decode, encode, read_messages
-from scapy_chitchat.fuzz import STRATEGIES, Context, case, cases
+from scapy_chitchat.fuzz import STRATEGIES, Context, case, cases, registry
 from scapy_chitchat.fuzz.draw import FAKE_NODES, Draw
 from scapy_chitchat.fuzz.messages import entry, syn_ack
 from scapy_chitchat.fuzz.pause import Pause
@@ -163,3 +163,15 @@ def test_generated_cases_as_a_capture_and_as_json(tmp_path: Path) -> None:
     name = f"{first['strategy']} seed=4 case=0" + (f" message=1/{several}" if several > 1 else "")
     assert name.encode() in path.read_bytes()
     assert "sequences" in run("list").stdout
+
+
+def test_a_seed_keeps_its_released_bytes() -> None:
+    done = run("generate", "--json", "-c", "500", "--seed", "1")
+    assert hashlib.sha256(done.stdout.encode()).hexdigest()[:16] == "e6e225d267b2ce58"
+
+
+def test_the_order_of_strategies_does_not_follow_that_of_imports(monkeypatch) -> None:
+    monkeypatch.setattr(registry, "STRATEGIES", {})
+    for each in reversed(STRATEGIES.values()):
+        registry.strategy(share=each.share)(each.make)
+    assert list(registry.STRATEGIES) == list(STRATEGIES)
