@@ -2,7 +2,7 @@
 """``sniff(session=ChitchatSession)``: chitchat messages out of packets, live or from a capture.
 
 Scapy's own IPSession knows no IPv6, and loses a datagram whose last fragment comes first; and Scapy opens few tunnels.
-So the bytes of each packet go to the reader of captures (capture/datagrams.py), and what it puts together becomes a
+So the bytes of each packet go to the reader of captures (capture/datagrams.py), and what it reassembles becomes a
 packet again.
 """
 
@@ -14,6 +14,7 @@ from collections.abc import Collection, Iterator
 from functools import cache
 from math import inf
 from typing import Any, ClassVar
+from weakref import WeakKeyDictionary
 
 import scapy.layers.all  # noqa: F401  (it registers Scapy's own link types)
 from scapy.config import conf
@@ -23,10 +24,12 @@ from scapy.layers.inet6 import IPv6
 from scapy.packet import Packet, Raw
 from scapy.sessions import DefaultSession
 from scapy.supersocket import SuperSocket
+from scapy.utils import RawPcapReader
 
 from scapy_chitchat.capture import Counters, Datagram, DatagramReader, Frame, MessageFilter, Unwrap
 from scapy_chitchat.capture.frame import RAW_IP
 from scapy_chitchat.capture.links import LINKS
+from scapy_chitchat.integration import buffers
 from scapy_chitchat.net.interfaces import LOOPBACK_HARDWARE
 from scapy_chitchat.net.packets import PROTOCOL_UDP
 from scapy_chitchat.wire import binding  # noqa: F401  (it binds the layers)
@@ -35,6 +38,24 @@ from scapy_chitchat.wire.pickling import keep_messages
 
 _CHECK_SEQUENCES = (0x24000000, 0x44000000)
 """Upper bits of a capture's link type that say that two or four bytes follow each frame; Scapy leaves them in it."""
+
+_LONGEST_FRAME = 2**16 + 1024
+"""Scapy would cut frames at 65,535 bytes, but on loopback a full datagram and its headers are one longer frame."""
+
+_DROPPED = (
+    "ChitchatSession may lack messages: the kernel dropped packets, because the socket's buffer was full. "
+    "Raise conf.bufsize and the sysctl net.core.rmem_max, or capture with scapy-chitchat sniff -w."
+)
+_ONLY_FIRST_FRAGMENT = (
+    "ChitchatSession got only the first fragment of a large message. The others may have been dropped by the network, "
+    'a full buffer or a port filter. In place of a port filter, use filter="udp" and ChitchatSession(ports=[...]).'
+)
+_CUT = (
+    "ChitchatSession got a message without its end. Any filter of Scapy cuts frames at 65,535 bytes, "
+    "so sniff on loopback without a filter."
+)
+
+buffers.raise_default_size()
 
 
 @cache
@@ -53,12 +74,11 @@ def _register_links() -> None:
 class ChitchatSession(DefaultSession):
     """A session for Scapy's ``sniff()`` that reassembles IP fragments and returns one packet per chitchat message.
 
-    It opens tunnels, and finds messages on any UDP port. Other packets are dropped. For a message from a tunnel, the
+    It decapsulates tunnels, and finds messages on any UDP port. Other packets are dropped. For a tunnelled message, the
     packet begins with the inner IP header, and its ``comments`` name the tunnels.
 
     ``ports``: only read datagrams from or to these UDP ports. ``skip_bytes``: the number of bytes before each message.
     ``unwrap``: a function that returns the message in the bytes of a datagram, or None if there is none.
-    ``counters``: counts what was read and lost.
 
         sniff(iface="eth0", session=ChitchatSession, prn=lambda p: p.summary())
         sniff(offline="capture.pcap", session=ChitchatSession(ports=[7281]))
@@ -78,21 +98,28 @@ class ChitchatSession(DefaultSession):
         super().__init__(*args, **kwargs)
         _register_links()  # Scapy makes the session before it opens a capture
         keep_messages()  # Scapy may have loaded further link types since the binding
-        self.counters = Counters()
+        self.counters: Counters = Counters()
+        """Counts what was read and lost."""
         self._reader = DatagramReader(self.counters)
         self._wanted = MessageFilter(ports, unwrap=unwrap, skip_bytes=skip_bytes)
-        self._has_warned = False
+        self._warned: set[str] = set()
+        self._harmless_drops: WeakKeyDictionary[socket.socket, int] = WeakKeyDictionary()
+        """For each live socket, the number of packets that were dropped before the capture began."""
         self._joined: list[Packet] = []
         """Further messages in the last packet, if Linux joined several datagrams."""
 
     def recv(self, sock: SuperSocket) -> Iterator[Packet]:
         """Yield the messages in the next packet of a socket: several if Linux joined datagrams in one packet."""
-        _skip_outgoing_on_loopback(sock)
+        is_live = self._look_after(sock)
         try:
-            yield from super().recv(sock)
+            packet = sock.recv(_LONGEST_FRAME) if is_live or isinstance(sock, RawPcapReader) else sock.recv()
         except EOFError:
-            self._warn_of_port_filter(inf)
+            self._warn_of_missing_fragments(inf)
             raise
+        if packet and (message := self.process(packet)):
+            if is_live and self.counters.cut:
+                self._warn_once(_CUT)
+            yield message
         joined, self._joined = self._joined, []
         yield from joined
 
@@ -106,15 +133,29 @@ class ChitchatSession(DefaultSession):
         self._joined = packets[1:]
         return packets[0] if packets else None
 
-    def _warn_of_port_filter(self, before: float) -> None:
-        """Warn once if first fragments from before a time have come without any others. ``before``: since 1970."""
-        counters = self.counters
-        if not (self._has_warned or counters.reassembled) and self._reader.has_lone_first_fragment(before):
-            self._has_warned = True
-            log_runtime.warning(
-                "ChitchatSession got only the first fragment of a large message. A port filter drops the other "
-                'fragments: use filter="udp", and ChitchatSession(ports=[...]).'
-            )
+    def _look_after(self, sock: SuperSocket) -> bool:
+        """Prepare a packet socket of Linux at its first packet, and warn once of drops. Return False for any other."""
+        receiver = getattr(sock, "ins", None)
+        if not isinstance(receiver, socket.socket) or receiver.family != getattr(socket, "AF_PACKET", None):
+            return False
+        if receiver not in self._harmless_drops:
+            self._harmless_drops[receiver] = buffers.drops_while_opening(receiver)
+            buffers.enlarge(receiver)
+            _skip_outgoing_on_loopback(sock)
+        if buffers.drops(receiver) > self._harmless_drops[receiver]:
+            self._warn_once(_DROPPED)
+        return True
+
+    def _warn_of_missing_fragments(self, before: float) -> None:
+        """Warn if first fragments from before a time have come without any others. ``before``: since 1970."""
+        is_explained = self._warned & {_DROPPED, _ONLY_FIRST_FRAGMENT}
+        if not (is_explained or self.counters.reassembled) and self._reader.has_lone_first_fragment(before):
+            self._warn_once(_ONLY_FIRST_FRAGMENT)
+
+    def _warn_once(self, text: str) -> None:
+        if text not in self._warned:
+            self._warned.add(text)
+            log_runtime.warning(text)
 
     def _datagrams_in(self, layer: type[Packet], data: bytes, seconds: float, length: int) -> list[Datagram]:
         """Return the datagrams with messages in a frame. If the frame is a last fragment, the datagram is reassembled.
@@ -123,7 +164,7 @@ class ChitchatSession(DefaultSession):
         """
         linktype = RAW_IP if issubclass(layer, (IP, IPv6)) else conf.l2types.layer2num.get(layer, -1)
         frame = Frame(self.counters.frames + 1, round(seconds * 10**6), 6, linktype, data, length)
-        self._warn_of_port_filter(seconds - 1)
+        self._warn_of_missing_fragments(seconds - 1)
         whole = self._reader.read(frame)
         datagrams = [whole] if whole else self._reader.take_joined()
         picked = (self._wanted.pick(datagram, self.counters) for datagram in datagrams)
@@ -140,8 +181,8 @@ class BytesSession(ChitchatSession):
         if type(sock).recv is not SuperSocket.recv:  # it makes packets of its own
             yield from super().recv(sock)
             return
-        _skip_outgoing_on_loopback(sock)
-        layer, data, seconds = sock.recv_raw()
+        is_live = self._look_after(sock)
+        layer, data, seconds = sock.recv_raw(_LONGEST_FRAME) if is_live else sock.recv_raw()
         if layer is None or not data:
             return
         seconds = time.time() if seconds is None else float(seconds)
@@ -152,12 +193,10 @@ class BytesSession(ChitchatSession):
 
 
 def _skip_outgoing_on_loopback(sock: SuperSocket) -> None:
-    """Let a socket return each packet on loopback once, not when it is sent and again when it is received."""
-    heard = getattr(sock, "ins", None)
-    if getattr(sock, "outs", heard) is None and isinstance(heard, socket.socket):
-        name = heard.getsockname()
-        if heard.family == getattr(socket, "AF_PACKET", None) and name[3] == LOOPBACK_HARDWARE:
-            sock.outs = heard  # Scapy skips outgoing packets only if a socket has this
+    """Let a packet socket return each packet on loopback once, not when it is sent and again when it is received."""
+    _, _, _, hardware, *_ = sock.ins.getsockname()
+    if hardware == LOOPBACK_HARDWARE and getattr(sock, "outs", sock.ins) is None:
+        sock.outs = sock.ins  # Scapy skips outgoing packets only if a socket has this
 
 
 def _packet(pkt: Packet, datagram: Datagram, data_layer: type[Packet]) -> Packet:

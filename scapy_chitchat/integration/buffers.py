@@ -1,0 +1,71 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Gives Scapy's live sockets room for a burst of large messages, and finds out whether the kernel dropped packets.
+
+Scapy's default of 64 KiB holds one large message, and nodes that join send many at once. ``sr1()`` opens its socket
+before it makes the session, so the default itself has to be raised. Linux limits that size to ``net.core.rmem_max``,
+often 208 KiB. A privileged process may exceed the limit, which a session does as soon as it sees the socket.
+"""
+
+from __future__ import annotations
+
+import socket
+import struct
+from contextlib import suppress
+from typing import NamedTuple
+
+from scapy.config import conf
+
+DEFAULT_SIZE = 4 * 1024 * 1024
+"""The bytes that a socket may buffer unless the user has set ``conf.bufsize``. Only waiting packets take memory."""
+
+_SO_RCVBUFFORCE, _SO_MEMINFO = 33, 55
+_MEMINFO = struct.Struct("@II24xI")
+"""The values of SO_MEMINFO that ``_Usage`` has (Linux, include/uapi/linux/sock_diag.h)."""
+
+
+def raise_default_size() -> None:
+    """Raise the default of ``conf.bufsize``. It is in the class, so a size that the user sets at any time hides it."""
+    type(conf).bufsize = max(type(conf).bufsize, DEFAULT_SIZE)
+
+
+class _Usage(NamedTuple):
+    waiting_bytes: int
+    size: int
+    dropped_packets: int
+
+
+def enlarge(receiver: socket.socket) -> None:
+    """Give a socket of Linux all of ``conf.bufsize``, unless the user has chosen a size for this socket."""
+    with suppress(OSError), socket.socket(type=socket.SOCK_DGRAM) as sample:
+        of_system = _size(sample)
+        sample.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, conf.bufsize)
+        of_scapy = _size(sample)
+        if _size(receiver) in (of_system, of_scapy) and of_scapy > of_system:
+            receiver.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, conf.bufsize)
+            receiver.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, conf.bufsize)  # needs CAP_NET_ADMIN
+
+
+def drops(receiver: socket.socket) -> int:
+    """Return how many packets Linux has dropped at a socket; 0 if it does not tell."""
+    return _usage(receiver).dropped_packets
+
+
+def drops_while_opening(receiver: socket.socket) -> int:
+    """Return how many drops of a socket that has not been read yet are no loss.
+
+    Scapy opens a socket without a buffer, so that all traffic is dropped until the filter is set. If the buffer has
+    filled up since then, these drops cannot be told from later ones, and all count as losses.
+    """
+    usage = _usage(receiver)
+    return usage.dropped_packets if usage.waiting_bytes < usage.size // 2 else 0
+
+
+def _size(receiver: socket.socket) -> int:
+    return receiver.getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF)
+
+
+def _usage(receiver: socket.socket) -> _Usage:
+    try:
+        return _Usage(*_MEMINFO.unpack(receiver.getsockopt(socket.SOL_SOCKET, _SO_MEMINFO, _MEMINFO.size)))
+    except (OSError, struct.error):  # before Linux 4.12, and in some sandboxes
+        return _Usage(0, 0, 0)

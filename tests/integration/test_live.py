@@ -1,0 +1,54 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Scapy's live functions get the large messages of real nodes, or say that they did not."""
+
+import json
+import socket
+import subprocess
+import sys
+
+import pytest
+from scapy.config import conf
+
+from scapy_chitchat.integration import buffers
+from tests.support import ROOT
+from tests.support.tools import needs
+
+pytestmark = pytest.mark.usefixtures("namespaces")
+
+
+def joining(*words):
+    command = ["unshare", "-n", sys.executable, "-m", "tests.integration.joining", *words]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
+    assert done.returncode == 0, done.stderr
+    return json.loads(done.stdout), done.stderr
+
+
+@pytest.mark.long
+@needs("tcpdump")
+@pytest.mark.parametrize("mtu", ["65536", "1500"])
+def test_scapy_gets_what_tcpdump_gets(peer, mtu):
+    result, warned = joining(mtu)
+    assert result["same"], result
+    assert result["large"] >= 8
+    assert result["sr1"] > 40_000
+    assert result["sr"] == [[]]
+    assert "ChitchatSession" not in warned
+
+
+@pytest.mark.long
+@needs("tcpdump")
+def test_a_small_buffer_of_the_user_stays_and_its_drops_are_reported(peer):
+    result, warned = joining("1500", "4096")
+    assert result["scapy"] < result["tcpdump"]
+    assert "the kernel dropped" in warned
+    assert "port filter" not in warned
+
+
+@pytest.mark.parametrize(("asked", "expected"), [(None, 2**29), (2**29, 2**29), (50_000, 50_000)])
+def test_a_socket_may_exceed_the_limit_of_the_system_unless_it_has_its_own_size(monkeypatch, asked, expected):
+    monkeypatch.setattr(type(conf), "bufsize", 2**29)
+    with socket.socket(type=socket.SOCK_DGRAM) as receiver:
+        if asked:
+            receiver.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, asked)
+        buffers.enlarge(receiver)
+        assert receiver.getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF) == 2 * expected  # Linux doubles it
