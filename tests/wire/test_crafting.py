@@ -164,13 +164,23 @@ def test_a_part_of_a_datagram_is_no_fault_of_the_message(version):
     assert IP(bytes(TO_NODE / Raw(bytes(message)[:500])))[Malformed].code.endswith("-short")
 
 
-def test_answers_go_by_type():
-    syn_ack, ack = Chitchat(REAL), Chitchat() / ChitchatAck()
-    for request in (Chitchat(type=0) / Raw(b"x"), Raw(bytes(Chitchat() / ChitchatSyn()))):
+def test_answers_go_by_type_and_version():
+    syn_ack, ack, syn = Chitchat(REAL), Chitchat(version=1) / ChitchatAck(), Chitchat(version=1) / ChitchatSyn()
+    for request in (syn, Raw(bytes(syn)), Chitchat(version=1, type=0) / Raw(bytes(syn.payload)), syn / b"trailing"):
         assert syn_ack.answers(request)
         assert not ack.answers(request)
-    assert ack.answers(Chitchat(type=1) / Raw(b"x"))
+    assert ack.answers(syn_ack)
+    assert not syn_ack.answers(Chitchat(version=0) / ChitchatSyn())
     assert not syn_ack.answers(Raw(b"no gossip"))
+
+
+@pytest.mark.parametrize(
+    "body", [Raw(b"x"), ChitchatSynAck(digest_count=1), ChitchatSynAck(delta=[KeyValueOp()])], ids=range(3)
+)
+def test_nothing_answers_a_refused_message(body):
+    ack, refused = Chitchat() / ChitchatAck(), Chitchat(type=1) / body
+    assert not ack.answers(refused)
+    assert not ack.answers(Raw(bytes(refused)))
 
 
 def test_items_know_their_message():
