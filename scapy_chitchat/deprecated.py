@@ -90,6 +90,24 @@ class ProblemsInFigures:
         return found
 
 
+class FormerReachFields:
+    """The base class that gives the result of ``Cluster.reach`` the fields that cluster/deprecated.py calculates."""
+
+    _former_fields: dict[str, Any] = {}
+    _SUCCESSORS = {
+        "loners": "Reach.isolated",
+        "strays": "Reach.misaddressed",
+        "shared": "Reach.living",
+        **dict.fromkeys(("speaking", "captured", "response_times"), "Cluster.coverage()"),
+    }
+
+    def __getattr__(self, name: str) -> Any:
+        if name not in self._former_fields:
+            raise AttributeError(f"'Reach' object has no attribute {name!r}")
+        _warn(f"Reach.{name}", self._SUCCESSORS.get(name, "Reach.past.members"))
+        return self._former_fields[name]
+
+
 class StrategyDifferent:
     """The base class that gives the fuzzer's ``Strategy`` the deprecated attribute ``different``."""
 

@@ -3,17 +3,19 @@
 
 from __future__ import annotations
 
+import pickle
 from collections.abc import Callable
 from typing import Any
 
 import pytest
 
-from scapy_chitchat import Cluster, Member, Membership
+from scapy_chitchat import Cluster, Member, Membership, read_messages
 from scapy_chitchat.fuzz import STRATEGIES, Strategy, Target
 from scapy_chitchat.fuzz.traps import TRAPS
 from scapy_chitchat.node.answers import ToldMember
 from scapy_chitchat.node.probe import Answer
 from scapy_chitchat.records.identity import ChitchatId
+from tests.support import PCAPS
 
 
 class SilentTarget(Target):
@@ -74,3 +76,28 @@ def test_the_engine_is_made_as_before() -> None:
     assert type(Cluster()) is Cluster
     assert Named("prod").name == "prod"
     assert Named("prod").at() == []
+
+
+def test_the_former_fields_of_reach_have_the_values_of_their_time() -> None:
+    cluster, messages = Cluster(), list(read_messages(PCAPS / "quickwit-metastore-killed.pcap.gz"))
+    start, name = messages[0].nanoseconds, "quickwit-metastore-5d8f7c9b6-x2k4p"
+    snapshots = []
+    for since, until in ((0, 15), (15, 30), (30, 999)):
+        for message in messages:
+            if since <= (message.nanoseconds - start) / 10**9 < until:
+                cluster.feed(message)
+        snapshots.append(pickle.loads(pickle.dumps(cluster.reach()["logs-quickwit"])))
+    early, gone, _ = snapshots
+    with pytest.warns(DeprecationWarning, match="Reach"):  # noqa: PT031
+        assert (list(early.silent), early.missing, early.metastores) == ([name], [], {name})
+        assert [(each.node_id, each.until, each.is_metastore) for each in gone.missing] == [(name, None, True)]
+        assert (len(gone.speaking), len(gone.captured), len(gone.starts), len(gone.response_times)) == (6, 1, 7, 10)
+        assert gone.started == {each.node_id: each.generation_id for each in gone.living}
+        assert not any((gone.generations, gone.loners, gone.strays, gone.shared, gone.turned_ready, gone.silent))
+
+
+def test_a_datagram_that_is_just_cut_has_no_invented_size() -> None:
+    whole = next(read_messages(PCAPS / "guide.pcapng.gz"))
+    cut = type(whole)(whole.datagram._replace(data=whole.data[:20], cut=True))
+    assert (cut.wire_length, cut.error, cut.findings[0].detail) == (20, None, "20 bytes were captured")
+    assert b"wire_length" not in cut.as_json()

@@ -1,7 +1,8 @@
 # One exporter on each host, in the host's network namespace.
 # It starts as root, because Kubernetes gives capabilities only to root. SETUID and SETGID let it switch to nobody.
 # --dedup is necessary, because the packets of a pod pass several interfaces of the host.
-# Add --probe HOST:PORT for a node on the host, so that a restarted exporter knows the keys (docs/monitoring.md).
+# Add --probe HOST:PORT --allow-remote, so that a restarted exporter knows the keys (docs/monitoring.md). A pod has a
+# network namespace of its own, so it counts as another machine even on this host.
 # --tunnels is not needed: on the pod's interface, packets are not encapsulated yet.
 apiVersion: apps/v1
 kind: DaemonSet

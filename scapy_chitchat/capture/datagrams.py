@@ -37,6 +37,7 @@ class Datagram(NamedTuple):
     frame: int
     """The number of the frame with its last fragment to arrive."""
     time: int
+    """The time of capture since 1970, in units of 10 to the power of ``-decimals`` seconds."""
     decimals: int
     source: str
     source_port: int
@@ -44,7 +45,7 @@ class Datagram(NamedTuple):
     destination_port: int
     data: bytes
     cut: int
-    """The number of bytes that the capture lacks at the end of the data; false if it has all."""
+    """The number of bytes that the capture lacks at the end of the data: 0 if it has all, True if that is unknown."""
     tunnel: tuple[str, ...] = ()
     """The tunnels around the datagram, outermost first, such as "vxlan 5001 10.0.0.1 > 10.0.0.2"."""
     frames: tuple[Frame, ...] = ()

@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Recognizes rotated files, as ``tcpdump -G`` and ``-C`` write them: those of a period, and the newest.
 
-Their names differ only in a date or in the last number. So may those of several hosts' captures, but these overlap in
-time.
+Their names differ only in digits. So may those of several hosts' captures, but these overlap in time.
 """
 
 from __future__ import annotations
@@ -10,7 +9,7 @@ from __future__ import annotations
 import os
 import re
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 
 from scapy_chitchat.capture.frames import CaptureFile, first_time
@@ -18,8 +17,9 @@ from scapy_chitchat.capture.sources import CaptureError
 
 _COMPRESSED = re.compile(r"\.(gz|xz|zst|lz4|bz2)$")
 """With ``tcpdump -z``, all but the newest file are compressed."""
-_COUNTER = re.compile(r"[0-9]{4}.*|[0-9]+(?!.*[0-9])")
-"""The part of a name that changes from file to file: all from a long number on, or else the last number."""
+_TIME_OF_DAY = r"(?<![0-9])(?<![0-9][-_:.])[0-2][0-9](?:[-_:.][0-5][0-9]){2}(?![-_:.]?[0-9])"
+_COUNTER = re.compile(rf"(?:[0-9]{{4}}|{_TIME_OF_DAY}).*|[0-9]+(?!.*[0-9])")
+"""The part of a name that changes from file to file: all from a long number or a time on, or else the last number."""
 _LONGEST_PAUSE = 10
 """The most seconds between the end of a rotated file and the start of the next."""
 
@@ -60,7 +60,7 @@ def within(files: Sequence[str], start: float, end: float) -> list[str]:
     return [file for file in files if file in needed] or [min(files, key=first.__getitem__)]
 
 
-def is_being_written(file: str, files: Iterable[str], *, was_named: bool) -> bool:
+def is_being_written(file: str, files: Sequence[str], *, was_named: bool) -> bool:
     """Return whether a file among ``files`` is the newest of rotated ones, or may be the first and is fresh.
 
     ``was_named``: the user gave the file by its name, and not by a folder or a pattern.
@@ -68,7 +68,19 @@ def is_being_written(file: str, files: Iterable[str], *, was_named: bool) -> boo
     earlier = [other for other in files if other != file and series_of(other) == series_of(file)]
     if not all(map(os.path.isfile, (file, *earlier))):
         return False
-    if earlier and 0 < last_time(max(earlier, key=first_time)) <= first_time(file):
+    # Any number of a name may count the files, as in eth0.pcap and eth0.pcap1. Their times tell.
+    alike = [other for other in files if other != file and _without_digits(other) == _without_digits(file)]
+    if _follows(file, earlier) or _follows(file, list(filter(os.path.isfile, alike))):
         return True
     is_last = all(first_time(other) < last_time(file) for other in earlier)
     return is_last and not was_named and time.time() - os.path.getmtime(file) < 60
+
+
+def _without_digits(file: str) -> tuple[str, str]:
+    folder, name = series_of(file)
+    return folder, re.sub("[0-9]+", "", name)
+
+
+def _follows(file: str, others: Sequence[str]) -> bool:
+    """Return whether a capture begins after the newest of some others has ended."""
+    return bool(others) and 0 < last_time(max(others, key=first_time)) <= first_time(file)

@@ -82,6 +82,7 @@ class NodeState(msgspec.Struct, frozen=True, gc=False):
     generation_id: int
     gossip_advertise_addr: str
     run: Literal["current", "earlier"]
+    """Whether this is the node's current generation."""
     heartbeat: int
     last_gc_version: int
     max_version: int
@@ -107,11 +108,14 @@ class ClusterState(Result, frozen=True, gc=False):
     cluster_id: str | None
     time: int
     decimals: int
+    """The decimals of a second in the capture."""
     messages: int
     predicted: float | None
     """The share of the digest entries that were predicted correctly; None if none could be predicted."""
     nodes: list[NodeState]
+    """Each generation of each node, with the newest values that any message showed."""
     observers: list[ObserverState]
+    """What each node that sent a digest knows about the others."""
 
 
 class PresumedReplicas(NamedTuple):

@@ -50,6 +50,8 @@ class Diagnosis(ProblemsInFigures):
             print(problem.severity, problem.text)
 
     Create it before the engine gets messages, and pass on each event at once: it looks at the engine meanwhile.
+    An empty list is no all-clear, because the messages may be too few or have no times. For captures, use
+    ``analyze_captures``, which tells the difference.
     """
 
     def __init__(self, cluster: Cluster, capture: str = "FILE") -> None:
@@ -127,7 +129,7 @@ class Diagnosis(ProblemsInFigures):
             log.forget(before)
 
     def _facts(self, now: int, *, with_past: bool) -> Iterator[ClusterFacts]:
-        for cluster_id, reach in self._cluster.reach(with_past=with_past).items():
+        for cluster_id, reach in self._cluster.facts(with_past=with_past).items():
             yield ClusterFacts(max(now, reach.ended), self._events[cluster_id], reach)
 
     def _problem(self, entry: Incident, facts: ClusterFacts, zero: int | None, end: float) -> Problem:

@@ -135,12 +135,14 @@ class _KnownMember:
 class CollectedAnswers:
     """Collects what one node tells about the members of its cluster in several answers.
 
-    ``unnamed``: an address whose members no request may name. A node whose own address has a zone would add such an
-    entry as a second member, because digests have no zones. It then repeats its own keys in each answer.
+    ``unnamed``: the node's address if it is link-local. A node that advertises it with a zone would add an entry
+    about itself as a second member, because digests have no zones. So requests leave that entry out, and the node
+    repeats its own keys in each answer. Only if these leave no room for anything new, requests name it after all.
     """
 
     def __init__(self, unnamed: str = "") -> None:
         self._unnamed = unnamed
+        self._names_all = False
         self.has_digest = False
         """True if the node has sent a digest, and not only key-values."""
         self._members: dict[ChitchatId, _KnownMember] = {}
@@ -155,6 +157,8 @@ class CollectedAnswers:
         news = False
         for section in sections(message.delta):
             news |= self._member(section.node).take_section(section)
+        if not news and self.lacks_something and not self.is_late(message):
+            self._names_all = True
         return news
 
     def is_late(self, message: SynAck | Ack) -> bool:
@@ -183,7 +187,7 @@ class CollectedAnswers:
     def digest(self) -> tuple[NodeDigest, ...]:
         """Return the digest that asks the probed node for everything that it has not told yet."""
         entries = (known.request_entry() for known in self._members.values())
-        return tuple(entry for entry in entries if entry.gossip_advertise_addr != self._unnamed)
+        return tuple(entry for entry in entries if self._names_all or entry.gossip_advertise_addr != self._unnamed)
 
     def members(self, *, watched: bool) -> list[ToldMember]:
         """Return the members in the order of the node's digest. Raises ValueError if a member's state is impossible.

@@ -320,10 +320,10 @@ class Watcher:
             self._diagnosis.forget(self._now - FORGOTTEN_AFTER)
         latest_time = max(now or 0, self._now)
         self.latest = Snapshot(
-            states=tuple(self.cluster.at(now)),
+            states=tuple(self.cluster.states(now)),
             problems=tuple(self._diagnosis.problems(latest_time)),
             lacking={coverage.cluster_id: coverage.text for coverage in self.cluster.coverage()},
-            caveats={name: unknown_readiness([each]) for name, each in self.cluster.reach().items()},
+            caveats={name: unknown_readiness([each]) for name, each in self.cluster.facts().items()},
             events=self._log.entries(),
             recent=tuple(self._recent),
             steps=tuple(self.cluster.followed()) if self._wants_steps else (),

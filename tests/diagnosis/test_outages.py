@@ -57,7 +57,7 @@ class Engine:
     def each_second(self, _):
         pass
 
-    def reach(self, with_past):
+    def facts(self, with_past):
         return {"c": Reach("c", SECOND, ended=END * SECOND, silence=10 * SECOND, past=self.past)}
 
 
