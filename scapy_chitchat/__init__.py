@@ -2,11 +2,12 @@
 """Decode and build the messages of chitchat, and calculate the state of its clusters from captures.
 
 ``from scapy_chitchat import *`` imports the Scapy layers and the functions for plain records. Any import of the package
-binds the layers, before or after that of Scapy. Modules such as ``records.codec`` and ``capture`` do not load Scapy.
+binds the layers, before or after that of Scapy. Names such as ``read_messages`` and ``decode`` do not load Scapy.
 """
 
 from __future__ import annotations
 
+import sys
 from importlib import import_module
 from typing import TYPE_CHECKING
 
@@ -16,6 +17,7 @@ from scapy_chitchat.wire.protocol import LAYER_NAMES
 if TYPE_CHECKING:
     from scapy.config import ScapyExt
 
+    from scapy_chitchat.analysis.api import Analysis, analyze_captures
     from scapy_chitchat.capture import CaptureError, read_messages
     from scapy_chitchat.cluster import Cluster
     from scapy_chitchat.integration.session import ChitchatSession
@@ -23,8 +25,19 @@ if TYPE_CHECKING:
     from scapy_chitchat.node.members import Member, Membership
     from scapy_chitchat.node.probe import ProbeError, probe
     from scapy_chitchat.records.checks import Finding, findings
-    from scapy_chitchat.records.classes import Message
+    from scapy_chitchat.records.classes import (
+        AckRecord,
+        BadClusterRecord,
+        KeyValueOpRecord,
+        Message,
+        NodeDigestRecord,
+        NodeOpRecord,
+        SetMaxVersionOpRecord,
+        SynAckRecord,
+        SynRecord,
+    )
     from scapy_chitchat.records.codec import DecodeError, decode, encode
+    from scapy_chitchat.replay import ReplayResult, replay_captures
     from scapy_chitchat.sightings import sent_messages
     from scapy_chitchat.wire.binding import bind
     from scapy_chitchat.wire.conditions import ABSENT
@@ -43,7 +56,7 @@ if TYPE_CHECKING:
     )
     from scapy_chitchat.wire.packet import Malformed, NotDissected
 
-__version__ = "0.2.0"
+__version__ = "0.3.0"
 
 _HOMES = {
     "capture": ("CaptureError", "read_messages"),
@@ -56,15 +69,32 @@ _HOMES = {
     "node.members": ("Member", "Membership"),
     "node.probe": ("ProbeError", "probe"),
     "records.checks": ("Finding", "findings"),
-    "records.classes": ("Message",),
+    "records.classes": (
+        "Message",
+        "SynRecord",
+        "SynAckRecord",
+        "AckRecord",
+        "BadClusterRecord",
+        "NodeDigestRecord",
+        "NodeOpRecord",
+        "KeyValueOpRecord",
+        "SetMaxVersionOpRecord",
+    ),
+    "analysis.api": ("Analysis", "analyze_captures"),
+    "replay": ("ReplayResult", "replay_captures"),
     "records.codec": ("DecodeError", "decode", "encode"),
     "sightings": ("sent_messages",),
     "wire.binding": ("bind",),
     "wire.layers": ("Block", "Chitchat", "NodeDigest", *LAYER_NAMES),
 }
+_WITH_SCAPY = ("wire.", "integration.", "node.answering")
+"""The homes that need Scapy. Loading it takes longer than reading most captures."""
 
 __all__ = [
     "ABSENT",
+    "AckRecord",
+    "Analysis",
+    "BadClusterRecord",
     "Block",
     "CaptureError",
     "Chitchat",
@@ -79,22 +109,31 @@ __all__ = [
     "Finding",
     "GossipSocket",
     "KeyValueOp",
+    "KeyValueOpRecord",
     "Malformed",
     "Member",
     "Membership",
     "Message",
     "NodeDigest",
+    "NodeDigestRecord",
     "NodeOp",
+    "NodeOpRecord",
     "NotDissected",
     "ProbeError",
+    "ReplayResult",
     "SetMaxVersionOp",
+    "SetMaxVersionOpRecord",
+    "SynAckRecord",
+    "SynRecord",
     "UnbuildableError",
+    "analyze_captures",
     "bind",
     "decode",
     "encode",
     "findings",
     "probe",
     "read_messages",
+    "replay_captures",
     "sent_messages",
 ]
 __all__ += [name for name in LAYER_NAMES if name not in __all__]  # type checkers read only the list above
@@ -109,7 +148,8 @@ if not TYPE_CHECKING:  # a type checker would accept every name
     def __getattr__(name: str) -> object:
         for home, names in _HOMES.items():
             if name in names:
-                bind_now()
+                if home.startswith(_WITH_SCAPY) or "scapy" in sys.modules:
+                    bind_now()
                 return getattr(import_module(f"{__name__}.{home}"), name)
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 

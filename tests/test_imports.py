@@ -33,6 +33,7 @@ BELOW = {
     "cluster": {"sightings", "capture", "records", "wire", "net"},
     "diagnosis": {"cluster", "sightings", "capture", "records", "wire", "net"},
     "formatting": {"diagnosis", "cluster", "sightings", "capture", "records", "wire", "net"},
+    "analysis": {"formatting", "diagnosis", "cluster", "sightings", "capture", "records", "wire", "net"},
     "metrics": {"diagnosis", "cluster", "sightings", "capture", "records", "wire", "net"},
     "report": {"formatting", "diagnosis", "cluster", "sightings", "capture", "records", "wire", "net"},
     "export": {"jobs", "cluster", "sightings", "capture", "records", "wire", "net"},
@@ -44,6 +45,7 @@ BELOW = {
     "scale": {"export", "jobs", "cluster", "sightings", "capture", "records", "wire", "net"},
     "testing": {"fuzz", "replay", "net"},
     "cli": {
+        "analysis",
         "scale",
         "jobs",
         "fuzz",
@@ -69,7 +71,18 @@ BELOW = {
 PARTS = {
     "protocol": {"net", "wire", "records", "capture", "integration", "wireshark"},
     "tools that send": {"node", "replay", "fuzz", "testing"},
-    "cluster": {"sightings", "cluster", "diagnosis", "formatting", "metrics", "report", "export", "scale", "watch"},
+    "cluster": {
+        "sightings",
+        "cluster",
+        "diagnosis",
+        "formatting",
+        "analysis",
+        "metrics",
+        "report",
+        "export",
+        "scale",
+        "watch",
+    },
 }
 """The parts of docs/contributing.md. Besides them there are ``jobs``, which knows nothing of chitchat, and ``cli``."""
 
@@ -82,6 +95,10 @@ OF_EVERYBODY = {"__version__", "deprecated"}
 NAMES_OF_USERS = "gives or runs what users write after `from scapy_chitchat import *`, so it takes the very names"
 EXPECTED = {
     ("integration/contrib.py", ""): NAMES_OF_USERS,
+    (
+        "wire/refusals.py",
+        "records",
+    ): "Scapy asks the layer what it answers, and only the decoder knows what nodes refuse",
 }
 """Imports that break the rule, each with its reason; "" is scapy_chitchat itself."""
 
@@ -277,6 +294,11 @@ def test_the_first_steps_of_a_command_import_no_scapy() -> None:
     assert not _scapy_after("scapy_chitchat.cli.application")
     assert not _scapy_after("scapy_chitchat.cli.options")
     assert not _scapy_after("scapy_chitchat.cli.read")
+
+
+def test_the_names_for_records_import_no_scapy() -> None:
+    names = "read_messages, decode, findings, KeyValueOpRecord, probe, replay_captures, analyze_captures"
+    assert not _scapy_after(f"sys; from scapy_chitchat import {names}")
 
 
 def test_reading_messages_imports_no_scapy_protocols() -> None:

@@ -73,7 +73,7 @@ def _storage_and_path(name: str) -> Any:
     try:
         from fsspec.core import url_to_fs
     except ImportError:
-        raise OSError(f"needs fsspec: pip install {shell.quote('fsspec[http]')}") from None
+        raise OSError(f"needs fsspec: {shell.install_command('fsspec[http]')}") from None
     return url_to_fs(name)
 
 

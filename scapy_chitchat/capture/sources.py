@@ -18,6 +18,7 @@ from typing import IO, TypeAlias
 
 from scapy_chitchat.capture.compression import Damaged, decompressed, magic_of
 from scapy_chitchat.capture.remote import RemoteFile, is_remote, remote_files
+from scapy_chitchat.net.shell import install_command
 
 Source: TypeAlias = "str | os.PathLike[str] | IO[bytes]"
 """A path, ``-`` for standard input, or an open binary stream."""
@@ -107,7 +108,7 @@ class Feed:
             except ImportError:
                 self.close()
                 raise CaptureError(
-                    f"{self.name}: the capture is compressed with lz4: pip install lz4 to read it"
+                    f"{self.name}: the capture is compressed with lz4: {install_command('lz4')} to read it"
                 ) from None
         if magic_of(self.start):
             self.close()

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import suppress
 from os import PathLike, fspath
 
 from scapy_chitchat.capture.counters import Counters
@@ -72,6 +73,13 @@ class CaptureSet:
             self._fail(earlier)
         if errors:
             raise errors[-1]
+
+    def check_each(self) -> None:
+        """Raise CaptureError if any capture cannot be opened. One that is still empty is judged when it is read."""
+        for file in self.files:
+            with suppress(CutOff):
+                if not is_pipe(file):
+                    CaptureFile(file).close()
 
     def frames(self) -> Iterator[Frame]:
         """Yield the frames of all captures, from the start at each call. An error is reported only the first time."""

@@ -53,7 +53,7 @@ def want_extra(feature: str, extra: str, *modules: str) -> None:
     if missing := [module for module in modules if find_spec(module) is None]:
         raise CommandFailed(
             f"{feature} needs {' and '.join(missing)}, from the extra '{extra}': "
-            f"run pip install {shell.quote(f'.[{extra}]')} in the clone, or pip install {' '.join(missing)}"
+            f"run {shell.install_command(f'.[{extra}]')} in the clone, or {shell.install_command(*missing)}"
         )
 
 

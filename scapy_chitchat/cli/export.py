@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Annotated, ClassVar
 
 from scapy_chitchat.capture.remote import is_remote
-from scapy_chitchat.cli.clusters import DetectorOptions, EngineReader
+from scapy_chitchat.cli.clusters import CommandReader, DetectorOptions
 from scapy_chitchat.cli.common import WrongUsage, complain, counted, want_extra, worker_errors
 from scapy_chitchat.cli.declaring import Command, Option
 from scapy_chitchat.cli.options import DEFAULT_JOBS, OUTPUT, FileOptions, Files, Jobs, check_names
@@ -102,7 +102,7 @@ def export(files: Files, options: ExportOptions) -> int:
 
 def _export_here(files: Sequence[str], options: ExportOptions, on_deleting: Callable[[], None]) -> int:
     """Export to a local folder, without Dask. ``on_deleting``: is called before earlier tables are deleted."""
-    reader = EngineReader(files, options, options.settings())
+    reader = CommandReader(files, options, options.settings())
     os.makedirs(options.output, exist_ok=True)
     if not options.force and os.listdir(options.output):
         shown = one_line(options.output)
@@ -130,7 +130,7 @@ def _export_here(files: Sequence[str], options: ExportOptions, on_deleting: Call
     return reader.finish()
 
 
-def _exporter(writer: Writer, reader: EngineReader, options: ExportOptions, exit_stack: ExitStack) -> TableExporter:
+def _exporter(writer: Writer, reader: CommandReader, options: ExportOptions, exit_stack: ExitStack) -> TableExporter:
     """Return the exporter that writes tables with ``writer``. Closing ``exit_stack`` ends the worker processes."""
     from scapy_chitchat.export.exporting import TableExporter
     from scapy_chitchat.export.sharing import ExportTarget, SharingExporter

@@ -8,7 +8,7 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import Annotated, ClassVar
 
-from scapy_chitchat.cli.clusters import DetectorOptions, EngineReader, Times
+from scapy_chitchat.cli.clusters import CommandReader, DetectorOptions, Times
 from scapy_chitchat.cli.common import complain, console, counted
 from scapy_chitchat.cli.declaring import Argument, Command, Option
 from scapy_chitchat.cli.fitting import PAGER, SHORTEST_TEXT, cut, terminal_width, wrapped
@@ -42,7 +42,7 @@ def follow(key: Key, files: Files, options: FollowOptions) -> int:
     """Read the files and print when each node had each version of the key. Return the exit code."""
     nodes = tuple(map(literal, options.node or ["*"]))
     settings = options.settings(follow=(literal(key), nodes), follow_limit=options.last + 1)
-    reader = EngineReader(files, options, settings)
+    reader = CommandReader(files, options, settings)
     try:
         for _ in reader.events():
             pass
@@ -61,7 +61,7 @@ def follow(key: Key, files: Files, options: FollowOptions) -> int:
     if len(steps) > options.last:
         complain(f"only the last {counted(options.last, 'version')}; --last shows more")
     code = reader.finish("" if steps else f"no match for key {key!r}", options.node)
-    for state in reader.states(None, options.cluster):
+    for state in reader.states(options.cluster):
         for gap in gaps([node for node in state.nodes if matches(options.node or "*", node.node_id)]):
             complain(f"there may be later versions: {gap}")
     return code

@@ -4,32 +4,22 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Generator, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable
 from dataclasses import dataclass
-from itertools import repeat
-from typing import TYPE_CHECKING
 
 from scapy_chitchat.capture import (
     CapturedMessage,
     Counters,
-    Datagram,
-    DatagramReader,
     Frame,
-    MessageFilter,
     notes,
-    read_datagrams,
 )
-from scapy_chitchat.capture.oversized import without_oversized
 from scapy_chitchat.cli.common import complain, console
 from scapy_chitchat.cli.filters import Selection
 from scapy_chitchat.cli.fitting import PIPE
-from scapy_chitchat.cli.options import MessageOptions, ReadingOptions
+from scapy_chitchat.cli.options import MessageOptions
 from scapy_chitchat.cli.printers import Printer, printer_for
 from scapy_chitchat.cli.tables import Summary, print_stats
 from scapy_chitchat.cli.unmatched import Met, Unmatched
-
-if TYPE_CHECKING:
-    from scapy_chitchat.capture.live import LiveSource
 
 
 @dataclass
@@ -105,38 +95,3 @@ class Output:
             complain(line)
         for line in notes(self.counters):
             complain(line)
-
-
-def messages_in(
-    frames: Iterable[Frame],
-    options: ReadingOptions,
-    counters: Counters,
-    *,
-    keep_frames: bool = False,
-    live: LiveSource | None = None,
-) -> Iterator[CapturedMessage]:
-    """Yield the messages in ``frames``, and add to ``counters`` what was read and lost.
-
-    ``keep_frames``: each message keeps its frames, to write them to a file. ``live``: the source of the frames, if they
-    are live. It then reports the losses, and messages that take too long to decode are only counted.
-    """
-    datagrams = datagrams_in(frames, options, counters, keep_frames=keep_frames, live=live)
-    return map(CapturedMessage, datagrams, repeat(options.stream_bytes))
-
-
-def datagrams_in(
-    frames: Iterable[Frame],
-    options: ReadingOptions,
-    counters: Counters,
-    *,
-    keep_frames: bool = False,
-    live: LiveSource | None = None,
-) -> Iterator[Datagram]:
-    """Yield the datagrams in ``frames`` that have a message. The arguments are those of ``messages_in``."""
-    reader = DatagramReader(counters, drop_duplicates=options.dedup, keep_frames=keep_frames)
-    wanted = MessageFilter(frozenset(options.ports), unwrap=options.unwrapper, skip_bytes=options.skip_bytes)
-    datagrams = read_datagrams(frames, reader, wanted)
-    if live is None:
-        return datagrams
-    live.reader = reader
-    return without_oversized(datagrams, counters)

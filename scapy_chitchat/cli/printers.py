@@ -80,12 +80,23 @@ def columns(names: str) -> tuple[str, ...]:
     columns = tuple(name.strip() for name in names.split(",") if name.strip())
     for name in columns:
         first, dot, rest = name.partition(".")
+        if first not in known and (ours := _in_place_of_filter(name, known)):
+            raise ValueError(f"{name!r} is a name of Wireshark; here it is {ours}")
         if first not in known:
             raise ValueError(f"there is no {name!r}; there are {', '.join(known)}")
         if dot and rest not in known[first]:
             below = ", ".join(f"{first}.{field}" for field in sorted(known[first]))
             raise ValueError(f"there is no {name!r}; there are {below or first}")
     return columns
+
+
+def _in_place_of_filter(name: str, known: dict[str, set[str]]) -> str:
+    """Return the field for a filter name such as ``chitchat.key_value_op.key``; empty if there is none."""
+    item, _, value = name.removeprefix("chitchat.").rpartition(".")
+    if not item:
+        return value if value in known else ""
+    within = "digest" if item == "node_digest" else "delta" if item.endswith("_op") else ""
+    return f"{within}.{value}" if value in known.get(within, ()) else ""
 
 
 _COMMON_FIELDS: dict[str, Callable[[CapturedMessage], object]] = {

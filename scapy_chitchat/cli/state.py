@@ -10,7 +10,7 @@ from typing import Annotated, ClassVar, TypeVar
 
 from msgspec.structs import replace
 
-from scapy_chitchat.cli.clusters import DetectorOptions, EngineReader, Times
+from scapy_chitchat.cli.clusters import CommandReader, DetectorOptions, Times
 from scapy_chitchat.cli.common import complain, console, counted
 from scapy_chitchat.cli.declaring import Command, Option
 from scapy_chitchat.cli.fitting import Fit, Row
@@ -52,7 +52,7 @@ class StateOptions(FileOptions, Subjects, Times, DetectorOptions):
 
 def state(files: Files, options: StateOptions) -> int:
     """Print the state of the clusters in captures. Return the exit code."""
-    reader = EngineReader(files, options, options.settings())
+    reader = CommandReader(files, options, options.settings())
     capture = capture_words(files, options)
     diagnosis = Diagnosis(reader.cluster, capture)
     reader.on_event = diagnosis.see
@@ -63,8 +63,7 @@ def state(files: Files, options: StateOptions) -> int:
     except KeyboardInterrupt:
         reader.interrupted = True
         complain("interrupted: this is the state at the last message that was read")
-    time = int(period.end) if period.inside else None
-    states = [(part, whole) for whole in reader.states(time, options.cluster) if (part := narrowed(whole, options))]
+    states = [(part, whole) for whole in reader.states(options.cluster, period) if (part := narrowed(whole, options))]
     if options.json:
         for part, _ in states:
             sys.stdout.buffer.write(part.as_json() + b"\n")
@@ -79,7 +78,7 @@ def state(files: Files, options: StateOptions) -> int:
 
 def _print_clusters(
     states: list[tuple[ClusterState, ClusterState]],
-    reader: EngineReader,
+    reader: CommandReader,
     diagnosis: Diagnosis,
     capture: str,
     options: StateOptions,

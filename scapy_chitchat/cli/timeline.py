@@ -12,7 +12,7 @@ from typing import Annotated, ClassVar, get_args
 
 from msgspec import UNSET
 
-from scapy_chitchat.cli.clusters import DetectorOptions, EngineReader, Times
+from scapy_chitchat.cli.clusters import CommandReader, DetectorOptions, Times
 from scapy_chitchat.cli.common import WrongUsage, complain, console, counted
 from scapy_chitchat.cli.declaring import Command, Option
 from scapy_chitchat.cli.fitting import print_fitted, terminal_width, wrapped
@@ -95,7 +95,7 @@ class TimelineOptions(FileOptions, Subjects, Times, DetectorOptions, Period):
 
 def timeline(files: Files, options: TimelineOptions) -> int:
     """Print the events in the clusters of captures. Return the exit code."""
-    reader = EngineReader(files, options, options.settings(), silent=options.summary)
+    reader = CommandReader(files, options, options.settings(), silent=options.summary)
     printer: _EventPrinter
     if options.summary:
         printer = _CountPrinter()
@@ -167,7 +167,7 @@ class _LinePrinter(_EventPrinter):
     first three and the last are printed, with the number of events left out.
     """
 
-    def __init__(self, options: TimelineOptions, reader: EngineReader) -> None:
+    def __init__(self, options: TimelineOptions, reader: CommandReader) -> None:
         self.options, self.reader = options, reader
         self.log = Log()
         self.hidden: dict[int, tuple[Entry, Event]] = {}

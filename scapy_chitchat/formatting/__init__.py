@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Times, events and nodes in words, for every command that shows them."""
+"""Formats times, events and nodes as text, for all commands."""

@@ -90,7 +90,9 @@ SENTENCES: dict[str, Callable[[Event], str]] = {
     "unanswered": lambda event: f"got no answer from {printable(event.to)} to its {event.type}",
     "not-read": lambda event: f"did not read the {event.type} of {printable(event.source)}: {NOT_READ}",
     "not-captured": lambda event: f"read {counted(int(event.count or 0), 'message')} that the capture does not have",
-    "oversized-answer": lambda event: f"could not answer the Syn of {printable(event.to)}: the answer fits no datagram",
+    "oversized-answer": lambda event: (
+        f"no answer to the Syn of {printable(event.to)} was seen: it fits no datagram, or was lost"
+    ),
     "silent": lambda event: (
         f"sent nothing for {event.seconds:.1f} s, "
         f"{'so others consider it dead' if event.silent == 'subject' else 'and now considers others dead'}"

@@ -17,11 +17,15 @@ class Plan:
 
     seed: int = 1
     strategies: tuple[str, ...] = ()
+    """Names as ``fuzz list`` prints them; empty for all."""
     cases: int | None = None
+    """The number of cases after which the campaign ends."""
     seconds: float | None = None
+    """The time after which it ends."""
     rate: float = 20_000.0
     """The most messages per second."""
     stop_on_first: bool = False
+    """Whether it ends at the first finding."""
     narrow_seconds: float = 60.0
     """The longest time to reduce one case."""
     known: Known = field(default_factory=Known)

@@ -25,7 +25,7 @@ from scapy_chitchat.cluster.lifetimes import longest_pause
 from scapy_chitchat.diagnosis import KINDS, Problem
 from scapy_chitchat.metrics.table import BUCKETS, TABLE, TROUBLES
 from scapy_chitchat.metrics.tally import EVENT_METRICS, DurationHistogram, Tally, label
-from scapy_chitchat.records.checks import CODES
+from scapy_chitchat.records.checks import CODES, ONLY_CRAFTED
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MessageType
 
 MOST_NODES = 1000
@@ -34,7 +34,7 @@ MOST_NODES = 1000
 Key = TypeVar("Key", bound=tuple[str, ...])
 """The values of a metric's labels."""
 
-_REFUSALS = [(name,) for name, code in CODES.items() if code.severity == "error"]
+_REFUSALS = [(name,) for name, code in CODES.items() if code.severity == "error" and name not in ONLY_CRAFTED]
 _SEVERITIES = ("problem", "warning")
 """The severities that are counted. Notes are not."""
 

@@ -7,6 +7,8 @@ import re
 import shlex
 import sys
 from collections.abc import Iterable
+from importlib.util import find_spec
+from pathlib import Path
 
 _PLAIN = re.compile(r"[\w+=:,./\\-]+", re.ASCII)
 _ACTIVE = re.compile(r'["$`%!“”„\x00-\x1f]')
@@ -40,3 +42,12 @@ def example(command: str) -> str:
         return command.replace("sudo scapy-chitchat", 'sudo "$(which scapy-chitchat)"')
     one_line = re.sub(r" \\\n +", " ", command.replace("sudo ", "")).replace("-i eth0", "-i Ethernet")
     return re.sub(r"\"[^\"]*\"|'([^']*)'", lambda found: found[0] if found[1] is None else f'"{found[1]}"', one_line)
+
+
+def install_command(*packages: str) -> str:
+    """Return the command that adds packages to the running environment. Those of pipx and uv have no pip."""
+    if Path(sys.prefix, "pipx_metadata.json").exists():
+        return join(["pipx", "runpip", Path(sys.prefix).name, "install", *packages])
+    if find_spec("pip") is None:
+        return join(["uv", "pip", "install", "--python", sys.executable, *packages])
+    return join(["pip", "install", *packages])

@@ -8,7 +8,7 @@ from functools import lru_cache
 from ipaddress import ip_address
 from typing import cast
 
-from scapy_chitchat.net.addresses import as_in_packets, split_address
+from scapy_chitchat.net.addresses import as_in_packets, join_address, split_address
 from scapy_chitchat.net.udp import Address
 
 
@@ -46,6 +46,18 @@ def addresses_of(target: str, default_port: int, *, allow_remote: bool = False) 
     if away and not allow_remote:
         raise TargetError(f"{target}: {away[0]} is not on this machine; to send there, add --allow-remote")
     return addresses
+
+
+def address_of(target: str, default_port: int, *, allow_remote: bool = False) -> Address:
+    """Return one result of ``addresses_of``, which has the same arguments and errors. IPv4 is preferred."""
+    addresses = addresses_of(target, default_port, allow_remote=allow_remote)
+    return min(addresses, key=len)  # those of IPv4 have two items, those of IPv6 four
+
+
+def target_text(address: Address) -> str:
+    """Return a socket address as a target, ``IP:PORT``. A link-local address keeps its zone."""
+    ip, port = socket.getnameinfo(address, socket.NI_NUMERICHOST | socket.NI_NUMERICSERV)
+    return join_address(ip, int(port))
 
 
 def is_here(address: Address) -> bool:

@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Messages as plain records: what a node would read, fast, with a verdict and what is to be said of them."""
+"""Decodes messages into plain records without Scapy, encodes them, and checks whether a node accepts them."""

@@ -1,23 +1,24 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Sends captured messages again.
 
-``Messages`` reads them from captures, selects some (``Choice``), changes them (``Rewriting``), and says when each is
-due (``Pace``). ``play`` sends them to a node (``ToNode``), into a file (``ToFile``) or to an interface
-(``ToInterface``), and returns a ``Tally`` of what happened:
+``replay_captures`` does what the command ``replay --to`` does, with the same guards:
 
-    messages = Messages(["prod.pcap"], rewriting=Rewriting(cluster_id="test", loopback=LoopbackAddresses()))
-    tally = play(messages, ToNode(("127.0.0.1", 7280), messages.tally))
+    result = replay_captures("prod.pcap", "127.0.0.1:7280", cluster_id="test", to_loopback=True, fill_gaps=True)
 
-A node sends gossip to every address that it reads in a message: ``names_elsewhere`` tells whether a message contains an
-address beyond this machine's loopback.
+Read runs.py first, which connects the parts. ``Messages`` reads captures, selects messages (``Choice``), changes them
+(``Rewriting``), and says when each is due (``Pace``). ``play`` sends them to a node (``ToNode``), into a file
+(``ToFile``) or to an interface (``ToInterface``). These parts send whatever they are given.
 """
 
 from __future__ import annotations
 
+from scapy_chitchat.replay.api import replay_captures
 from scapy_chitchat.replay.channels import ToFile, ToInterface, ToNode
-from scapy_chitchat.replay.messages import Choice, Messages, Outgoing, Pace, Tally, play
+from scapy_chitchat.replay.messages import Choice, Messages, Outgoing, Pace, Tally
+from scapy_chitchat.replay.player import play
 from scapy_chitchat.replay.reach import names_elsewhere
 from scapy_chitchat.replay.rewrite import LoopbackAddresses, RewriteError, Rewriting
+from scapy_chitchat.replay.runs import ReplayResult
 
 __all__ = [
     "Choice",
@@ -25,6 +26,7 @@ __all__ = [
     "Messages",
     "Outgoing",
     "Pace",
+    "ReplayResult",
     "RewriteError",
     "Rewriting",
     "Tally",
@@ -33,4 +35,5 @@ __all__ = [
     "ToNode",
     "names_elsewhere",
     "play",
+    "replay_captures",
 ]

@@ -11,13 +11,17 @@ from scapy_chitchat.capture.ends import names_a_node
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.text import counted, printable
 from scapy_chitchat.node.belonging import ClusterGuard
-from scapy_chitchat.records.classes import Syn
+from scapy_chitchat.records.classes import KeyValueOp, Syn
 from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.replay.gaps import GapFinder
-from scapy_chitchat.replay.messages import NAMES_ELSEWHERE, NOT_ITS_CLUSTER, REFUSED, Messages, Tally
+from scapy_chitchat.replay.messages import NAMES_ELSEWHERE, NOT_ITS_CLUSTER, REFUSED, UNREAD_BLOCK, Messages, Tally
 from scapy_chitchat.replay.restarts import digest_in, has_restarted
 
-_LOOPBACK_ADVICE = "the node would send gossip there; change the addresses with --to-loopback, or add --allow-remote"
+_ADVICE = {
+    NAMES_ELSEWHERE: "the node would send gossip there; change the addresses with --to-loopback, or add --allow-remote",
+    UNREAD_BLOCK: "a node may read them all the same; run it in a network namespace, and add --allow-remote",
+}
+"""What to do about messages that the address guard has skipped."""
 
 
 def summary(tally: Tally, *, to_file: bool, to_node: bool, is_timed: bool) -> Iterator[str]:
@@ -59,12 +63,30 @@ def remarks(messages: Messages) -> Iterator[str]:
         if names := messages._names_instead():
             line += f"; the nodes are {_first_names(names)}"
         yield line
-    if messages.tally.sent and (skipped := messages.tally.skipped[NAMES_ELSEWHERE]):
-        yield f"skipped {counted(skipped, 'message')} {NAMES_ELSEWHERE}: {_LOOPBACK_ADVICE}"
+    for reason, advice in _ADVICE.items():
+        if messages.tally.sent and (skipped := messages.tally.skipped[reason]):
+            yield f"skipped {counted(skipped, 'message')} {reason}: {advice}"
+    if messages.filler and (members := messages.filler.renumbered):
+        yield f"late keys of {_first_names(set(members))} got higher versions than captured: {_why_late(messages)}"
+
+
+def _why_late(messages: Messages) -> str:
+    if messages.captures.has_pipes:
+        return "--fill-gaps cannot read ahead in a pipe, so save the capture to a file"
+    return "either the capture has grown meanwhile, or two keys of a member have the same version"
+
+
+def remote_value(op: KeyValueOp) -> str:
+    """Return the warning about a key-value that has the address of another machine."""
+    example = printable(f"{op.key}={op.value}")
+    return (
+        f"values still hold addresses of other machines, such as {example[:100]}{' …' if example[100:] else ''}: "
+        "the node's application may connect to them, unless you run it in a network namespace"
+    )
 
 
 def ignored_deltas(gaps: GapFinder, guard: ClusterGuard) -> str:
-    """Return a line about the deltas that the node has ignored; empty if there are none. Call ``failures`` first."""
+    """Return a line about the deltas that the node has ignored, if any. Call it after ``failures_of``."""
     digest = tuple(digest_in(guard.last_answer).values())
     if not (members := gaps.ignored(digest)):
         return ""
@@ -75,13 +97,15 @@ def ignored_deltas(gaps: GapFinder, guard: ClusterGuard) -> str:
     return f"a node ignores {what}, unless it has them already: add --fill-gaps"
 
 
-def failures(messages: Messages, guard: ClusterGuard | None) -> Iterator[str]:
+def failures_of(messages: Messages, guard: ClusterGuard | None) -> Iterator[str]:
     """Yield why the replay has failed, and what to do. ``guard``: that of the node, which is asked once more."""
     tally = messages.tally
     if not tally.sent:
         yield _why_nothing_was_sent(messages)
     elif guard and (trouble := _trouble_of_node(tally, guard)):
         yield trouble
+    if messages.filler and (lost := messages.filler.lost):
+        yield f"{counted(lost, 'key')} came after higher versions, too late for a node: {_why_late(messages)}"
     if skipped := tally.skipped[NOT_ITS_CLUSTER]:
         why = "the captures do not show that they are of the node's cluster"
         if guard is None:
@@ -100,7 +124,7 @@ def _why_nothing_was_sent(messages: Messages) -> str:
     skipped, captures = messages.tally.skipped, messages.captures
     names = ", ".join(captures.arguments)
     if skipped:
-        advice = f"; {_LOOPBACK_ADVICE}" if skipped[NAMES_ELSEWHERE] else ""
+        advice = "".join(f"; {text}" for reason, text in _ADVICE.items() if skipped[reason])
         return f"nothing to send, all messages were skipped: {_counts(skipped)}{advice}"
     if messages.senders and not any(map(messages.sender.means, messages.senders)):
         by_name = names_a_node(messages.sender.patterns)

@@ -19,6 +19,7 @@ from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.outlines import outline, subject
 from scapy_chitchat.records.sections import delta_of, digest_of
+from scapy_chitchat.wire.stream import DISPUTED_ERROR
 
 LARGEST_DECODED = 1024 * 1024
 """Bytes of a stream above which a hostile message is not decoded: that would take longer than the node needs."""
@@ -80,5 +81,10 @@ def tells_elsewhere(error: DecodeError, reader_address: str = "") -> bool:
     """
     items = (*error.partial.get("digest", ()), *error.partial.get("delta", ()))
     addresses = [item["gossip_advertise_addr"] for item in items if item.get("gossip_advertise_addr")]
-    too_large = error.code == "stream-limit" and error.stream == "digest"
-    return too_large or not all(stays_here(address, reader_address) for address in addresses)
+    hides_digest = node_may_read_on(error) and error.reason.startswith("digest")
+    return hides_digest or not all(stays_here(address, reader_address) for address in addresses)
+
+
+def node_may_read_on(error: DecodeError) -> bool:
+    """Return True if a node may decompress what our decoder could not, so that its addresses are unknown."""
+    return error.code == "stream-limit" or (error.code == "bad-zstd" and DISPUTED_ERROR in error.reason)

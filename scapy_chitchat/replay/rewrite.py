@@ -3,10 +3,6 @@
 
 A message is decoded, changed as a record, and encoded as a node does, so that blocks, lengths and counts are right. A
 message without changes keeps its bytes.
-
-``fill_gaps`` is for captures that begin in the middle of a cluster's life. Their deltas start after versions that a new
-node never saw, so it would ignore them (docs/protocol.md, "What a reader does with a section"). ``Reader`` follows what
-the node has, and lets a section that the node would ignore start there.
 """
 
 from __future__ import annotations
@@ -15,22 +11,27 @@ import re
 import time
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from ipaddress import ip_address
 
 from msgspec import structs
 
 from scapy_chitchat.net.addresses import address_bytes, address_text, join_address, split_address
+from scapy_chitchat.net.udp import Address
 from scapy_chitchat.records.addresses import sort_key
-from scapy_chitchat.records.classes import DeltaItem, Message, NodeDigest, NodeOp
+from scapy_chitchat.records.classes import DeltaItem, Message, NodeDigest
 from scapy_chitchat.records.codec import encode
-from scapy_chitchat.records.identity import ChitchatId, Identified, id_of
+from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import identified, joined, sections
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
 
 
 class RewriteError(ValueError):
     """The rewritten message cannot be sent, or no node would accept it. The error's text is one line."""
+
+
+class TooLargeError(RewriteError):
+    """The rewritten message does not fit a datagram."""
 
 
 class LoopbackAddresses:
@@ -63,6 +64,7 @@ class Rewriting:
     """The changes to make in messages before they are sent again, such as other node_ids and addresses."""
 
     cluster_id: str | None = None
+    """The cluster_id for all Syns."""
     nodes: Mapping[str, str] = field(default_factory=dict)
     """New node_ids by the old ones."""
     addresses: Mapping[str, str] = field(default_factory=dict)
@@ -70,8 +72,11 @@ class Rewriting:
     new_generation: bool = False
     """Whether to give nodes a generation_id as if they had just been started."""
     heartbeat_offset: int = 0
+    """The number to add to all heartbeats, and again in each further pass."""
     version: int | None = None
+    """The protocol version for all messages."""
     fill_gaps: bool = False
+    """Whether to change the deltas that a node would ignore because the capture lacks earlier versions."""
     loopback: LoopbackAddresses | None = None
     """Assigns loopback addresses to all addresses that ``addresses`` does not contain."""
 
@@ -100,6 +105,14 @@ class Rewriting:
 
 UNCHANGED = Rewriting()
 """The rewriting that changes nothing."""
+
+
+def with_loopback(rewriting: Rewriting, target: Address | None) -> Rewriting:
+    """Return a rewriting that also moves all other addresses to loopback, but not to that of the node ``target``."""
+    taken = {ip for ip, _ in map(split_address, rewriting.addresses.values())}
+    if target:
+        taken.add(str(target[0]))
+    return replace(rewriting, loopback=LoopbackAddresses(taken))
 
 
 def parse_mapping(pairs: Iterable[str]) -> dict[str, str]:
@@ -145,38 +158,6 @@ def new_generation_id(old: int) -> int:
     return now // 10**9
 
 
-class Reader:
-    """Keeps track of what the receiver of the rewritten messages knows after each message."""
-
-    def __init__(self) -> None:
-        self._held: dict[ChitchatId, tuple[int, int]] = {}
-
-    def read_digest(self, digest: Iterable[Identified]) -> None:
-        """Remember that the receiver now knows the nodes in this digest. It ignores sections about other nodes."""
-        for entry in digest:
-            self._held.setdefault(id_of(entry), (0, 0))
-
-    def read_section(self, node: NodeOp, reached: int) -> NodeOp:
-        """Record that the receiver reads a section, and return the Node operation to send at the section's beginning.
-
-        ``node``: the captured Node operation. If the receiver would ignore the section because earlier versions are
-        missing, return a copy with a lower from_version_excluded. ``reached``: the highest version in the section.
-        """
-        held = self._held.get(id_of(node))
-        if held is None:
-            return node
-        last_gc_version, max_version = held
-        collected = node.last_gc_version
-        resets = collected > last_gc_version and collected > max_version
-        if node.from_version_excluded > max_version or (resets and node.from_version_excluded):
-            node = structs.replace(node, from_version_excluded=0 if resets else max_version)
-        if resets:
-            self._held[id_of(node)] = (collected, reached)
-        elif reached > max_version:
-            self._held[id_of(node)] = (last_gc_version, reached)
-        return node
-
-
 class Rewriter:
     """Rewrites messages, one after the other, as a ``Rewriting`` says."""
 
@@ -185,7 +166,6 @@ class Rewriter:
         self._heartbeat_offset = rewriting.heartbeat_offset
         self._shift: int | None = None
         self._started = 0
-        self._reader = Reader() if rewriting.fill_gaps else None
         self._new_ids: dict[ChitchatId, ChitchatId] = {}
         self.unused = {*rewriting.nodes, *rewriting.addresses}
         """The names and addresses to replace that have not occurred yet."""
@@ -200,17 +180,17 @@ class Rewriter:
         if self._shift is not None:
             self._started, self._shift = self._shift, None
 
-    def bytes_of(self, message: Message, data: bytes) -> bytes:
-        """Return the rewritten bytes of ``message``, which has the bytes ``data``. Raises RewriteError."""
+    def bytes_of(self, message: Message, data: bytes | None) -> bytes:
+        """Return the rewritten bytes of ``message``. ``data``: its bytes, if it was captured. Raises RewriteError."""
         rewritten = self.rewrite(message)
-        if rewritten is message:
+        if rewritten is message and data is not None:
             return data
         try:
             encoded = encode(rewritten)
         except ValueError as error:
             raise RewriteError(str(error)) from None
         if len(encoded) > MAX_DATAGRAM:
-            raise RewriteError("too large for a datagram once rewritten")
+            raise TooLargeError("too large for a datagram once rewritten")
         return encoded
 
     def rewrite(self, message: Message) -> Message:
@@ -236,22 +216,15 @@ class Rewriter:
             digest = tuple(
                 structs.replace(entry, heartbeat=min(max(entry.heartbeat + offset, 0), MAX_U64)) for entry in digest
             )
-        if self._reader:
-            self._reader.read_digest(digest)
         return digest
 
     def _delta(self, delta: tuple[DeltaItem, ...]) -> tuple[DeltaItem, ...]:
-        if not (self._renames or self._reader):
+        if not self._renames:
             return delta
         renamed = [section.about(self.new_id(id_of(section.node))) for section in sections(delta)]
         for node, times in Counter(id_of(section.node) for section in renamed).items():
             if times > 1:
                 raise RewriteError(f"two nodes of one delta became node {node.node_id!r}: map them to different ones")
-        if self._reader:
-            renamed = [
-                structs.replace(section, node=self._reader.read_section(section.node, section.reached))
-                for section in renamed
-            ]
         return joined(renamed)
 
     def new_id(self, old: ChitchatId) -> ChitchatId:

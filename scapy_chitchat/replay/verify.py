@@ -6,14 +6,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
-from scapy_chitchat.net.text import counted, printable
+from scapy_chitchat.net.text import printable
 from scapy_chitchat.node.answers import ToldMember
 from scapy_chitchat.node.members import KeyValue
 from scapy_chitchat.records.classes import KeyValueOp, Syn
 from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import Section, delta_of, digest_of, sections
-from scapy_chitchat.replay.messages import Channel, Outgoing
+from scapy_chitchat.replay.messages import Outgoing
+from scapy_chitchat.replay.player import Channel
 from scapy_chitchat.wire.protocol import DeletionStatus
 
 
@@ -61,10 +62,15 @@ class RecordingChannel:
             self._members.setdefault(id_of(section.node), _SentMember()).take(section)
         self._channel.send(message)
 
-    def extent(self) -> str:
-        """Return how much was sent, such as "3 members, 34 keys"."""
-        keys = sum(len(member.keys) for member in self._members.values())
-        return f"{counted(len(self._members), 'member')}, {counted(keys, 'key')}"
+    @property
+    def members(self) -> int:
+        """The number of members that were sent."""
+        return len(self._members)
+
+    @property
+    def keys(self) -> int:
+        """The number of keys that were sent."""
+        return sum(len(member.keys) for member in self._members.values())
 
     def differences(self, members: Iterable[ToldMember]) -> Iterator[str]:
         """Yield a sentence for each member or key that was sent, but is missing or older in ``members``."""

@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Exports captures with many processes or machines. Each reads parts of them; the tables are those of one process."""
+"""Divides an export among many processes or machines. The tables are the same as with one process."""

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""From sightings to messages: what captures show becomes what nodes have sent.
+"""Corrects captures for duplicates, clock offsets and NAT, so that each sent message appears once and in order.
 
     for message in sent_messages(read_messages(["host-a.pcap", "host-b.pcap"])):
         cluster.feed(message)

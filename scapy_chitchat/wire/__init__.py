@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The description of chitchat: its numbers, its layers, its compressed streams."""
+"""Defines chitchat's wire format as Scapy layers. Read layers.py first."""

@@ -19,6 +19,7 @@ from typing import Any
 
 import zstandard.backend_cffi as zstd
 
+from scapy_chitchat.net.shell import install_command
 from scapy_chitchat.wire.protocol import BLOCK_SIZE, MAX_BLOCK_OUTPUT, ZSTD_LEVEL, BlockType
 
 ffi: Any = zstd.ffi  # type: ignore[attr-defined]
@@ -58,6 +59,9 @@ def decompress_block(data: bytes) -> bytes:
     return mine.view[:size]  # type: ignore[no-any-return]
 
 
+DISPUTED_ERROR = "Data corruption detected"
+"""The error of libzstd for the blocks that its releases disagree about, so that a node may read them after all."""
+
 _LEGACY_MAGIC = re.compile(rb"[\x1e\x22-\x27]\xb5\x2f\xfd")
 
 
@@ -69,7 +73,7 @@ def _decompress_legacy(data: bytes) -> bytes:
     try:
         import cramjam
     except ImportError:
-        raise UnpackerMissing("a frame of zstd before 0.8: pip install cramjam to read it") from None
+        raise UnpackerMissing(f"a frame of zstd before 0.8: {install_command('cramjam')} to read it") from None
 
     output = bytearray(MAX_BLOCK_OUTPUT)
     try:

@@ -1,2 +1,2 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The Wireshark dissector: written from the layers, and installed where Wireshark looks for it."""
+"""Generates the Wireshark dissector from the layers, and installs it."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from scapy_chitchat.records.checks import CODES
+from scapy_chitchat.records.checks import CODES, ONLY_CRAFTED
 from scapy_chitchat.wireshark.names import title
 
 
@@ -64,8 +64,8 @@ def finding_expert(code: str, severity: str, meaning: str) -> Expert:
     return Expert("PROTOCOL", severity.title(), summary, meaning, "[Reset] " if code == "reset" else f"[{code}] ")
 
 
-UNSEEN = {"unusual-blocks"}
-"""Findings that need a compressor, which a dissector does not have."""
+UNSEEN = {"unusual-blocks", *ONLY_CRAFTED}
+"""Findings that need a compressor, which a dissector does not have, or a message that cannot be sent."""
 
 FINDINGS = {code: (known.severity, known.text) for code, known in CODES.items() if code not in UNSEEN} | {
     "legacy-zstd": (

@@ -116,7 +116,7 @@ def test_captures_that_were_joined_byte_by_byte_are_read_one_behind_the_other() 
 def test_without_lz4_one_sentence_says_what_to_install(monkeypatch: pytest.MonkeyPatch) -> None:
     packed = io.BytesIO(lz4.frame.compress(pcap(b"one")))
     monkeypatch.setitem(sys.modules, "lz4.frame", None)
-    with pytest.raises(CaptureError, match=r"the capture is compressed with lz4: pip install lz4 to read it$"):
+    with pytest.raises(CaptureError, match=r"the capture is compressed with lz4: .*pip install .*lz4 to read it$"):
         CaptureFile(packed)
 
 

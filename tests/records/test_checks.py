@@ -60,8 +60,8 @@ EXAMPLES = {
 }
 
 
-def test_there_is_an_example_of_every_code_but_cut_which_only_a_capture_can_show() -> None:
-    assert {*EXAMPLES, "cut"} == set(CODES)
+def test_there_is_an_example_of_every_code_that_a_whole_datagram_can_have() -> None:
+    assert {*EXAMPLES, "cut", "too-long"} == set(CODES)
 
 
 @pytest.mark.parametrize("code", EXAMPLES)
@@ -102,3 +102,17 @@ def test_a_section_from_zero_in_a_v1_digest_counts_in_the_stream() -> None:
     digest = [NodeDigest(node_id=os.fsdecode(b"b")), NodeDigest(node_id="a")]
     (found,) = findings(raw(ChitchatSyn(digest=digest), version=1))
     assert (found.code, found.stream, found.offset) == ("unsorted-digest", "digest", len(bytes(digest[0])))
+
+
+@pytest.mark.parametrize(("size", "codes"), [(65_507, []), (65_508, ["too-long"]), (65_538, ["too-long"])])
+def test_a_message_that_fits_no_datagram_is_an_error(size, codes) -> None:
+    data = bytes(Chitchat() / ChitchatSyn(cluster_id="c" * (size - 8)))
+    assert len(data) == size
+    assert [each.code for each in findings(data)] == codes
+
+
+@pytest.mark.parametrize("function", [findings, decode])
+@pytest.mark.parametrize("data", [5, "53b00003", None])
+def test_what_is_no_message_is_a_wrong_argument(function, data) -> None:
+    with pytest.raises(TypeError, match="data must be bytes"):
+        function(data)

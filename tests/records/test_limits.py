@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import re
 import struct
 import sys
 
@@ -64,6 +63,6 @@ def test_an_old_frame_without_the_extra_has_no_verdict_and_says_what_to_install(
     data = b"\x53\xb0\0\2\1" + struct.pack("<H", len(frame)) + frame + b"\0"
     assert decoded(classes.Ack, data).delta[0].node_id == "n"
     monkeypatch.setitem(sys.modules, "cramjam", None)
-    with pytest.raises(DecodeError, match=re.escape("pip install cramjam")) as refused:
+    with pytest.raises(DecodeError, match=r"pip install .*cramjam") as refused:
         decode(data)
     assert refused.value.code == "stream-limit"

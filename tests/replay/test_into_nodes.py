@@ -19,8 +19,8 @@ from scapy_chitchat.node.answers import ToldMember
 from scapy_chitchat.node.members import KeyValue
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.replay import Messages, Outgoing, Pace, Tally, play
 from scapy_chitchat.replay.channels import ToFile, ToNode
-from scapy_chitchat.replay.messages import Messages, Outgoing, Pace, Tally, play
 from scapy_chitchat.replay.rewrite import Rewriting, parse_address_mapping
 from scapy_chitchat.replay.verify import RecordingChannel
 from tests.replay.targets import HERE, THREE, Node, carried, run

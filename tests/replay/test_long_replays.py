@@ -13,7 +13,7 @@ from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.node.belonging import ClusterGuard
 from scapy_chitchat.records.classes import Ack, Syn
 from scapy_chitchat.replay import Messages, Pace, ToNode, play
-from scapy_chitchat.replay.outcome import failures
+from scapy_chitchat.replay.outcome import failures_of
 from tests.replay.targets import HERE, REPLAY, Sink, mock_node, run
 from tests.support.peers import PATIENCE, free_port, running
 
@@ -47,7 +47,7 @@ def test_a_restart_is_noticed_also_with_the_same_generation(peer, syns, generati
         if restarts:
             nodes.close()
             nodes.enter_context(running({**node, "generation": generation}))
-        said = list(failures(messages, ClusterGuard(address)))
+        said = list(failures_of(messages, ClusterGuard(address)))
     assert ["restarted during the replay" in line for line in said] == [True] * restarts
 
 

@@ -483,7 +483,7 @@ def test_without_the_extra_one_line_says_how_to_get_it() -> None:
     )
     done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True)
     assert done.returncode == 1
-    assert done.stderr.startswith("scapy-chitchat: watch needs textual, from the extra 'watch': run pip install")
+    assert done.stderr.startswith("scapy-chitchat: watch needs textual, from the extra 'watch': run ")
 
 
 def test_other_commands_do_not_import_it() -> None:

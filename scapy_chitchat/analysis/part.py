@@ -9,16 +9,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from math import inf
+from typing import NamedTuple
 
-from scapy_chitchat.cli.clusters import EngineReader
-from scapy_chitchat.cli.common import counted
-from scapy_chitchat.cli.options import Period
+from scapy_chitchat.analysis.reader import EngineReader
 from scapy_chitchat.cluster import Event
 from scapy_chitchat.cluster.reachability import Reach
 from scapy_chitchat.diagnosis import Diagnosis, Problem, caveats
 from scapy_chitchat.diagnosis.problem import duration, names
 from scapy_chitchat.formatting.moments import DAY, SECOND, Clock, TimeRange, Zone
-from scapy_chitchat.net.text import either
+from scapy_chitchat.net.text import counted, either
 
 NEAR = 120 * SECOND
 """Rotated files are read if they have messages within this time of the part."""
@@ -30,12 +29,23 @@ _TOLERANCE = 10 * SECOND
 """The time without messages at either end of the part that is not worth a word."""
 
 
+class PartVerdict(NamedTuple):
+    """What can be said about some clusters. Of serious problems, ``why_not_judged`` and ``all_clear``, it has one."""
+
+    problems: list[Problem]
+    """Problems, warnings and notes, the worst first."""
+    why_not_judged: str = ""
+    all_clear: str = ""
+    caveats: Sequence[str] = ()
+    """What the all-clear leaves open."""
+
+
 class Part:
     """Diagnoses the messages of ``reader`` in a period, or all of them if the period has no ends."""
 
-    def __init__(self, reader: EngineReader, times: Period, capture: str, *, is_rotated: bool = False) -> None:
+    def __init__(self, reader: EngineReader, since: str, until: str, capture: str, *, is_rotated: bool = False) -> None:
         """``capture``: the words that name the captures in suggested commands. ``is_rotated``: they lose old files."""
-        self.period = TimeRange(times.since, times.until, reader.sources.files)
+        self.period = TimeRange(since, until, reader.sources.files)
         self.diagnosis = Diagnosis(reader.cluster, capture)
         self.at_end: Callable[[], None] = lambda: None
         """Is called when the engine has got the last message of the part."""
@@ -57,7 +67,7 @@ class Part:
 
     def _reach_at_end(self) -> dict[str, Reach]:
         if self._reach is None:
-            self._reach = self._reader.cluster.reach()
+            self._reach = self._reader.cluster.facts()
             self.at_end()
         return self._reach
 
@@ -86,6 +96,16 @@ class Part:
 
     # --- the all-clear ---
 
+    def verdict(self, problems: Sequence[Problem], cluster_ids: Sequence[str], zone: Zone) -> PartVerdict:
+        """Return the verdict on these clusters, or on all if none is named. ``problems``: those of all clusters."""
+        own = [each for each in problems if each.cluster_id in cluster_ids or not cluster_ids]
+        if any(each.severity != "note" for each in own):
+            return PartVerdict(own)
+        if why := self._why_not_judged(cluster_ids):
+            return PartVerdict(own, why_not_judged=why)
+        all_clear, doubts = self._all_clear(cluster_ids, zone, has_notes=bool(own))
+        return PartVerdict(own, all_clear=all_clear, caveats=doubts)
+
     def shortfall(self, zone: Zone) -> str:
         """Return a sentence if the messages cover less than was asked for; otherwise an empty text."""
         reader, clock = self._reader, self.clock(zone)
@@ -97,12 +117,14 @@ class Part:
             return f"The messages cover less than was asked for: only {covered}."
         return ""
 
-    def why_not_judged(self, cluster_ids: Sequence[str]) -> str:
+    def _why_not_judged(self, cluster_ids: Sequence[str]) -> str:
         """Return why the captures do not show which nodes are alive; empty if they do.
 
         ``cluster_ids``: the clusters that were asked for; empty for all.
         """
         reader, seen = self._reader, self._reach_at_end()
+        if not reader.messages:
+            return reader.why_no_messages()
         if not reader.last_time:
             return "the packets have no times, so it cannot be known which nodes are alive"
         if 10 * reader.cluster.refused >= reader.fed:
@@ -116,9 +138,9 @@ class Part:
             return ""
         return f"{self._extent()} do not show which nodes are alive: capture for 130 s"
 
-    def all_clear(self, cluster_ids: Sequence[str], zone: Zone, *, has_notes: bool) -> tuple[str, list[str]]:
+    def _all_clear(self, cluster_ids: Sequence[str], zone: Zone, *, has_notes: bool) -> tuple[str, list[str]]:
         """Return the all-clear for clusters without a problem or a warning, and a sentence for each of its caveats."""
-        reader, clock, final = self._reader, self.clock(zone), self._reader.cluster.reach()
+        reader, clock, final = self._reader, self.clock(zone), self._reader.cluster.facts()
         judged = self._judged(cluster_ids)
         doubts = [
             doubt
@@ -139,7 +161,7 @@ class Part:
 
     def _judged(self, cluster_ids: Sequence[str]) -> list[Reach]:
         """Return each cluster that was asked for as it was at the end of the part, if its messages allow a verdict."""
-        final = self._reader.cluster.reach()
+        final = self._reader.cluster.facts()
         return [
             reach
             for name, reach in self._reach_at_end().items()

@@ -1,0 +1,111 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``analyze_captures``: the commands ``diagnose`` and ``state`` as one function."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass, field
+from datetime import datetime
+
+from scapy_chitchat.analysis.part import Part
+from scapy_chitchat.analysis.reader import EngineReader
+from scapy_chitchat.capture import CaptureSet, Unwrap
+from scapy_chitchat.capture.settings import ReadingSettings
+from scapy_chitchat.cluster import ClusterState, Settings
+from scapy_chitchat.diagnosis import Problem
+from scapy_chitchat.formatting.moments import SECOND, parse_moment
+from scapy_chitchat.formatting.nodes import lacks
+from scapy_chitchat.net import shell
+from scapy_chitchat.net.arguments import Paths, check_type, path_list
+
+_LEAST_NANOSECONDS = 10**10
+"""A smaller number is surely meant as seconds."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Analysis:
+    """What captures show about their clusters. Its sentences are those of ``diagnose``, and name its options."""
+
+    states: list[ClusterState] = field(repr=False)
+    """The state of each cluster at the end, or at the time ``until``."""
+    problems: list[Problem]
+    """Problems, warnings and notes, the worst first. An empty list alone does not mean that all is well."""
+    why_not_judged: str
+    """Why there is no all-clear although nothing worse than a note was found, such as a short capture; else empty."""
+    all_clear: str
+    """The sentence that says that no problem was found; empty unless the captures allow that verdict."""
+    warnings: list[str]
+    """What the captures lack, what could not be read or was corrected, and what the all-clear leaves open."""
+
+    @property
+    def ok(self) -> bool:
+        """Whether there is an all-clear, so that ``diagnose`` would exit with 0."""
+        return bool(self.all_clear)
+
+
+def analyze_captures(
+    captures: Paths,
+    *,
+    until: str | int | datetime | None = None,
+    cluster_id: str | None = None,
+    settings: Settings | None = None,
+    ports: Collection[int] = (),
+    unwrap: Unwrap | None = None,
+    skip_bytes: int = 0,
+) -> Analysis:
+    """Return the states and the problems of the clusters in captures, or why they cannot be judged.
+
+    ``captures``: a file, a folder or a pattern, or a list of these. Give those of several hosts together.
+    ``until``: a time as for ``--until``, such as "+30", a datetime, or nanoseconds since 1970, as an event has them.
+    The result has the states at that time, and the problems that had begun by then; later messages show their end.
+    ``cluster_id``: only this cluster. ``settings``: settings of the nodes that messages do not show.
+    ``ports``, ``unwrap``, ``skip_bytes``: as in ``read_messages``.
+
+    Raises TypeError or ValueError for a wrong argument, and CaptureError if a capture cannot be opened.
+    """
+    paths, end = path_list("captures", captures), _time_text(until)
+    check_type("cluster_id", cluster_id, str | None, "a text")
+    check_type("settings", settings, Settings | None, "a Settings")
+    reading = ReadingSettings(ports, unwrap=unwrap, skip_bytes=skip_bytes)
+    reading.check()
+    unread: list[str] = []
+    sources = CaptureSet(paths, report=unread.append)
+    sources.check_each()
+
+    cluster_ids = [] if cluster_id is None else [cluster_id]
+    reader = EngineReader(sources, reading, settings or Settings())
+    part = Part(reader, "", end, shell.join(paths))
+    states: list[ClusterState] = []
+    part.at_end = lambda: states.extend(reader.states(cluster_ids, at_end_of=part.period))
+    for _ in part.events():
+        pass
+
+    verdict = part.verdict(part.problems(), cluster_ids, "start")
+    if sources.failed and verdict.all_clear:
+        verdict = verdict._replace(all_clear="", why_not_judged="a capture could not be read completely")
+    lacking = [*lacks(reader.cluster.coverage(), cluster_ids), part.shortfall("start")]
+    warnings = [*unread, *lacking, *verdict.caveats, *reader.warnings(), reader.undecoded()]
+    return Analysis(
+        states=states,
+        problems=verdict.problems,
+        why_not_judged=verdict.why_not_judged,
+        all_clear=verdict.all_clear,
+        warnings=list(filter(None, warnings)),
+    )
+
+
+def _time_text(until: str | int | datetime | None) -> str:
+    """Return the argument ``until`` as a user would type it on the command line; empty for None."""
+    if until is None:
+        return ""
+    check_type("until", until, str | int | datetime, 'a text such as "+30", a datetime, or nanoseconds since 1970')
+    if isinstance(until, int):
+        if until < _LEAST_NANOSECONDS:
+            raise ValueError(f'until: a number is nanoseconds since 1970; write "+{until}" or "{until}" for seconds')
+        until = f"{until // SECOND}.{until % SECOND:09}"
+    text = until.isoformat() if isinstance(until, datetime) else until
+    try:
+        parse_moment(text)
+    except ValueError as error:
+        raise ValueError(f"until: {error}") from None
+    return text

@@ -1,0 +1,65 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""How messages are found in frames: the settings that all commands and functions that read captures share."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import dataclass
+from itertools import repeat
+from typing import TYPE_CHECKING
+
+from scapy_chitchat.capture.counters import Counters
+from scapy_chitchat.capture.datagrams import Datagram, DatagramReader
+from scapy_chitchat.capture.frame import Frame
+from scapy_chitchat.capture.messages import CapturedMessage, MessageFilter, Unwrap, read_datagrams
+from scapy_chitchat.capture.oversized import without_oversized
+from scapy_chitchat.net.arguments import check_number, check_type
+from scapy_chitchat.wire.protocol import MAX_DATAGRAM, STREAM_LIMIT
+
+if TYPE_CHECKING:
+    from scapy_chitchat.capture.live import LiveSource
+
+
+@dataclass(frozen=True)
+class ReadingSettings:
+    """Says how messages are found in frames. The fields mean the same as the arguments of ``read_messages``."""
+
+    ports: Collection[int] = ()
+    drop_duplicates: bool = False
+    unwrap: Unwrap | None = None
+    skip_bytes: int = 0
+    limit: int = STREAM_LIMIT
+
+    def check(self) -> None:
+        """Raise TypeError or ValueError, with the name of the field, if a value cannot be right."""
+        check_type("ports", self.ports, Collection, "a list of numbers")
+        for port in self.ports:
+            check_number("ports", port, 1, 65535, whole=True)
+        check_number("skip_bytes", self.skip_bytes, 0, MAX_DATAGRAM, whole=True)
+        if self.unwrap is not None and not callable(self.unwrap):
+            raise TypeError(f"unwrap must be a function, not {self.unwrap!r}")
+        if self.unwrap and self.skip_bytes:
+            raise ValueError("choose one of skip_bytes and unwrap")
+
+    def messages(
+        self, frames: Iterable[Frame], counters: Counters, *, keep_frames: bool = False, live: LiveSource | None = None
+    ) -> Iterator[CapturedMessage]:
+        """Yield the messages in ``frames``, and add to ``counters`` what was read and lost.
+
+        ``keep_frames``: each message keeps its frames, to write them to a file. ``live``: the source of the frames, if
+        they are live. It then reports the losses, and messages that take too long to decode are only counted.
+        """
+        datagrams = self.datagrams(frames, counters, keep_frames=keep_frames, live=live)
+        return map(CapturedMessage, datagrams, repeat(self.limit))
+
+    def datagrams(
+        self, frames: Iterable[Frame], counters: Counters, *, keep_frames: bool = False, live: LiveSource | None = None
+    ) -> Iterator[Datagram]:
+        """Yield the datagrams in ``frames`` that have a message. The arguments are those of ``messages``."""
+        reader = DatagramReader(counters, drop_duplicates=self.drop_duplicates, keep_frames=keep_frames)
+        wanted = MessageFilter(self.ports, unwrap=self.unwrap, skip_bytes=self.skip_bytes)
+        datagrams = read_datagrams(frames, reader, wanted)
+        if live is None:
+            return datagrams
+        live.reader = reader
+        return without_oversized(datagrams, counters)

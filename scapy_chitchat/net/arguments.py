@@ -1,0 +1,38 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Checks the arguments of the library's functions. Each error names the argument."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from math import inf
+from os import PathLike, fspath
+from typing import Any, TypeAlias
+
+Paths: TypeAlias = "str | PathLike[str] | Iterable[str | PathLike[str]]"
+"""One path or several."""
+
+
+def check_type(name: str, value: object, expected: Any, in_words: str) -> None:
+    """Raise TypeError unless the argument ``name`` is an instance of ``expected``."""
+    if not isinstance(value, expected):
+        raise TypeError(f"{name} must be {in_words}, not {value!r}")
+
+
+def check_number(name: str, value: float, least: float, most: float = inf, *, whole: bool = False) -> None:
+    """Raise TypeError or ValueError unless the argument ``name`` is a number from ``least`` to ``most``."""
+    check_type(name, value, int if whole else (int, float), "a whole number" if whole else "a number")
+    if not least <= value <= most:
+        allowed = f"at least {least}" if most == inf else f"from {least} to {most}"
+        raise ValueError(f"{name} must be {allowed}, not {value}")
+
+
+def path_list(name: str, value: Paths) -> list[str]:
+    """Return an argument that has one path or several as a list. Raises TypeError or ValueError for other values."""
+    is_several = isinstance(value, Iterable) and not isinstance(value, (str, bytes)) and not hasattr(value, "read")
+    paths: list[Any] = list(value) if is_several else [value]  # type: ignore[arg-type]
+    if not paths:
+        raise ValueError(f"{name} is empty: name at least one file or folder")
+    for path in paths:
+        if not isinstance(path, (str, PathLike)):
+            raise TypeError(f"{name} must be a path or a list of paths, not {type(path).__name__}")
+    return list(map(fspath, paths))

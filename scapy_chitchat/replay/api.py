@@ -1,0 +1,162 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``replay_captures``: the command ``replay --to`` as a function. This module checks the arguments; runs.py works."""
+
+from __future__ import annotations
+
+import gc
+import warnings
+from collections.abc import Collection, Mapping
+from dataclasses import replace
+from math import inf
+
+from scapy_chitchat.capture import CaptureSet, Unwrap
+from scapy_chitchat.capture.settings import ReadingSettings
+from scapy_chitchat.net.arguments import Paths, check_number, check_type, path_list
+from scapy_chitchat.net.targets import NoSuchHostError, TargetError, address_of
+from scapy_chitchat.net.udp import Address
+from scapy_chitchat.records.classes import Syn
+from scapy_chitchat.records.codec import encode
+from scapy_chitchat.replay.messages import REFUSED, Choice, Pace
+from scapy_chitchat.replay.player import play
+from scapy_chitchat.replay.rewrite import UNCHANGED, Rewriting, canonical_address, with_loopback
+from scapy_chitchat.replay.runs import NodeReplay, ReplayPlan, ReplayResult
+from scapy_chitchat.wire.protocol import UDP_PORTS, MessageType, ProtocolVersion
+
+_SLOWEST = 0.001
+"""The lowest speed and rate."""
+
+
+def replay_captures(
+    captures: Paths,
+    to: str,
+    *,
+    cluster_id: str | None = None,
+    to_loopback: bool = False,
+    fill_gaps: bool = False,
+    verify: bool = True,
+    allow_remote: bool = False,
+    speed: float = 1.0,
+    rate: float | None = None,
+    asap: bool = False,
+    max_gap: float | None = None,
+    loop: int = 1,
+    seconds: float | None = None,
+    rewriting: Rewriting = UNCHANGED,
+    choice: Choice = Choice(),  # noqa: B008
+    skip_refused: bool = False,
+    ports: Collection[int] = (),
+    drop_duplicates: bool = False,
+    unwrap: Unwrap | None = None,
+    skip_bytes: int = 0,
+) -> ReplayResult:
+    """Send the messages of captures to the node at ``to`` (``HOST:PORT``), and check that it has stored them.
+
+    The node keeps the members and keys, so use one that you can throw away. As in the command ``replay``, messages of
+    another cluster are skipped, and so are those that would make the node gossip to other machines.
+
+    ``captures``: a file, a folder or a pattern, or a list of these.
+    ``cluster_id``: the node's cluster, if the captures are of another one.
+    ``to_loopback``: move the members to 127.0.0.0/8. Addresses in values stay; a UserWarning says so beforehand.
+    ``fill_gaps``: let the node take the keys that follow versions which the captures lack.
+    ``verify``: ask the node afterwards, and compare its members and keys with those that were sent.
+    ``allow_remote``: allow a node on another machine, and messages with addresses of other machines.
+    ``speed``, ``rate``, ``asap``, ``max_gap``: the pace, as in ``Pace``.
+    ``loop``: how often to send everything; 0 for no end. ``seconds``: the time after which no more is sent.
+    ``rewriting``: further changes, such as other node_ids. ``choice``: which messages to send.
+    ``skip_refused``: skip messages that nodes refuse.
+    ``ports``, ``drop_duplicates``, ``unwrap``, ``skip_bytes``: as in ``read_messages``.
+
+    Before anything is sent, raises TypeError or ValueError for a wrong argument, and CaptureError if a capture cannot
+    be opened. What goes wrong later is among the ``failures`` of the result.
+    """
+    check_type("allow_remote", allow_remote, bool, "True or False")
+    address = _address(to, allow_remote=allow_remote)
+    rewriting = _checked_rewriting(rewriting, cluster_id, fill_gaps=fill_gaps)
+    if to_loopback and not rewriting.loopback:
+        rewriting = with_loopback(rewriting, address)
+    pace = Pace(speed, rate, asap, max_gap)
+    _check_timing(pace, loop, seconds)
+    _check_choice(choice)
+    reading = ReadingSettings(ports, drop_duplicates, unwrap, skip_bytes)
+    reading.check()
+    unread: list[str] = []
+    warned: list[str] = []
+
+    def warn(text: str) -> None:
+        warned.append(text)
+        warnings.warn_explicit(text, UserWarning, "replay_captures", 1)  # the depth of the caller varies
+
+    plan = ReplayPlan(
+        captures=CaptureSet(path_list("captures", captures), report=unread.append),
+        reading=reading,
+        choice=choice,
+        rewriting=rewriting,
+        pace=pace,
+        passes=loop,
+        skip_refused=skip_refused,
+        allow_remote=allow_remote,
+        warn=warn,
+    )
+    plan.captures.check_each()
+    if plan.reads_pipe_again:
+        raise ValueError("loop: with this rewriting, each pass reads the captures again, so they cannot be pipes")
+
+    replay = NodeReplay(plan, address, verify=verify)
+    was_frozen = gc.get_freeze_count() > 0
+    try:
+        play(replay.messages, replay.channel, seconds=seconds or inf)
+    finally:
+        if not was_frozen:
+            gc.unfreeze()  # play has frozen the caller's objects, too
+    result = replay.result()
+    if plan.captures.failed and not unread:
+        unread.append("a capture has no frame that can be read")
+    return replace(result, failures=[*unread, *filter(None, result.failures)], warnings=[*warned, *result.warnings])
+
+
+def _address(to: str, *, allow_remote: bool) -> Address:
+    check_type("to", to, str, 'a text such as "127.0.0.1:7280"')
+    try:
+        return address_of(to, UDP_PORTS[0], allow_remote=allow_remote)
+    except (TargetError, NoSuchHostError) as error:
+        raise ValueError(f"to: {error}".replace("--allow-remote", "allow_remote=True")) from None
+
+
+def _checked_rewriting(rewriting: Rewriting, cluster_id: str | None, *, fill_gaps: bool) -> Rewriting:
+    """Return a rewriting with the changes of the other arguments, and with its addresses as messages have them."""
+    check_type("rewriting", rewriting, Rewriting, "a Rewriting")
+    cluster_id = rewriting.cluster_id if cluster_id is None else cluster_id
+    if cluster_id is not None:
+        check_type("cluster_id", cluster_id, str, "a text")
+        encode(Syn(cluster_id=cluster_id))  # its error names the field
+    if rewriting.version is not None:
+        check_number("rewriting.version", rewriting.version, 0, max(ProtocolVersion).value, whole=True)
+    check_number("rewriting.heartbeat_offset", rewriting.heartbeat_offset, -inf, whole=True)
+    for name, mapping in (("rewriting.nodes", rewriting.nodes), ("rewriting.addresses", rewriting.addresses)):
+        check_type(name, mapping, Mapping, "a dict")
+        for text in (*mapping, *mapping.values()):
+            check_type(f"each key and value of {name}", text, str, "a text")
+    try:
+        addresses = {canonical_address(old): canonical_address(new) for old, new in rewriting.addresses.items()}
+    except ValueError as error:
+        raise ValueError(f"rewriting.addresses: {error}") from None
+    return replace(rewriting, cluster_id=cluster_id, addresses=addresses, fill_gaps=fill_gaps or rewriting.fill_gaps)
+
+
+def _check_timing(pace: Pace, loop: int, seconds: float | None) -> None:
+    check_number("speed", pace.speed, _SLOWEST)
+    check_number("loop", loop, 0, whole=True)
+    for name, value, least in (("rate", pace.rate, _SLOWEST), ("max_gap", pace.max_gap, 0), ("seconds", seconds, 0)):
+        if value is not None:
+            check_number(name, value, least)
+    if (pace.speed != 1.0) + bool(pace.rate) + bool(pace.asap) > 1:
+        raise ValueError("choose one of speed, rate and asap")
+    if pace.max_gap is not None and (pace.rate or pace.asap):
+        raise ValueError("max_gap cannot be used with rate or asap, which ignore the pauses of the capture")
+
+
+def _check_choice(choice: Choice) -> None:
+    check_type("choice", choice, Choice, "a Choice")
+    known = [*MessageType.__members__, REFUSED]
+    if not set(choice.types) <= set(known):
+        raise ValueError(f"choice.types must be a set of {', '.join(known)}, not {choice.types!r}")

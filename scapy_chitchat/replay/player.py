@@ -1,0 +1,153 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Sends each message of a replay through a channel when it is due.
+
+``play`` uses the times of the capture, not the gaps between messages, so that delays do not add up. It prepares
+messages before they are due, because encoding a message of 60 KB takes longer than many a gap.
+"""
+
+from __future__ import annotations
+
+import gc
+import signal
+import time
+from collections import deque
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from math import inf
+from threading import current_thread, main_thread
+from typing import Protocol
+
+from scapy_chitchat.capture import (
+    CaptureError,
+)
+from scapy_chitchat.replay.messages import Messages, Outgoing, Tally
+
+READY_SECONDS, READY_MESSAGES, READY_BYTES = 0.02, 2048, 16 * 1024 * 1024
+"""Messages are prepared ahead, up to this number and size, as long as the next one is not due within these seconds."""
+
+
+class Channel(Protocol):
+    """Takes messages to their destination, and may receive answers."""
+
+    def send(self, message: Outgoing) -> None:
+        """Send one message to the channel's destination."""
+
+    def wait(self, seconds: float) -> None:
+        """Wait for ``seconds``, and count the answers that arrive meanwhile."""
+
+    def finish(self, patience: float) -> None:
+        """Wait up to ``patience`` seconds for the last answers, and close the channel."""
+
+
+LONG_PAUSE = 60.0
+"""Seconds above which a pause is reported."""
+
+
+def play(
+    messages: Messages,
+    channel: Channel,
+    patience: float = 1.0,
+    watch: Callable[[], None] | None = None,
+    pauses: Callable[[float], None] = lambda seconds: None,
+    seconds: float = inf,
+) -> Tally:
+    """Send each message through ``channel`` when it is due. Return the counts of sent, skipped and answered messages.
+
+    ``patience``: how many seconds to wait for the last answers. ``watch``: called after every few messages, to update a
+    status line. ``pauses``: called before a long pause, with its length in seconds. ``seconds``: the time after which
+    no more is sent. After an exception, ``messages.tally`` has what was sent before.
+    """
+    tally, is_live = messages.tally, messages.captures.has_pipes
+    started = time.perf_counter()
+    try:
+        messages.read_ahead()
+        started = time.perf_counter()
+        source = iter(messages) if seconds == inf else _within(seconds, messages)
+        due = source if messages.pace.asap else _when_due(messages, source, channel, pauses)
+        for number, message in enumerate(due, 1):
+            channel.send(message)
+            tally.sent[message.kind] += 1
+            tally.bytes += len(message.data)
+            if is_live:  # the next message may be long in coming
+                channel.wait(0)
+            if watch and number % _WATCH_EVERY == 0:
+                watch()
+    except BaseException:
+        patience = 0.0
+        raise
+    finally:
+        tally.seconds = time.perf_counter() - started
+        channel.finish(patience)
+    return tally
+
+
+_WATCH_EVERY = 16
+
+
+class _AlarmError(Exception):
+    """The time of a replay has run out while it was reading."""
+
+
+def _within(seconds: float, messages: Messages) -> Iterator[Outgoing]:
+    """Yield the messages that are read and due within ``seconds``. On Unix, a silent pipe ends in time, too."""
+    source, end = iter(messages), time.perf_counter() + seconds
+    has_alarm = messages.captures.has_pipes and hasattr(signal, "setitimer") and current_thread() is main_thread()
+
+    def ring(*_: object) -> None:
+        raise _AlarmError
+
+    with suppress(_AlarmError):
+        while (left := end - time.perf_counter()) > 0:
+            if has_alarm:  # only while reading, so that no message is counted without being sent
+                signal.signal(signal.SIGALRM, ring)
+                signal.setitimer(signal.ITIMER_REAL, left)
+            try:
+                message = next(source, None)
+            finally:
+                if has_alarm and signal.getsignal(signal.SIGALRM) is ring:  # SIGTERM sets an alarm of its own
+                    signal.setitimer(signal.ITIMER_REAL, 0)
+            if message is None or message.due >= seconds:
+                return
+            yield message
+
+
+def _when_due(
+    messages: Messages, source: Iterator[Outgoing], channel: Channel, report_pause: Callable[[float], None]
+) -> Iterator[Outgoing]:
+    """Yield each message of ``source`` when it is due. Meanwhile, prepare the next ones, and let ``channel`` wait.
+
+    ``report_pause``: called before a long pause, with its length in seconds.
+    """
+    ready: deque[Outgoing] = deque()
+    size = 0
+    start: float | None = None
+    now = time.perf_counter
+    most = 1 if messages.captures.has_pipes else READY_MESSAGES  # reading ahead would wait for the pipe's writer
+    failure: CaptureError | None = None
+    while True:
+        while len(ready) < most and size < READY_BYTES:
+            if start is not None and ready and ready[0].due - (now() - start) < READY_SECONDS:
+                break
+            try:
+                prepared = next(source, None)
+            except CaptureError as error:
+                prepared, failure = None, error
+            if prepared is None:
+                break
+            ready.append(prepared)
+            size += len(prepared.data)
+        if not ready:
+            if failure:
+                raise failure
+            return
+        if start is None:
+            gc.freeze()  # a collection that checks all objects of Scapy would take longer than many a gap
+            start = now()
+        message = ready.popleft()
+        size -= len(message.data)
+        if (left := message.due - (now() - start)) > 0:
+            if left > LONG_PAUSE:
+                report_pause(left)
+            channel.wait(left)
+        messages.tally.late = max(messages.tally.late, now() - start - message.due)
+        yield message

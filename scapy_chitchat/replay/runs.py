@@ -1,0 +1,187 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""A whole replay: its guards, the sending, and the result. The command and ``replay_captures`` both run these."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+
+from scapy_chitchat.capture import CapturedMessage, CaptureSet, Datagram, notes
+from scapy_chitchat.capture.settings import ReadingSettings
+from scapy_chitchat.net.addresses import join_address
+from scapy_chitchat.net.targets import target_text
+from scapy_chitchat.net.text import counted
+from scapy_chitchat.net.udp import Address
+from scapy_chitchat.node.belonging import ClusterGuard
+from scapy_chitchat.node.probe import ProbeError, probe
+from scapy_chitchat.replay.channels import ToFile, ToInterface, ToNode, guard_of_listeners
+from scapy_chitchat.replay.gaps import GapFinder
+from scapy_chitchat.replay.messages import Choice, Messages, Pace, Tally
+from scapy_chitchat.replay.outcome import failures_of, ignored_deltas, remarks, remote_value
+from scapy_chitchat.replay.player import Channel
+from scapy_chitchat.replay.rewrite import Rewriting
+from scapy_chitchat.replay.verify import RecordingChannel
+
+_MOST_DIFFERENCES = 20
+"""How many differences are listed among the failures."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReplayResult:
+    """What a replay has sent, and what came of it. Its sentences are those of the command, and name its options."""
+
+    tally: Tally
+    """The numbers of sent, skipped and answered messages."""
+    failures: list[str]
+    """Why the replay has failed, and what to do."""
+    warnings: list[str]
+    """What you may not have expected, such as messages that the address guard has skipped."""
+    verified: bool = False
+    """Whether the node was asked afterwards, and had all members and keys that were sent."""
+    members: int = 0
+    """The number of sent members that the verification looked for."""
+    keys: int = 0
+    """The number of sent keys that it looked for."""
+    differences: tuple[str, ...] = ()
+    """A sentence for each sent member or key that the node lacks, or has in an older version."""
+
+    @property
+    def ok(self) -> bool:
+        """Whether there is no failure, so that the command would exit with 0."""
+        return not self.failures
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReplayPlan:
+    """What to send and when, wherever it goes. ``Messages`` explains the fields."""
+
+    captures: CaptureSet
+    reading: ReadingSettings
+    choice: Choice
+    rewriting: Rewriting
+    pace: Pace
+    passes: int
+    skip_refused: bool
+    allow_remote: bool
+    warn: Callable[[str], None]
+    """Gets each warning that cannot wait for the result."""
+
+    @property
+    def reads_pipe_again(self) -> bool:
+        """Whether the plan is impossible, because each pass has to read captures that can be read only once."""
+        return self.passes != 1 and self.rewriting.differs_by_pass and self.captures.has_pipes
+
+    def messages(
+        self,
+        keep_to: str | None,
+        allows: Callable[[Datagram, str | None], bool] | None = None,
+        gaps: GapFinder | None = None,
+    ) -> Messages:
+        """Return the messages of the plan, with these guards."""
+        messages = Messages(
+            self.captures,
+            rewriting=self.rewriting,
+            choice=self.choice,
+            pace=self.pace,
+            passes=self.passes,
+            skip_refused=self.skip_refused,
+            ports=self.reading.ports,
+            drop_duplicates=self.reading.drop_duplicates,
+            unwrap=self.reading.unwrap,
+            skip_bytes=self.reading.skip_bytes,
+            limit=self.reading.limit,
+            keep_to=None if self.allow_remote else keep_to,
+            allows=allows,
+            gaps=gaps,
+        )
+        messages.on_remote_value = lambda op: self.warn(remote_value(op))
+        return messages
+
+
+class Replay:
+    """Messages, and the open channel to their destination. Pass both to ``play``, and then ask for the result."""
+
+    def __init__(self, messages: Messages, channel: Channel) -> None:
+        self.messages = messages
+        self.channel = channel
+        if messages.captures.has_pipes and isinstance(channel, ToNode | ToInterface):
+            messages.is_echo = channel.is_echo
+
+    def warnings(self) -> list[str]:
+        """Return what the user may not have expected. This is also right after an interruption."""
+        return [*notes(self.messages.captures.counters), *remarks(self.messages)]
+
+    def result(self) -> ReplayResult:
+        """Return the result of the finished replay."""
+        failures = list(failures_of(self.messages, None))
+        return ReplayResult(tally=self.messages.tally, failures=failures, warnings=self.warnings())
+
+
+def replay_to_file(plan: ReplayPlan, path: str, address: Address | None) -> Replay:
+    """Return a replay into a capture file. With a node's ``address``, the address guard applies as for that node."""
+    keep_to = join_address(*address[:2]) if address else None
+    return Replay(plan.messages(keep_to), ToFile(path, plan.rewriting, address))
+
+
+def replay_to_interface(plan: ReplayPlan, interface: str) -> Replay:
+    """Return a replay of whole packets. Raises OSError if the interface cannot send them."""
+    return Replay(plan.messages("", guard_of_listeners(plan.rewriting)), ToInterface(interface, plan.rewriting))
+
+
+class NodeReplay(Replay):
+    """A replay to one node, which is asked for its cluster before, and for its state afterwards."""
+
+    def __init__(
+        self,
+        plan: ReplayPlan,
+        address: Address,
+        *,
+        verify: bool,
+        window: bool = True,
+        on_answer: Callable[[CapturedMessage], None] | None = None,
+    ) -> None:
+        """``window`` and ``on_answer`` are those of ``ToNode``. The window applies only to the pace ``asap``."""
+        self._guard = ClusterGuard(address, plan.rewriting.cluster_id)
+        self._gaps = None if plan.rewriting.fill_gaps else GapFinder()
+        self._allow_remote = plan.allow_remote
+        messages = plan.messages(join_address(*address[:2]), lambda _, cluster: self._guard.allows(cluster), self._gaps)
+        super().__init__(messages, ToNode(address, messages.tally, on_answer, window=window and plan.pace.asap))
+        self._recording = RecordingChannel(self.channel) if verify else None
+        self.channel = self._recording or self.channel
+
+    def result(self) -> ReplayResult:
+        """Ask the node whether it still runs and has what was sent, and return the result."""
+        failures = list(failures_of(self.messages, self._guard))
+        result = ReplayResult(tally=self.messages.tally, failures=failures, warnings=self.warnings())
+        if self._recording and result.tally.sent:
+            differences, troubles = self._verify(self._recording)
+            result = replace(
+                result,
+                failures=failures + troubles,
+                verified=not troubles,
+                members=self._recording.members,
+                keys=self._recording.keys,
+                differences=tuple(differences),
+            )
+        if self._gaps and (advice := ignored_deltas(self._gaps, self._guard)):
+            (result.failures if result.differences else result.warnings).append(advice)
+        return result
+
+    def _verify(self, recording: RecordingChannel) -> tuple[list[str], list[str]]:
+        """Return all differences between what was sent and what the node has, and the lines that report a failure."""
+        cluster_id = recording.cluster_id if self._guard.cluster_id is None else self._guard.cluster_id
+        if cluster_id is None:
+            return [], ["cannot verify: the node's cluster is not known; name it with --cluster-id"]
+        try:
+            answer = probe(target_text(self._guard.address), cluster_id, allow_remote=self._allow_remote)
+        except ProbeError as error:
+            return [], [f"cannot verify: {error}"]
+        differences = list(recording.differences(answer.members))
+        lines = differences[:_MOST_DIFFERENCES]
+        if more := len(differences) - len(lines):
+            lines.append(f"and {counted(more, 'more difference')}")
+        if differences:
+            lines.append("the node does not have everything that was sent")
+        if not answer.is_complete:
+            lines.insert(0, f"the node did not send everything: {answer.trouble or 'a key-value fits no datagram'}")
+        return differences, lines

@@ -1,0 +1,121 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``replay_captures`` has the guards and the verification of the command."""
+
+import gc
+import warnings
+
+import pytest
+
+from scapy_chitchat import Block, CaptureError, Chitchat, ChitchatAck, ChitchatSyn, NodeDigest, replay_captures
+from scapy_chitchat.capture.writing import CaptureWriter
+from scapy_chitchat.replay import Choice, Rewriting, names_elsewhere
+from scapy_chitchat.replay.messages import NAMES_ELSEWHERE, UNREAD_BLOCK
+from scapy_chitchat.wire.stream import compress_block
+from tests.replay.targets import HERE, THREE, mock_node, run
+from tests.replay.trials import DAY
+from tests.support import PCAPS
+from tests.support.peers import running
+
+ROLLOUT = PCAPS / "quickwit-rolling-restart.pcap.gz"
+
+
+def test_a_production_capture_is_verified_only_once_the_node_has_it(peer):
+    options = {"cluster_id": "test", "to_loopback": True, "asap": True}
+    with running(*({"version": "0.13", "node_id": name, "interval": DAY} for name in "ab")) as nodes:
+        plain = replay_captures(PCAPS / "quickwit-metastore-killed.pcap.gz", nodes.address["a"], **options)
+        with pytest.warns(UserWarning, match="other machines") as caught:
+            filled = replay_captures(ROLLOUT, nodes.address["b"], fill_gaps=True, **options)
+        held = sum(len(each["key_values"]) for each in nodes.ask("b", "state")["nodes"])
+    assert (plain.ok, plain.verified, bool(plain.differences)) == (False, False, True)
+    assert (filled.ok, filled.verified, filled.keys, len(caught)) == (True, True, held, 1)
+    assert gc.get_freeze_count() == 0
+
+
+def test_the_guards_hold():
+    with mock_node("other") as (node, taken):
+        result = replay_captures(ROLLOUT, node, asap=True)
+    assert result.tally.skipped[NAMES_ELSEWHERE] > 500
+    assert "not in cluster 'logs-quickwit'" in result.failures[-1]
+    assert not any(map(names_elsewhere, taken))
+
+
+@pytest.mark.parametrize("fill_gaps", [False, True])
+def test_remote_values_are_reported_once_and_before_they_are_sent(fill_gaps):
+    with mock_node("c") as (node, taken), warnings.catch_warnings():
+        warnings.simplefilter("error", UserWarning)
+        with pytest.raises(UserWarning, match=r"grpc_advertise_addr=10\.42"):
+            replay_captures(ROLLOUT, node, cluster_id="c", to_loopback=True, asap=True, fill_gaps=fill_gaps)
+        assert not any(map(names_elsewhere, taken))
+        words = [
+            "--to",
+            node,
+            "--cluster-id",
+            "c",
+            "--to-loopback",
+            "--asap",
+            "--loop",
+            2,
+            *["--fill-gaps"] * fill_gaps,
+        ]
+        assert run(*words, ROLLOUT).stderr.count("values still hold") == 1
+        assert "values still hold" not in run(*words, THREE).stderr
+
+
+ENTRIES = bytes(NodeDigest(ip="192.0.2.7")) * 390
+UNREAD = {
+    "too large": [Block(type=1, data=compress_block(ENTRIES)[1])] * 80,
+    "corrupt": [Block(type=1, data=bytes.fromhex("28b52ffd 0000 070000"))],
+}
+
+
+@pytest.mark.parametrize("blocks", UNREAD.values(), ids=UNREAD)
+@pytest.mark.parametrize("more", [[], ["--to-loopback"]])
+def test_a_block_that_only_a_node_may_read_is_not_sent(tmp_path, sink, blocks, more):
+    blocks = [*blocks, Block(type=0)]
+    syn, ack = (
+        bytes(Chitchat(version=1) / body)
+        for body in (ChitchatSyn(digest_blocks=blocks), ChitchatAck(delta_blocks=blocks))
+    )
+    no_zstd = bytes(Chitchat(version=1) / ChitchatSyn(digest_blocks=[Block(type=1, data=b"not zstd at all")]))
+    with CaptureWriter(tmp_path / "a.pcapng") as writer:
+        for data in (syn, ack, no_zstd):
+            writer.datagram(HERE, data, 1)
+    done = run("--to", sink.text, "--stream-limit", 1, *more, tmp_path / "a.pcapng")
+    assert f"2 messages {UNREAD_BLOCK}" in done.stderr
+    assert sink.taken() == [no_zstd]
+    assert names_elsewhere(syn), "the fuzzer's guard"
+
+
+def test_a_wrong_argument_is_named_before_anything_is_sent(sink):
+    wrong = {
+        "captures": [[], 5, [None], b"a.pcap"],
+        "to": [sink.address, "", "127.0.0.1:x"],
+        "cluster_id": [5, "c" * 70_000],
+        "allow_remote": ["no"],
+        "speed": [0, "2", float("nan")],
+        "rate": [-1],
+        "max_gap": [-1],
+        "loop": [-1, 1.5],
+        "seconds": ["1m"],
+        "ports": [7280, [0], "7280"],
+        "unwrap": ["module:function"],
+        "skip_bytes": [-1],
+        "choice": ["Syn", Choice(types=frozenset({"syn"}))],
+        "rewriting": [{}, Rewriting(version=9), Rewriting(nodes={"a": 1}), Rewriting(addresses={"a": "b"})],
+    }
+    for name, values in wrong.items():
+        for value in values:
+            with pytest.raises((TypeError, ValueError), match=rf"\b{name}\b"):
+                replay_captures(**{"captures": THREE, "to": sink.text, name: value})
+    with pytest.raises(CaptureError, match="missing"):
+        replay_captures([THREE, "missing.pcap"], sink.text)
+    assert not sink.taken()
+
+
+def test_a_truncated_capture_is_a_failure(tmp_path):
+    (tmp_path / "cut.pcap").write_bytes(THREE.read_bytes()[:5000])
+    with mock_node("prod") as (node, _):
+        result = replay_captures(tmp_path / "cut.pcap", node, asap=True, verify=False, fill_gaps=True)
+    (failure,) = result.failures
+    assert "cut off" in failure
+    assert result.tally.sent
