@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from itertools import chain
 from typing import Any, get_args
 
@@ -18,7 +18,7 @@ from scapy_chitchat.metrics.table import TABLE
 from scapy_chitchat.records.checks import CODES
 from tests.support import ROOT
 from tests.surface.commands import exit_codes, json_keys
-from tests.surface.python_names import default, python_names
+from tests.surface.python_names import declared_names, default, python_names
 
 
 def surface(released: Collection[str] = ()) -> dict[str, str]:
@@ -42,6 +42,12 @@ def surface(released: Collection[str] = ()) -> dict[str, str]:
     read |= {entry.removeprefix("column ") for entry in released if entry.startswith("column ")}
     found.update((f"column {name}", "") for name in read if _is_column(name))
     return found
+
+
+def promised(now: Mapping[str, str]) -> dict[str, str]:
+    """The surface without the Python names and members that declared.py does not list."""
+    declared = dict(declared_names())
+    return {entry: value for entry, value in now.items() if entry in declared or not entry.startswith("python ")}
 
 
 def _options(command: Any, entry: str) -> Iterator[tuple[str, str]]:

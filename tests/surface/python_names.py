@@ -17,9 +17,8 @@ from scapy_chitchat.node.answers import ToldMember
 from scapy_chitchat.node.probe import Answer
 from scapy_chitchat.records import classes
 from tests.support import ROOT
-
-MODULES = ("", ".layers", ".cluster", ".fuzz", ".replay")
-"""Modules of which all names in ``__all__`` are meant for users."""
+from tests.surface.declared import NAMES
+from tests.surface.sources import member
 
 RESULTS: dict[str, type] = {
     "read_messages()": CapturedMessage,
@@ -31,7 +30,7 @@ RESULTS: dict[str, type] = {
     **{f"decode() {name}": getattr(classes, name) for name in ("NodeDigest", "NodeOp", "KeyValueOp")},
     "decode() SetMaxVersionOp": classes.SetMaxVersionOp,
 }
-"""Classes whose instances users get from a function, wherever the class itself is."""
+"""Classes that were released under the name of the function that returns them."""
 
 _IMPORT = re.compile(r"^(?:>>> )?from (scapy_chitchat[\w.]*) import ([\w, ]+)", re.MULTILINE)
 
@@ -44,11 +43,26 @@ def imported_by_pages() -> set[str]:
     return {f"{module}.{name.strip()}" for module, names in found for name in names.split(",")}
 
 
+def declared_names() -> Iterator[tuple[str, str]]:
+    """The entries of the declared API, with the types of its results. Only these are added to released.json."""
+    for name in NAMES:
+        thing, members = name.thing, name.member_names()
+        if name.result_of:
+            yield name.entry, "class"
+        else:
+            yield from (
+                (key, value) for key, value in _described(name.entry, thing) if key.split()[1] == name.entry.split()[1]
+            )
+        if inspect.isroutine(thing):
+            yield f"{name.entry} ->", thing.__annotations__["return"]
+        yield from _members(name.entry, thing, members)
+        yield from ((f"{name.entry}.{each} ->", member(thing, each).type) for each in members)
+
+
 def python_names(released: Iterable[str]) -> Iterator[tuple[str, str]]:
-    """What users import. ``released``: names that count although no page imports them any more."""
-    modules = [f"scapy_chitchat{each}" for each in MODULES]
-    exported = {f"{module}.{name}" for module in modules for name in import_module(module).__all__}
-    for name in sorted({*exported, *imported_by_pages(), *released}):
+    """The declared API, and all members of the names that were ``released``, to compare them with that release."""
+    yield from declared_names()
+    for name in sorted(released):
         module, _, attribute = name.rpartition(".")
         try:
             thing = getattr(import_module(module), attribute)

@@ -3,10 +3,14 @@
 
 from __future__ import annotations
 
+import pkgutil
+
 import pytest
 
-from tests.surface.collect import surface
-from tests.surface.python_names import python_names
+import scapy_chitchat
+from tests.surface.collect import promised, surface
+from tests.surface.declared import NAMES
+from tests.surface.python_names import imported_by_pages, python_names
 from tests.surface.released import broken, load
 
 
@@ -58,7 +62,28 @@ def test_the_surface_has_how_each_class_is_made() -> None:
 
 
 def test_the_surface_has_the_public_methods_of_layers() -> None:
-    names = dict(python_names([]))
+    names = dict(python_names(["scapy_chitchat.KeyValueOp"]))
     assert names["python scapy_chitchat.KeyValueOp.pack"] == "method"
     assert names["python scapy_chitchat.KeyValueOp.pack key"] == "by name, required"
     assert "python scapy_chitchat.KeyValueOp.show" not in names, "that is Scapy's promise"
+
+
+def test_all_that_is_exported_or_that_the_manual_imports_is_declared() -> None:
+    declared = [each.thing for each in NAMES]
+    for name in (*(f"scapy_chitchat.{name}" for name in scapy_chitchat.__all__), *imported_by_pages()):
+        assert pkgutil.resolve_name(name) in declared, name
+        assert f"python {name}" in load(), "add it to declared.py, and regenerate"
+
+
+def test_a_new_method_is_not_frozen_by_accident(monkeypatch) -> None:
+    monkeypatch.setattr(scapy_chitchat.Cluster, "helper", lambda self: None, raising=False)
+    now = dict(python_names(["scapy_chitchat.Cluster"]))
+    assert "python scapy_chitchat.Cluster.helper" in now.keys() - promised(now).keys()
+    assert "python scapy_chitchat.Cluster.at time" in promised(now)
+
+
+def test_the_surface_has_the_fields_and_types_of_results() -> None:
+    now = dict(python_names([]))
+    assert now["python Cluster.reach().living ->"] == "Sequence[ChitchatId]"
+    assert now["python scapy_chitchat.capture.Datagram.cut ->"] == "int"
+    assert now["python scapy_chitchat.probe ->"] == "Answer"

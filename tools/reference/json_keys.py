@@ -281,7 +281,9 @@ EVENTS = {
         "The receiver did not read a message within a second, as its heartbeat proves.", "source type"
     ),
     "not-captured": EventKind("A node read messages that are not in the capture.", "count"),
-    "oversized-answer": EventKind("A node read a Syn, but its answer is too large for a datagram.", "to"),
+    "oversized-answer": EventKind(
+        "A node read a Syn, but no answer was seen. It may be too large for a datagram, or the network lost it.", "to"
+    ),
     "silent": EventKind(
         """A node sent nothing for more than five gossip rounds. Others then considered it dead, or it considered others
         dead.""",

@@ -1,0 +1,164 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The Python API, grouped by job. docs/reference/python.md shows it, and released.json freezes it.
+
+Nothing else is added to released.json. So to promise a name, or a method or attribute of a class, add it here.
+"""
+
+from __future__ import annotations
+
+from importlib import import_module
+from typing import Any, NamedTuple
+
+from scapy_chitchat.wire.protocol import LAYER_NAMES
+
+
+class Name(NamedTuple):
+    """A function, class or constant of the API."""
+
+    path: str
+    """Where it is imported from, below ``scapy_chitchat``."""
+    members: str = ""
+    """The promised members of a class, separated by blanks. ``*`` stands for the fields of a result."""
+    result_of: str = ""
+    """How users get an instance, if the path is not promised."""
+
+    @property
+    def module(self) -> str:
+        return f"scapy_chitchat.{self.path}".rpartition(".")[0]
+
+    @property
+    def name(self) -> str:
+        return self.path.rpartition(".")[2]
+
+    @property
+    def thing(self) -> Any:
+        return getattr(import_module(self.module), self.name)
+
+    @property
+    def entry(self) -> str:
+        """Its key in released.json."""
+        return f"python {self.result_of or f'scapy_chitchat.{self.path}'}"
+
+    def member_names(self) -> list[str]:
+        of = self.thing
+        fields = (
+            getattr(of, "_fields", ())
+            or getattr(of, "__struct_fields__", ())
+            or getattr(of, "__dataclass_fields__", ())
+        )
+        names = (name for word in self.members.split() for name in (fields if word == "*" else [word]))
+        return [name for name in names if not name.startswith("_")]
+
+
+_JSON = "* as_dict as_json"
+
+API = {
+    "Sniff and craft with Scapy": [
+        Name("ChitchatSession", "counters"),
+        Name("Chitchat"),
+        *(Name(name) for name in (*LAYER_NAMES, "NodeDigest", "Block", "Malformed", "NotDissected")),
+        Name("findings"),
+        Name("Finding", "* as_dict"),
+        Name("ABSENT"),
+        Name("UnbuildableError"),
+        Name("bind"),
+        Name("integration.captures.CaptureSocket"),
+    ],
+    "Read captures": [
+        Name("read_messages"),
+        Name(
+            "capture.CapturedMessage",
+            "message error findings frame time nanoseconds source destination tunnel data wire_length datagram as_json",
+        ),
+        Name("CaptureError"),
+        Name("decode"),
+        Name("encode"),
+        Name("DecodeError", "code offset reason stream partial"),
+        Name("Message"),
+        *(Name(f"{name}Record", "* as_dict") for name in ("Syn", "SynAck", "Ack", "BadCluster")),
+        *(Name(f"{name}Record", "* ip port") for name in ("NodeDigest", "NodeOp")),
+        *(Name(f"{name}Record", "*") for name in ("KeyValueOp", "SetMaxVersionOp")),
+    ],
+    "Replay and probe": [
+        Name("replay_captures"),
+        Name("ReplayResult", "ok *"),
+        Name("replay.Tally", "sent bytes skipped answers answered unanswered dropped seconds late"),
+        Name("replay.Rewriting", "*"),
+        Name("replay.Choice", "*"),
+        Name("probe"),
+        Name("node.probe.Answer", "members is_complete *", result_of="probe()"),
+        Name("node.answers.ToldMember", "* keys", result_of="probe().members"),
+        Name("node.members.KeyValue", "*", result_of="Member.keys"),
+        Name("ProbeError"),
+    ],
+    "Analyse a cluster": [
+        Name("analyze_captures"),
+        Name("Analysis", "ok *"),
+        Name("diagnosis.Problem", _JSON),
+        Name("cluster.ClusterState", _JSON),
+        *(Name(f"cluster.{name}State", "*") for name in ("Node", "KeyValue", "Observer", "Replica")),
+        Name("cluster.Settings", "*"),
+    ],
+    "Fuzz a node": [
+        Name("testing.node.NodeUnderTest", "address assert_survives replay_capture"),
+        Name("fuzz.watched_target"),
+        Name("fuzz.Campaign", "run progress"),
+        Name("fuzz.Plan", "*"),
+        Name("fuzz.Known", "of"),
+        Name("fuzz.Report", "of *"),
+        Name("fuzz.CampaignProgress", "cases messages findings"),
+        Name("fuzz.CampaignFinding", "kind group title cause messages folder"),
+        Name("fuzz.read_finding"),
+        Name("fuzz.TargetDownError"),
+        Name("fuzz.cases"),
+        Name("fuzz.case"),
+        Name("fuzz.Case", "* name"),
+        Name("fuzz.Context", "cluster_id receiver captured"),
+    ],
+    "Answer as a node": [
+        Name("ChitchatNode_am"),
+        Name("GossipSocket"),
+        Name("Membership", "* from_json answer"),
+        Name("Member", "* keys"),
+    ],
+    "Follow a cluster message by message": [
+        Name("Cluster", "events feed finish at followed coverage estimates figures glance reach each_second forget"),
+        Name("cluster.Event", f"{_JSON} epoch_seconds"),
+        Name("diagnosis.Diagnosis", "see problems forget"),
+        Name("sent_messages"),
+        Name("sightings.Sightings", "take finish corrections"),
+        *(
+            Name(f"cluster.{name}", "*")
+            for name in ("Step", "Rung", "Coverage", "PairCoverage", "Estimates", "Estimate")
+        ),
+        *(Name(f"cluster.{name}", "*") for name in ("ClusterFigures", "NodeFigures", "Glance", "Judged")),
+        Name("cluster.reachability.Reach", "*", result_of="Cluster.reach()"),
+        Name("cluster.past.Lifetime", "*", result_of="Reach.past.members"),
+    ],
+    "Write captures, tables and metrics": [
+        Name("capture.writing.CaptureWriter", "datagram close"),
+        Name("net.packets.Endpoints", "*"),
+        Name("export.exporting.export"),
+        Name("export.columns.Columns", "add event is_full take"),
+        Name("export.columns.TableBatch", "*"),
+        Name("metrics.tally.Tally", "take"),
+        Name("metrics.families.families"),
+        Name("metrics.families.written"),
+    ],
+    "Parts of reading and replaying": [
+        Name("capture.Datagram", "* nanoseconds"),
+        Name("capture.Counters", "*"),
+        Name("capture.notes"),
+        Name("capture.expand"),
+        Name("replay.Messages", "tally"),
+        Name("replay.play"),
+        Name("replay.Pace", "*"),
+        Name("replay.Outgoing", "*"),
+        *(
+            Name(f"replay.{name}")
+            for name in ("ToNode", "ToFile", "ToInterface", "LoopbackAddresses", "names_elsewhere")
+        ),
+    ],
+}
+
+NAMES = [name for names in API.values() for name in names]
