@@ -13,7 +13,7 @@ from scapy_chitchat.capture.datagrams import Datagram, DatagramReader
 from scapy_chitchat.capture.frame import Frame
 from scapy_chitchat.capture.messages import CapturedMessage, MessageFilter, Unwrap, read_datagrams
 from scapy_chitchat.capture.oversized import without_oversized
-from scapy_chitchat.net.arguments import check_number, check_type
+from scapy_chitchat.net.arguments import check_number, port_set
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, STREAM_LIMIT
 
 if TYPE_CHECKING:
@@ -32,8 +32,7 @@ class ReadingSettings:
 
     def check(self) -> None:
         """Raise TypeError or ValueError, with the name of the field, if a value cannot be right."""
-        check_type("ports", self.ports, Collection, "a list of numbers")
-        for port in self.ports:
+        for port in port_set(self.ports):
             check_number("ports", port, 1, 65535, whole=True)
         check_number("skip_bytes", self.skip_bytes, 0, MAX_DATAGRAM, whole=True)
         if self.unwrap is not None and not callable(self.unwrap):

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from math import inf
+from numbers import Integral
 from os import PathLike, fspath
 from typing import Any, TypeAlias
 
@@ -24,6 +25,15 @@ def check_number(name: str, value: float, least: float, most: float = inf, *, wh
     if not least <= value <= most:
         allowed = f"at least {least}" if most == inf else f"from {least} to {most}"
         raise ValueError(f"{name} must be {allowed}, not {value}")
+
+
+def port_set(ports: Iterable[int] | None) -> frozenset[int]:
+    """Return the argument ``ports`` as a set. Raises TypeError unless it has only numbers."""
+    check_type("ports", ports or (), Iterable, "a list of numbers")
+    found = frozenset(ports or ())
+    for port in found:
+        check_type("each of ports", port, Integral, "a number")
+    return found
 
 
 def path_list(name: str, value: Paths) -> list[str]:

@@ -20,6 +20,7 @@ from typing import TypeAlias, cast
 
 from scapy_chitchat.deprecated import AnswerUntold
 from scapy_chitchat.net.addresses import join_address
+from scapy_chitchat.net.arguments import check_type
 from scapy_chitchat.net.targets import NoSuchHostError, addresses_of
 from scapy_chitchat.net.udp import Address, Line
 from scapy_chitchat.node.answers import CollectedAnswers, ToldMember
@@ -106,6 +107,7 @@ def probe(
 
     Raises ProbeError if the node does not answer as expected, and TargetError if the address is wrong or not allowed.
     """
+    check_type("target", target, str, 'a text such as "127.0.0.1:7280"')
     versions = VERSIONS[::-1] if version is None else (ProtocolVersion(version),)
     try:
         addresses = addresses_of(target, UDP_PORTS[0], allow_remote=allow_remote)

@@ -17,6 +17,8 @@ from scapy_chitchat.replay.gaps import GapFinder
 from scapy_chitchat.replay.messages import NAMES_ELSEWHERE, NOT_ITS_CLUSTER, REFUSED, UNREAD_BLOCK, Messages, Tally
 from scapy_chitchat.replay.restarts import digest_in, has_restarted
 
+_LONGEST_EXAMPLE = 100
+
 _ADVICE = {
     NAMES_ELSEWHERE: "the node would send gossip there; change the addresses with --to-loopback, or add --allow-remote",
     UNREAD_BLOCK: "a node may read them all the same; run it in a network namespace, and add --allow-remote",
@@ -78,9 +80,10 @@ def _why_late(messages: Messages) -> str:
 
 def remote_value(op: KeyValueOp) -> str:
     """Return the warning about a key-value that has the address of another machine."""
-    example = printable(f"{op.key}={op.value}")
+    text = printable(f"{op.key}={op.value}")
+    example = text if len(text) <= _LONGEST_EXAMPLE else f"{text[:_LONGEST_EXAMPLE]} …"
     return (
-        f"values still hold addresses of other machines, such as {example[:100]}{' …' if example[100:] else ''}: "
+        f"values still hold what may be addresses of other machines, such as {example}: "
         "the node's application may connect to them, unless you run it in a network namespace"
     )
 

@@ -85,7 +85,7 @@ class ReplayPlan:
             pace=self.pace,
             passes=self.passes,
             skip_refused=self.skip_refused,
-            ports=self.reading.ports,
+            ports=self.reading.ports or (),
             drop_duplicates=self.reading.drop_duplicates,
             unwrap=self.reading.unwrap,
             skip_bytes=self.reading.skip_bytes,

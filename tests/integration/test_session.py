@@ -190,3 +190,9 @@ def test_a_session_warns_once_if_a_port_filter_took_the_fragments(keeps_all: boo
     finally:
         logging.getLogger("scapy").removeHandler(caplog.handler)
     assert ("port filter" in caplog.text) != keeps_all
+
+
+@pytest.mark.parametrize("ports", [7280, "7280", ["7280"]])
+def test_ports_that_could_match_nothing_are_refused(ports):
+    with pytest.raises(TypeError, match="ports must be"):
+        ChitchatSession(ports=ports)
