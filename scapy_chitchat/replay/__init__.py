@@ -14,11 +14,14 @@ from __future__ import annotations
 
 from scapy_chitchat.replay.api import replay_captures
 from scapy_chitchat.replay.channels import ToFile, ToInterface, ToNode
-from scapy_chitchat.replay.messages import Choice, Messages, Outgoing, Pace, Tally
+from scapy_chitchat.replay.messages import Messages, Outgoing
+from scapy_chitchat.replay.pace import Pace
 from scapy_chitchat.replay.player import play
 from scapy_chitchat.replay.reach import names_elsewhere
 from scapy_chitchat.replay.rewrite import LoopbackAddresses, RewriteError, Rewriting
 from scapy_chitchat.replay.runs import ReplayResult
+from scapy_chitchat.replay.selection import Choice
+from scapy_chitchat.replay.tally import Tally
 
 __all__ = [
     "Choice",

@@ -16,10 +16,12 @@ from scapy_chitchat.net.targets import NoSuchHostError, TargetError, address_of
 from scapy_chitchat.net.udp import Address
 from scapy_chitchat.records.classes import Syn
 from scapy_chitchat.records.codec import encode
-from scapy_chitchat.replay.messages import REFUSED, Choice, Pace
+from scapy_chitchat.replay.pace import Pace
 from scapy_chitchat.replay.player import play
 from scapy_chitchat.replay.rewrite import UNCHANGED, Rewriting, canonical_address, with_loopback
 from scapy_chitchat.replay.runs import NodeReplay, ReplayPlan, ReplayResult
+from scapy_chitchat.replay.selection import Choice
+from scapy_chitchat.replay.tally import REFUSED
 from scapy_chitchat.wire.protocol import UDP_PORTS, MessageType, ProtocolVersion
 
 _SLOWEST = 0.001
@@ -42,7 +44,7 @@ def replay_captures(
     loop: int = 1,
     seconds: float | None = None,
     rewriting: Rewriting = UNCHANGED,
-    choice: Choice = Choice(),  # noqa: B008
+    choice: Choice = Choice(),
     skip_refused: bool = False,
     ports: Collection[int] = (),
     drop_duplicates: bool = False,

@@ -18,8 +18,9 @@ from scapy_chitchat.net.targets import is_here
 from scapy_chitchat.net.udp import Address, connected_to
 from scapy_chitchat.node import asking
 from scapy_chitchat.node.belonging import ClusterGuard
-from scapy_chitchat.replay.messages import Outgoing, Tally, kind_of
+from scapy_chitchat.replay.messages import Outgoing
 from scapy_chitchat.replay.rewrite import UNCHANGED, Rewriting
+from scapy_chitchat.replay.tally import Tally
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 
 LONGEST_SLEEP = 0.5
@@ -145,10 +146,7 @@ class ToNode:
             except ConnectionRefusedError:
                 self.tally.nobody += 1
                 continue
-            kind = kind_of(data)
-            self.tally.answers[kind] += 1
-            if kind == "SynAck" and not self.tally.first_syn_ack:
-                self.tally.first_syn_ack = data
+            self.tally.count_answer(data)
             if self._on_answer:
                 (there, their_port, *_), (here, our_port, *_) = self._address, self.socket.getsockname()
                 number = self.tally.answers.total()

@@ -14,8 +14,10 @@ from scapy_chitchat.node.belonging import ClusterGuard
 from scapy_chitchat.records.classes import KeyValueOp, Syn
 from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.replay.gaps import GapFinder
-from scapy_chitchat.replay.messages import NAMES_ELSEWHERE, NOT_ITS_CLUSTER, REFUSED, UNREAD_BLOCK, Messages, Tally
+from scapy_chitchat.replay.guards import NAMES_ELSEWHERE, NOT_ITS_CLUSTER, UNREAD_BLOCK
+from scapy_chitchat.replay.messages import Messages
 from scapy_chitchat.replay.restarts import digest_in, has_restarted
+from scapy_chitchat.replay.tally import REFUSED, Tally
 
 _LONGEST_EXAMPLE = 100
 
@@ -62,7 +64,7 @@ def remarks(messages: Messages) -> Iterator[str]:
     if messages.tally.sent and messages.unused:
         unused = ", ".join(map(printable, sorted(messages.unused)))
         line = f"not found in {', '.join(messages.captures.arguments)}: {unused}; check --map-node and --map-addr"
-        if names := messages._names_instead():
+        if names := messages.rewriter.node_ids_instead():
             line += f"; the nodes are {_first_names(names)}"
         yield line
     for reason, advice in _ADVICE.items():

@@ -20,7 +20,8 @@ from typing import Protocol
 from scapy_chitchat.capture import (
     CaptureError,
 )
-from scapy_chitchat.replay.messages import Messages, Outgoing, Tally
+from scapy_chitchat.replay.messages import Messages, Outgoing
+from scapy_chitchat.replay.tally import Tally
 
 READY_SECONDS, READY_MESSAGES, READY_BYTES = 0.02, 2048, 16 * 1024 * 1024
 """Messages are prepared ahead, up to this number and size, as long as the next one is not due within these seconds."""

@@ -12,10 +12,12 @@ import time
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from functools import lru_cache
 from ipaddress import ip_address
 
 from msgspec import structs
 
+from scapy_chitchat.capture import Datagram
 from scapy_chitchat.net.addresses import address_bytes, address_text, join_address, split_address
 from scapy_chitchat.net.udp import Address
 from scapy_chitchat.records.addresses import sort_key
@@ -23,6 +25,7 @@ from scapy_chitchat.records.classes import DeltaItem, Message, NodeDigest
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import identified, joined, sections
+from scapy_chitchat.replay.reach import named_nodes
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
 
 
@@ -166,12 +169,31 @@ class Rewriter:
         self._heartbeat_offset = rewriting.heartbeat_offset
         self._shift: int | None = None
         self._started = 0
+        self._changes_anything = bool(rewriting)
+        self._endpoint = lru_cache(maxsize=4096)(rewriting.endpoint)
         self._new_ids: dict[ChitchatId, ChitchatId] = {}
         self.unused = {*rewriting.nodes, *rewriting.addresses}
         """The names and addresses to replace that have not occurred yet."""
         self._node_ids: set[str] = set()
         """The captured node_ids that have occurred, if anything is renamed."""
         self._renames = bool(rewriting.nodes or rewriting.addresses or rewriting.loopback or rewriting.new_generation)
+
+    def node_ids_instead(self) -> set[str]:
+        """Return the node_ids that have occurred if one that should be replaced is not among them; otherwise none."""
+        return set() if self.unused.isdisjoint(self.rewriting.nodes) else self._node_ids
+
+    def saw_packet(self, datagram: Datagram) -> None:
+        """Note that the addresses of a packet have occurred."""
+        for ip, port in ((datagram.source, datagram.source_port), (datagram.destination, datagram.destination_port)):
+            self.unused -= {ip, join_address(ip, port)}
+
+    def assign_addresses(self, datagram: Datagram, message: Message | None) -> None:
+        """Give the ends of a packet and the members in its message their loopback addresses, if they are to get any."""
+        if self.rewriting.loopback:
+            self._endpoint(datagram.source, datagram.source_port)
+            self._endpoint(datagram.destination, datagram.destination_port)
+            for member in named_nodes(message):
+                self.new_id(member)
 
     def next_pass(self) -> None:
         """Prepare to rewrite the same messages again, with higher heartbeats and newer generation_ids."""
@@ -182,7 +204,7 @@ class Rewriter:
 
     def bytes_of(self, message: Message, data: bytes | None) -> bytes:
         """Return the rewritten bytes of ``message``. ``data``: its bytes, if it was captured. Raises RewriteError."""
-        rewritten = self.rewrite(message)
+        rewritten = self.rewrite(message) if self._changes_anything else message
         if rewritten is message and data is not None:
             return data
         try:

@@ -16,10 +16,13 @@ from scapy_chitchat.node.belonging import ClusterGuard
 from scapy_chitchat.node.probe import ProbeError, probe
 from scapy_chitchat.replay.channels import ToFile, ToInterface, ToNode, guard_of_listeners
 from scapy_chitchat.replay.gaps import GapFinder
-from scapy_chitchat.replay.messages import Choice, Messages, Pace, Tally
+from scapy_chitchat.replay.messages import Messages
 from scapy_chitchat.replay.outcome import failures_of, ignored_deltas, remarks, remote_value
+from scapy_chitchat.replay.pace import Pace
 from scapy_chitchat.replay.player import Channel
 from scapy_chitchat.replay.rewrite import Rewriting
+from scapy_chitchat.replay.selection import Choice
+from scapy_chitchat.replay.tally import Tally
 from scapy_chitchat.replay.verify import RecordingChannel
 
 _MOST_DIFFERENCES = 20
@@ -94,7 +97,8 @@ class ReplayPlan:
             allows=allows,
             gaps=gaps,
         )
-        messages.on_remote_value = lambda op: self.warn(remote_value(op))
+        if self.rewriting.loopback:
+            messages.guards.report_first_remote_value(lambda op: self.warn(remote_value(op)))
         return messages
 
 

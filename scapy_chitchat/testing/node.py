@@ -17,7 +17,8 @@ from scapy_chitchat.fuzz.target import START_SECONDS, Target, free_address
 from scapy_chitchat.fuzz.variation import as_new_generations, with_loopback_values
 from scapy_chitchat.fuzz.waiting import with_longer_pauses
 from scapy_chitchat.net.text import printable
-from scapy_chitchat.replay.messages import Messages, Pace
+from scapy_chitchat.replay.messages import Messages
+from scapy_chitchat.replay.pace import Pace
 from scapy_chitchat.replay.rewrite import LoopbackAddresses, Rewriting
 
 

@@ -14,7 +14,7 @@ from scapy_chitchat.net.udp import udp_socket
 from scapy_chitchat.records.classes import Syn
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.replay.channels import ToNode
-from scapy_chitchat.replay.messages import Tally
+from scapy_chitchat.replay.tally import Tally
 from tests.support.namespaces import namespace
 
 FEW_PORTS = """

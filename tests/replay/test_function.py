@@ -9,7 +9,7 @@ import pytest
 from scapy_chitchat import Block, CaptureError, Chitchat, ChitchatAck, ChitchatSyn, NodeDigest, replay_captures
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.replay import Choice, Rewriting, names_elsewhere
-from scapy_chitchat.replay.messages import NAMES_ELSEWHERE, UNREAD_BLOCK
+from scapy_chitchat.replay.guards import NAMES_ELSEWHERE, UNREAD_BLOCK
 from scapy_chitchat.wire.stream import compress_block
 from tests.replay.targets import HERE, THREE, mock_node, run
 from tests.replay.trials import DAY

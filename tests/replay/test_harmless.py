@@ -16,8 +16,8 @@ from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.node import belonging
 from scapy_chitchat.records.classes import Ack, Syn
 from scapy_chitchat.replay import Messages, Pace, Rewriting, ToFile, ToNode, play
-from scapy_chitchat.replay.messages import kind_of
 from scapy_chitchat.replay.rewrite import parse_mapping
+from scapy_chitchat.replay.tally import kind_of
 from tests.replay.targets import CLUSTER, HERE, REPLAY, THREE, Node, Sink, mock_node, run
 from tests.replay.test_replay import at_moments
 from tests.support import commands

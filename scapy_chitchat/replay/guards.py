@@ -1,0 +1,84 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Keeps a replay from making a node gossip to other machines, and from giving it another cluster's keys."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from itertools import repeat
+
+from scapy_chitchat.capture import (
+    Datagram,
+)
+from scapy_chitchat.capture.attribution import with_clusters
+from scapy_chitchat.capture.decode_cache import RECENT
+from scapy_chitchat.net.hosts import has_other_host
+from scapy_chitchat.records.classes import KeyValueOp, Message
+from scapy_chitchat.records.sections import delta_of
+from scapy_chitchat.replay.reach import any_elsewhere, named_nodes, node_may_read_on, tells_elsewhere
+from scapy_chitchat.replay.rewrite import Rewriter
+from scapy_chitchat.replay.selection import Selected, SkipError
+from scapy_chitchat.wire.protocol import STREAM_LIMIT
+
+NAMES_ELSEWHERE = "naming addresses beyond this machine's loopback"
+"""Why a message is skipped that would make a node gossip to another machine."""
+
+UNREAD_BLOCK = "with a compressed block that cannot be checked for addresses"
+"""Why a message is skipped that our decoder cannot read to its end, although a node may."""
+
+NOT_ITS_CLUSTER = "not known to be of the node's cluster"
+"""Why a SynAck or Ack is skipped that could give a node the members and keys of another cluster."""
+
+
+class ReplayGuards:
+    """Checks selected messages, as they will be once rewritten. ``Messages`` explains the arguments."""
+
+    def __init__(
+        self,
+        rewriter: Rewriter,
+        keep_to: str | None,
+        allows: Callable[[Datagram, str | None], bool] | None = None,
+        limit: int = STREAM_LIMIT,
+    ) -> None:
+        self._rewriter = rewriter
+        self._keep_to = keep_to
+        self._allows = allows
+        self._limit = limit
+        self._on_remote_value: Callable[[KeyValueOp], None] | None = None
+
+    def report_first_remote_value(self, report: Callable[[KeyValueOp], None]) -> None:
+        """Let ``report`` get the first key-value that passes with the address of another machine."""
+        self._on_remote_value = report
+
+    def with_clusters(self, datagrams: Iterator[Datagram]) -> Iterable[tuple[Datagram, str | None]]:
+        """Yield each datagram with the cluster_id that ``check`` needs for it."""
+        stated = self._rewriter.rewriting.cluster_id
+        if self._allows and stated is None:
+            return with_clusters(datagrams)
+        return zip(datagrams, repeat(stated))
+
+    def check(self, selected: Selected, cluster_id: str | None) -> None:
+        """Raise SkipError if a message must not be sent."""
+        if self._keep_to is not None:
+            self._check_addresses(selected, self._keep_to)
+        if self._allows and selected.may_have_keys and not self._allows(selected.datagram, cluster_id):
+            raise SkipError(NOT_ITS_CLUSTER)
+        if self._on_remote_value and (op := _remote_value(selected.message)):
+            report, self._on_remote_value = self._on_remote_value, None
+            report(op)
+
+    def _check_addresses(self, selected: Selected, receiver: str) -> None:
+        nodes = [self._rewriter.new_id(node) for node in named_nodes(selected.message)]
+        if any_elsewhere(nodes, receiver):
+            raise SkipError(NAMES_ELSEWHERE)
+        if selected.message is None and (error := RECENT[selected.datagram.data, self._limit].refusal):
+            if node_may_read_on(error):
+                raise SkipError(UNREAD_BLOCK)
+            if tells_elsewhere(error, receiver):
+                raise SkipError(NAMES_ELSEWHERE)
+
+
+def _remote_value(message: Message | None) -> KeyValueOp | None:
+    for op in delta_of(message):
+        if type(op) is KeyValueOp and has_other_host(op.key, op.value):
+            return op
+    return None

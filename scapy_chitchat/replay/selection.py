@@ -1,0 +1,100 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Selects the captured messages that the user wants to replay."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from scapy_chitchat.capture import (
+    CapturedMessage,
+    Datagram,
+)
+from scapy_chitchat.capture.ends import End
+from scapy_chitchat.net.text import Patterns
+from scapy_chitchat.records.classes import Message
+from scapy_chitchat.records.sections import digest_of
+from scapy_chitchat.replay.tally import REFUSED, kind_of
+from scapy_chitchat.wire.protocol import MAX_DATAGRAM, STREAM_LIMIT
+
+ECHO = "captured from this replay"
+"""Why a message of a live capture is skipped that the replay itself has sent, or that answers it."""
+
+
+@dataclass(frozen=True)
+class Choice:
+    """Selects captured messages by their type, their sender and their time."""
+
+    types: frozenset[str] = frozenset()
+    """Names of message types, such as "Syn"; empty for all."""
+    sender: Patterns = ""
+    """The node_id, the address, or the address and port of the sender, or a list of these. Wildcards are allowed."""
+    in_time: Callable[[int], bool] | None = None
+    """Gets the time of each message in nanoseconds since 1970, and returns True to select it."""
+
+
+class Selected(NamedTuple):
+    """A captured message that the user wants to send."""
+
+    datagram: Datagram
+    message: Message | None
+    """None if it cannot be decoded, or if nothing needs its contents."""
+    kind: str
+    """The message's type, or REFUSED."""
+
+    @property
+    def may_have_keys(self) -> bool:
+        """Whether the header is that of a message with a delta, even if the rest cannot be decoded."""
+        return kind_of(self.datagram.data) in ("SynAck", "Ack")
+
+
+class SkipError(Exception):
+    """A message must not be sent. The text is the reason, under which it is counted."""
+
+
+class Selector:
+    """Applies a ``Choice`` to datagrams, and skips those that cannot be sent as they were captured."""
+
+    def __init__(self, choice: Choice, *, decodes: bool, skip_refused: bool = False, limit: int = STREAM_LIMIT) -> None:
+        """Prepare the choice. ``decodes``: the caller needs the messages' contents. ``limit``: as for ``decode``."""
+        self.sender = End(choice.sender)
+        self.senders: set[str] = set()
+        """The node_ids and addresses of all senders so far, if the choice names a sender."""
+        self._choice = choice
+        self._decodes = decodes or skip_refused or bool(choice.sender)
+        self._skip_refused = skip_refused
+        self._limit = limit
+
+    def select(self, datagram: Datagram, *, is_echo: bool = False) -> Selected | None:
+        """Return the message in a datagram, or None if the user does not want it. Raises SkipError."""
+        choice = self._choice
+        if choice.in_time and not choice.in_time(datagram.nanoseconds):
+            return None
+        if is_echo:
+            raise SkipError(ECHO)
+        if datagram.cut:
+            raise SkipError("cut by the capture")
+        if len(datagram.data) > MAX_DATAGRAM:
+            raise SkipError("too large for a datagram of IPv4")
+        if self._decodes:
+            captured = CapturedMessage(datagram, self._limit)
+            if self.sender.patterns and not self._is_from_sender(captured):
+                return None
+            message = captured.message
+            kind = REFUSED if message is None else message.type
+        else:
+            message, kind = None, kind_of(datagram.data)
+        if choice.types and kind not in choice.types:
+            return None
+        if kind == REFUSED and self._skip_refused:
+            raise SkipError("refused by nodes")
+        return Selected(datagram, message, kind)
+
+    def _is_from_sender(self, captured: CapturedMessage) -> bool:
+        """Return True if this message is from the sender that the user wants. Remember its sender for ``senders``."""
+        digest = digest_of(captured.message)
+        self.senders.update(entry.node_id for entry in digest)
+        self.sender.learn(entry.gossip_advertise_addr for entry in digest if self.sender.means(entry.node_id))
+        self.senders.add(captured.source)
+        return self.sender.is_at(captured.datagram.source, captured.source)

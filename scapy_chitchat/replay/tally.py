@@ -1,0 +1,67 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Counts the messages of a replay by their types."""
+
+from __future__ import annotations
+
+import builtins
+from collections import Counter
+from dataclasses import dataclass, field
+
+from scapy_chitchat.wire.headers import ANSWERED_BY, type_of
+
+REFUSED = "refused"
+"""The type under which messages are counted that no node accepts."""
+
+
+def kind_of(data: bytes) -> str:
+    """Return the type in a message's header, such as "Syn", or REFUSED if nodes refuse the header."""
+    kind = type_of(data)
+    return REFUSED if kind is None else kind.name
+
+
+@dataclass
+class Tally:
+    """Counts messages that were sent, skipped and answered. Gossip has no transaction ids to pair them by."""
+
+    sent: Counter[str] = field(default_factory=Counter)
+    """Number of messages by type. Those that nodes refuse count as "refused"."""
+    bytes: int = 0
+    """The size of all sent messages."""
+    skipped: Counter[str] = field(default_factory=Counter)
+    """Number of messages by the reason why they were not sent."""
+    answers: Counter[str] = field(default_factory=Counter)
+    """Number of answers by type. Datagrams that are no messages count as "refused"."""
+    nobody: int = 0
+    """How often the target's machine reported that no program listens there."""
+    dropped: int = 0
+    """Datagrams for which the node's socket had no room, as far as the kernel reports it."""
+    seconds: float = 0.0
+    """How long the sending took."""
+    late: float = 0.0
+    """The most seconds by which a message was sent too late."""
+    first_syn_ack: builtins.bytes = field(default=b"", repr=False)
+    """The node's first answer to a Syn of its cluster."""
+    answered_syn: builtins.bytes = field(default=b"", repr=False)
+    """The last Syn that was sent before this answer."""
+
+    @property
+    def wanted(self) -> int:
+        """Number of sent messages that expect an answer."""
+        return sum(self.sent[kind.name] for kind in ANSWERED_BY)
+
+    @property
+    def answered(self) -> int:
+        """Number of sent messages that were answered. A BadCluster does not count as an answer."""
+        return min(self.answers["SynAck"], self.sent["Syn"]) + min(self.answers["Ack"], self.sent["SynAck"])
+
+    @property
+    def unanswered(self) -> int:
+        """Number of sent messages that lack the answer they expect, estimated from the number of answers by type."""
+        return max(self.wanted - self.answered - self.answers["BadCluster"], 0)
+
+    def count_answer(self, data: builtins.bytes) -> None:
+        """Count a datagram that the node has sent."""
+        kind = kind_of(data)
+        self.answers[kind] += 1
+        if kind == "SynAck" and not self.first_syn_ack:
+            self.first_syn_ack = data
