@@ -108,8 +108,9 @@ def _signature(title: str, function: Any) -> str:
     arguments.args = [each for each in arguments.args if each.arg not in ("self", "cls")]
     for each in filter(None, (*arguments.args, *arguments.kwonlyargs, arguments.vararg, arguments.kwarg)):
         each.annotation = None
+    parameters = ast.unparse(arguments).replace("lambda :", "lambda:")  # Python 3.10 writes the blank
     result = f" -> {ast.unparse(definition.returns)}".removesuffix(" -> None")
-    return f"```python\n{fill(f'{title}({ast.unparse(arguments)}){result}', 100, subsequent_indent='    ')}\n```"
+    return f"```python\n{fill(f'{title}({parameters}){result}', 100, subsequent_indent='    ')}\n```"
 
 
 def _text(docstring: str | None) -> Iterator[str]:
