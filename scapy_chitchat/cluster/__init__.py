@@ -68,12 +68,12 @@ Limits:
 - Two nodes with the same ChitchatId, including generation_id and address, are one generation here.
 """
 
+from scapy_chitchat.cluster.cluster_ids import Exchanges
 from scapy_chitchat.cluster.coverage import Coverage, PairCoverage
 from scapy_chitchat.cluster.engine import Cluster
 from scapy_chitchat.cluster.estimates import Estimate, Estimates
 from scapy_chitchat.cluster.events import Event
 from scapy_chitchat.cluster.figures import ClusterFigures, Glance, Judged, NodeFigures
-from scapy_chitchat.cluster.peers import Exchanges
 from scapy_chitchat.cluster.propagation import Rung, Step
 from scapy_chitchat.cluster.settings import Settings
 from scapy_chitchat.cluster.state import ClusterState, KeyValueState, NodeState, ObserverState, ReplicaState

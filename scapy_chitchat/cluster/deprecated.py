@@ -11,7 +11,7 @@ from msgspec import structs
 
 from scapy_chitchat.cluster.coverage import pair_coverage
 from scapy_chitchat.cluster.figures import still_speaking
-from scapy_chitchat.cluster.lifetimes import longest_pause
+from scapy_chitchat.cluster.liveness_rules import longest_pause
 from scapy_chitchat.cluster.past import Lifetime, has_start_as_id
 from scapy_chitchat.cluster.reachability import Reach
 from scapy_chitchat.deprecated import FormerReachFields

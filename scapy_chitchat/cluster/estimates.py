@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from scapy_chitchat.cluster.liveness import MILLISECOND, SECOND, DetectorSettings, initial_interval_above
+from scapy_chitchat.cluster.liveness import DetectorSettings, initial_interval_above
+from scapy_chitchat.cluster.units import MILLISECOND, SECOND
 from scapy_chitchat.records.identity import ChitchatId
 
 if TYPE_CHECKING:

@@ -11,14 +11,11 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
-from scapy_chitchat.cluster.liveness import SECOND
+from scapy_chitchat.cluster.liveness_rules import counts_in_summaries
 from scapy_chitchat.cluster.observer import Observer
 from scapy_chitchat.cluster.tracker import Tracker
-from scapy_chitchat.cluster.troubles import ROUNDS_UNTIL_SILENT
+from scapy_chitchat.cluster.units import SECOND
 from scapy_chitchat.records.identity import ChitchatId
-
-_LEAST_PATIENCE = 10 * SECOND
-"""The shortest silence after which an observer no longer counts, however short its rounds are."""
 
 
 class NodeFigures(NamedTuple):
@@ -77,9 +74,12 @@ def speaking_observers(tracker: Tracker, time: int) -> list[Observer]:
 
 def still_speaking(tracker: Tracker, generations: Iterable[int], time: int) -> list[Observer]:
     """Return the observers of those ``generations`` that sent a digest shortly before ``time``, in nanoseconds."""
-    since = time - max(_LEAST_PATIENCE, ROUNDS_UNTIL_SILENT * tracker.interval)
     observers = (tracker.observers[each] for each in generations if each in tracker.observers)
-    return [observer for observer in observers if observer.has_stated and observer.last_digest_at >= since]
+    return [
+        each
+        for each in observers
+        if each.has_stated and counts_in_summaries(each.last_digest_at, time, tracker.interval)
+    ]
 
 
 def generations_named_by(observers: Iterable[Observer]) -> set[int]:

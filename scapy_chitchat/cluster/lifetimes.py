@@ -15,30 +15,18 @@ from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from scapy_chitchat.cluster.addresses import why_unreachable
 from scapy_chitchat.cluster.exchanges import LATEST
 from scapy_chitchat.cluster.idle import IdlePeriods
 from scapy_chitchat.cluster.inbox import Inbox
-from scapy_chitchat.cluster.liveness import SECOND
+from scapy_chitchat.cluster.liveness_rules import ROUNDS_UNTIL_SILENT, longest_pause, longest_silence
 from scapy_chitchat.cluster.replicas import Numbers, Places
-from scapy_chitchat.cluster.troubles import ROUNDS_UNTIL_SILENT, Emit, why_unreachable
+from scapy_chitchat.cluster.troubles import Emit
+from scapy_chitchat.cluster.units import SECOND
 from scapy_chitchat.records.identity import ChitchatId
 
-_LEAST_SILENCE = 5 * SECOND
-"""The time for which networks and machines may stall without a problem, as gossip repeats everything."""
-_ROUNDS_UNTIL_GONE = 10
-"""The rounds without a higher heartbeat after which a node is gone. A heartbeat reaches all nodes in about three."""
 _LEAST_PAUSE = 3 * SECOND
 """The shortest pause of a node that is remembered, if its heartbeat proves that it stalled."""
-
-
-def longest_silence(interval: int) -> int:
-    """Return for how many nanoseconds a heartbeat may stop before the node counts as gone."""
-    return max(_LEAST_SILENCE, _ROUNDS_UNTIL_GONE * interval)
-
-
-def longest_pause(interval: int) -> int:
-    """Return for how many nanoseconds a live node's heartbeat may stop before the node counts as paused."""
-    return max(ROUNDS_UNTIL_SILENT * interval, SECOND)
 
 
 class Absence(NamedTuple):

@@ -18,9 +18,8 @@ import msgspec
 
 from scapy_chitchat.cluster.replicas import LONG
 from scapy_chitchat.cluster.settings import Settings
+from scapy_chitchat.cluster.units import MICROSECOND, SECOND
 
-MICROSECOND, MILLISECOND, SECOND = 10**3, 10**6, 10**9
-"""Nanoseconds."""
 _LONGEST = 2**32 - 1
 """The longest interval that is kept, in microseconds: more than an hour."""
 _SIZE = array("I").itemsize

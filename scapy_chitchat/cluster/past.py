@@ -4,13 +4,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
 from scapy_chitchat.cluster.figures import generations_named_by, node_figures
-from scapy_chitchat.cluster.lifetimes import Absence, longest_pause, longest_silence
-from scapy_chitchat.cluster.liveness import SECOND
+from scapy_chitchat.cluster.lifetimes import Absence
+from scapy_chitchat.cluster.liveness_rules import Votes, is_dead_in_diagnosis, longest_pause, longest_silence
+from scapy_chitchat.cluster.units import SECOND
 
 if TYPE_CHECKING:
     from scapy_chitchat.cluster.observer import Observer
@@ -76,10 +78,10 @@ def past(tracker: Tracker, observers: list[Observer], latest: int) -> Past:
         # after a restart with the same generation_id, its heartbeat stays below what others know
         last = max(life.last_rise, life.last_spoke or 0) if life.starts > 1 else life.last_rise
         silent = watched(last, latest) if tracker.interval and observers else 0
-        is_gone = life.replaced_at > 0 or silent >= silence
-        if not is_gone and silent > pause and life.lives_since:
-            figures = node_figures(tracker, generation, observers, tracker.time)
-            is_gone = figures.dead > 0 and not figures.alive
+        count_votes = partial(_count_votes, tracker, generation, observers)
+        is_gone = is_dead_in_diagnosis(
+            count_votes, silent, tracker.interval, is_replaced=life.replaced_at > 0, has_lived=bool(life.lives_since)
+        )
         status, announced = key_of(tracker, generation, "ingester.status")
         got_at, fatal = tracker.troubles.fatal.get(address, (0, ""))
         member = Lifetime(
@@ -96,7 +98,7 @@ def past(tracker: Tracker, observers: list[Observer], latest: int) -> Past:
             absences=[
                 each
                 for each in life.absences
-                if each.has_stalled or each.has_restarted or watched(*each[:2]) >= silence
+                if each.has_stalled or each.has_restarted or watched(each.since, each.until) >= silence
             ],
             services=key_of(tracker, generation, "enabled_services")[0],
             announced=announced if status.lower() in _LEAVING else 0,
@@ -106,6 +108,11 @@ def past(tracker: Tracker, observers: list[Observer], latest: int) -> Past:
         members.append(member)
     losses = [(time, ids[one].node_id, ids[other].node_id) for time, one, other in tracker.losses if one is not None]
     return Past(members, watched, losses)
+
+
+def _count_votes(tracker: Tracker, generation: int, observers: list[Observer]) -> Votes:
+    figures = node_figures(tracker, generation, observers, tracker.time)
+    return Votes(figures.alive, figures.dead)
 
 
 def key_of(tracker: Tracker, generation: int, key: str) -> tuple[str, int]:

@@ -16,8 +16,8 @@ import msgspec
 
 from scapy_chitchat.cluster.events import Json, Result, seconds
 from scapy_chitchat.cluster.history import Version
-from scapy_chitchat.cluster.liveness import SECOND
 from scapy_chitchat.cluster.settings import Settings
+from scapy_chitchat.cluster.units import SECOND
 from scapy_chitchat.net.text import each_of
 from scapy_chitchat.records.identity import ChitchatId
 

@@ -20,10 +20,10 @@ from scapy_chitchat.cluster.coverage import GenerationPair
 from scapy_chitchat.cluster.exchanges import RECENT, Outcome
 from scapy_chitchat.cluster.figures import generations_named_by, node_figures, still_speaking
 from scapy_chitchat.cluster.history import History
-from scapy_chitchat.cluster.lifetimes import longest_pause, longest_silence
-from scapy_chitchat.cluster.liveness import SECOND
+from scapy_chitchat.cluster.liveness_rules import longest_pause, longest_silence
 from scapy_chitchat.cluster.past import Past, has_start_as_id, key_of, past
 from scapy_chitchat.cluster.splits import Split
+from scapy_chitchat.cluster.units import SECOND
 
 if TYPE_CHECKING:
     from scapy_chitchat.cluster.observer import Observer

@@ -18,8 +18,9 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from scapy_chitchat.cluster.lifetimes import Life, longest_pause, longest_silence
-from scapy_chitchat.cluster.liveness import SECOND
+from scapy_chitchat.cluster.lifetimes import Life
+from scapy_chitchat.cluster.liveness_rules import counts_in_state, longest_pause, longest_silence
+from scapy_chitchat.cluster.units import SECOND
 
 if TYPE_CHECKING:
     from scapy_chitchat.cluster.tracker import Tracker
@@ -145,7 +146,7 @@ class Splits:
         for observer in (tracker.observers[each] for each in active if each in tracker.observers):
             latest = observer.last_digest_at - longest_silence(tracker.interval)
             earlier = next((heartbeats for time, heartbeats in reversed(self._heartbeats) if time <= latest), None)
-            if earlier and now - observer.last_digest_at <= longest_pause(tracker.interval):
+            if earlier and counts_in_state(observer.last_digest_at, now, tracker.interval):
                 heartbeat_of = observer.last_digest.heartbeat_of
                 found[observer.generation] = {each for each in active if heartbeat_of(each) < earlier.get(each, 0)}
         return found

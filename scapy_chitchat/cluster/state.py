@@ -17,10 +17,11 @@ import msgspec
 
 from scapy_chitchat.cluster.events import Result
 from scapy_chitchat.cluster.history import NO_GAPS, Gaps, History, Ranges
-from scapy_chitchat.cluster.liveness import SECOND
+from scapy_chitchat.cluster.liveness_rules import counts_in_state
 from scapy_chitchat.cluster.observer import Observer
 from scapy_chitchat.cluster.replicas import Numbers, Replicas
 from scapy_chitchat.cluster.rules import shown
+from scapy_chitchat.cluster.units import SECOND
 
 if TYPE_CHECKING:
     from scapy_chitchat.cluster.tracker import Tracker
@@ -189,7 +190,7 @@ def _presume(tracker: Tracker, observer: Observer) -> PresumedReplicas:
 def _replicas(tracker: Tracker, presumed: PresumedReplicas, time: int) -> list[ReplicaState]:
     """Return the ``presumed`` replicas of an observer, with its verdicts if it still sends digests at ``time``."""
     observer, replicas, gaps, unproven = presumed
-    windows = observer.windows if tracker.still_speaks(observer, time) else {}
+    windows = observer.windows if counts_in_state(observer.last_digest_at, time, tracker.interval) else {}
     found = []
     for subject in sorted(replicas, key=lambda each: tracker.ids[each][:2]):
         window, is_dropped = windows.get(subject), subject in observer.dropped

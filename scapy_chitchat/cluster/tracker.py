@@ -14,15 +14,17 @@ from scapy_chitchat.cluster.events import Event, Kind
 from scapy_chitchat.cluster.exchanges import RECENT, Pair
 from scapy_chitchat.cluster.history import History
 from scapy_chitchat.cluster.inbox import Delivered, Inbox, InboxResult
-from scapy_chitchat.cluster.lifetimes import Owners, longest_pause, longest_silence
-from scapy_chitchat.cluster.liveness import SECOND, DetectorSettings, Window
+from scapy_chitchat.cluster.lifetimes import Owners
+from scapy_chitchat.cluster.liveness import DetectorSettings, Window
+from scapy_chitchat.cluster.liveness_rules import ROUNDS_UNTIL_SILENT, counts_in_state, longest_silence
 from scapy_chitchat.cluster.observer import Observer
 from scapy_chitchat.cluster.peers import Peers
 from scapy_chitchat.cluster.propagation import Propagation, Rung, Step, Why
 from scapy_chitchat.cluster.replicas import EMPTY_DIGEST, Digest, Numbers
 from scapy_chitchat.cluster.settings import Settings
 from scapy_chitchat.cluster.splits import Splits
-from scapy_chitchat.cluster.troubles import ROUNDS_UNTIL_SILENT, Troubles
+from scapy_chitchat.cluster.troubles import Troubles
+from scapy_chitchat.cluster.units import SECOND
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, DeletionStatus
 
 MISSING = 0.01
@@ -577,10 +579,6 @@ class Tracker:
         """Whether the messages have different times. In a capture without time stamps, all times are equal."""
         return self.time != self.began
 
-    def still_speaks(self, observer: Observer, time: int) -> bool:
-        """Return whether an observer has sent a digest shortly before ``time``. Otherwise it judges no subject."""
-        return time - observer.last_digest_at <= longest_pause(self.interval)
-
     @property
     def dead_grace(self) -> int:
         """The ``dead_node_grace_period`` of the nodes in nanoseconds, given or estimated; 0 while it is unknown."""
@@ -614,7 +612,7 @@ class Tracker:
             if generation != subject
             and subject in self.lives
             and self.lives[generation].first_seen > step.first_time
-            and self.still_speaks(observer, self.time)
+            and counts_in_state(observer.last_digest_at, self.time, self.interval)
             and not self.lives[subject].replaced_at
             and observer.replicas.max_version_of(subject) < step.version
         }
@@ -623,7 +621,7 @@ class Tracker:
     def _why(self, generation: int, subject: int) -> Why:
         """Return why an observer lacks the newest versions of a subject."""
         observer = self.observers[generation]
-        if not self.still_speaks(observer, self.time):
+        if not counts_in_state(observer.last_digest_at, self.time, self.interval):
             return "silent"
         if self.troubles.is_stuck(subject):
             return "stuck"

@@ -6,9 +6,9 @@ Each trouble is reported once, and again if it comes back after it was gone.
 
 from __future__ import annotations
 
-import ipaddress
 from collections.abc import Callable
 
+from scapy_chitchat.cluster.addresses import is_loopback
 from scapy_chitchat.cluster.contents import ReadSection
 from scapy_chitchat.cluster.replicas import Digest
 from scapy_chitchat.records.identity import ChitchatId
@@ -16,8 +16,6 @@ from scapy_chitchat.wire.protocol import DIGEST_NEAR_LIMIT
 
 _STUCK_AFTER = 3
 """The number of successive sections without an operation that show a stuck key-value. Fewer may be a coincidence."""
-ROUNDS_UNTIL_SILENT = 5
-"""The number of rounds without a message after which a node counts as silent."""
 _LOOPBACK_AFTER = 5
 """The number of successive messages from another address after which an advertised loopback address is reported."""
 
@@ -100,19 +98,3 @@ class Troubles:
                 self._emit(
                     "odd-address", generation, addresses=[advertised], why=f"a loopback address; it sends from {source}"
                 )
-
-
-def why_unreachable(identity: ChitchatId) -> str | None:
-    """Return why no node can reach the address in a ChitchatId (``identity``); None if it may be reached."""
-    address = identity.gossip_advertise_addr
-    if address.endswith(":0"):
-        return "port 0"
-    ip = ipaddress.ip_address(address.rpartition(":")[0].strip("[]"))
-    if ip.is_unspecified:
-        return "an unspecified address"
-    return "a multicast address" if ip.is_multicast else None
-
-
-def is_loopback(address: str) -> bool:
-    """Return whether an address with a port is a loopback address."""
-    return address.startswith(("127.", "[::1]"))

@@ -20,7 +20,7 @@ from datetime import datetime, timezone
 from math import inf
 
 from scapy_chitchat.cluster import Cluster, Event
-from scapy_chitchat.cluster.liveness import SECOND
+from scapy_chitchat.cluster.units import SECOND
 from scapy_chitchat.deprecated import ProblemsInFigures
 from scapy_chitchat.diagnosis.entries import Incident, entries_of
 from scapy_chitchat.diagnosis.episode import Episode

@@ -16,8 +16,8 @@ from typing import NamedTuple
 
 import scapy_chitchat.diagnosis.wording as wording
 from scapy_chitchat.cluster.exchanges import LATE_AFTER, SLOW, Outcome
-from scapy_chitchat.cluster.liveness import SECOND
 from scapy_chitchat.cluster.reachability import Link, Reach
+from scapy_chitchat.cluster.units import SECOND
 from scapy_chitchat.diagnosis.episode import Episode, Words
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.problem import ProblemKind

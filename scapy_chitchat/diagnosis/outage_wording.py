@@ -6,8 +6,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Literal, NamedTuple
 
-from scapy_chitchat.cluster.liveness import SECOND
 from scapy_chitchat.cluster.past import Lifetime
+from scapy_chitchat.cluster.units import SECOND
 from scapy_chitchat.diagnosis.episode import Episode, Words
 from scapy_chitchat.diagnosis.problem import duration, names, short
 from scapy_chitchat.diagnosis.wording import only, read_from, timeline, verb

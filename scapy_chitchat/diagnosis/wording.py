@@ -11,9 +11,9 @@ from typing import Literal
 
 from scapy_chitchat.cluster import Event
 from scapy_chitchat.cluster.exchanges import LATE_AFTER
-from scapy_chitchat.cluster.liveness import MILLISECOND, SECOND
 from scapy_chitchat.cluster.reachability import Isolated, Misaddressed
 from scapy_chitchat.cluster.splits import Split
+from scapy_chitchat.cluster.units import MILLISECOND, SECOND
 from scapy_chitchat.diagnosis.entries import OUTAGES, Incident
 from scapy_chitchat.diagnosis.episode import Episode, Words, length_of
 from scapy_chitchat.diagnosis.problem import ProblemKind, duration, listed, names, short, side

@@ -6,12 +6,10 @@ from __future__ import annotations
 from collections import defaultdict
 
 from scapy_chitchat.cluster import ClusterState, NodeState, ObserverState, ReplicaState
-from scapy_chitchat.cluster.liveness import SECOND
+from scapy_chitchat.cluster.liveness_rules import Votes, is_dead_in_state
 from scapy_chitchat.cluster.propagation import Why
 from scapy_chitchat.records.identity import ChitchatId, id_of
 
-SILENT = 10 * SECOND
-"""The time without a message after which a node is dead, if others also consider it dead."""
 WHY_BEHIND: dict[Why | None, str] = {
     "no-round": "no gossip with a node that has it",
     "gap": "its copy lacks earlier versions",
@@ -50,10 +48,11 @@ class Views:
 
     def is_dead(self, node: NodeState) -> bool:
         """Return whether a node is silent, and at least half of the observers that judge it consider it dead."""
-        if node.last_spoke is not None and node.last_spoke > self._time - SILENT:
-            return False
+        return is_dead_in_state(lambda: self._count_votes(node), node.last_spoke, self._time)
+
+    def _count_votes(self, node: NodeState) -> Votes:
         alive, judged = self.verdicts(node)
-        return 0 < judged >= 2 * alive
+        return Votes(alive, judged - alive)
 
     def verdicts(self, node: NodeState) -> tuple[int, int]:
         """Return how many observers consider a node alive, and how many have a verdict about it, alive or dead."""

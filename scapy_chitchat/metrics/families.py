@@ -21,7 +21,9 @@ from prometheus_client.registry import Collector
 from scapy_chitchat import __version__
 from scapy_chitchat.capture import Counters
 from scapy_chitchat.cluster import ClusterFigures, Coverage, NodeFigures
-from scapy_chitchat.cluster.lifetimes import longest_pause
+from scapy_chitchat.cluster.liveness_rules import Votes, is_dead_in_metrics
+from scapy_chitchat.cluster.replicas import FOREVER
+from scapy_chitchat.cluster.units import SECOND
 from scapy_chitchat.diagnosis import KINDS, Problem
 from scapy_chitchat.metrics.table import BUCKETS, TABLE, TROUBLES
 from scapy_chitchat.metrics.tally import EVENT_METRICS, DurationHistogram, Tally, label
@@ -161,14 +163,12 @@ def _captured(coverage: list[tuple[str, Coverage]]) -> Iterator[Family]:
     yield _by_cluster("chitchat_captured_ratio", shares)
 
 
-def state_of(node: NodeFigures, lately: int = 0) -> str:
-    """Return "dead" if at least half of the observers say so, or else "alive"; "unknown" if there is no observer.
-
-    A node whose heartbeat has risen after the time ``lately`` is not dead, even if a partition hides that from most.
-    """
+def state_of(node: NodeFigures, now: int = FOREVER, interval: int = 0) -> str:
+    """Return "dead" or "alive", or "unknown" if no observer has a verdict. Without ``now``, only verdicts count."""
     if not (node.alive or node.dead):
         return "unknown"
-    return "dead" if node.dead >= node.alive and node.heard <= lately else "alive"
+    votes = Votes(node.alive, node.dead)
+    return "dead" if is_dead_in_metrics(votes, now - node.heard, interval) else "alive"
 
 
 def _cluster_gauges(clusters: list[tuple[str, ClusterFigures]], now: int) -> Iterator[Family]:
@@ -182,7 +182,7 @@ def _cluster_gauges(clusters: list[tuple[str, ClusterFigures]], now: int) -> Ite
         by_label[name].append(cluster)
     nodes = {name: [node for cluster in sharing for node in cluster.nodes] for name, sharing in by_label.items()}
     states = Counter(
-        (name, state_of(node, now - longest_pause(round(cluster.interval * 1e9))))
+        (name, state_of(node, now, round(cluster.interval * SECOND)))
         for name, cluster in clusters
         for node in cluster.nodes
     )

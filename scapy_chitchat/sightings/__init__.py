@@ -23,7 +23,7 @@ are copies of one datagram, and show how many copies the capture has of that dir
 network card there are three. So many equal Syns or Acks are one message; more are several, as nodes do send equal
 ones. Equal datagrams that are milliseconds apart were doubled by the network or sent again. The receiver reads them
 twice, and they stay two messages. If nearly every SynAck of two nodes comes twice, the capture was made before and
-behind a slow link; the cluster engine drops the second ones (cluster/exchanges.py).
+behind a slow link; the cluster engine drops the second ones (cluster/duplicates.py).
 
 *Clocks* (clocks.py). A message that is in two captures passed both within a moment, so the difference of its times is
 that of the clocks. It arrives later than it is sent: the middle between both directions of two nodes takes that out.

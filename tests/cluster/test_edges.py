@@ -13,11 +13,12 @@ from scapy_chitchat.cluster.estimates import Samples, roundest
 from scapy_chitchat.cluster.exchanges import Pair
 from scapy_chitchat.cluster.history import History
 from scapy_chitchat.cluster.inbox import MOST_BYTES, Inbox
-from scapy_chitchat.cluster.liveness import MILLISECOND, SECOND, DetectorSettings, Window
+from scapy_chitchat.cluster.liveness import DetectorSettings, Window
 from scapy_chitchat.cluster.peers import Peer
 from scapy_chitchat.cluster.replicas import Replicas
 from scapy_chitchat.cluster.tracker import Tracker
 from scapy_chitchat.cluster.troubles import Troubles
+from scapy_chitchat.cluster.units import MILLISECOND, SECOND
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
 from tests.cluster.telling import START, A, B, C, Telling, Who, introduced, kv

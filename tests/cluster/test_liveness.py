@@ -6,7 +6,8 @@ import pytest
 
 from scapy_chitchat.cluster import Settings
 from scapy_chitchat.cluster.estimates import roundest
-from scapy_chitchat.cluster.liveness import SECOND, DetectorSettings, Window
+from scapy_chitchat.cluster.liveness import DetectorSettings, Window
+from scapy_chitchat.cluster.units import SECOND
 from tests.cluster.telling import A, B, Who, introduced
 
 _DETECTOR = DetectorSettings.of(Settings())

@@ -11,8 +11,8 @@ from scapy_chitchat.cluster.exchanges import Pair
 from scapy_chitchat.cluster.history import History
 from scapy_chitchat.cluster.inbox import MOST_BYTES, Delivered, Inbox
 from scapy_chitchat.cluster.lifetimes import Owners
-from scapy_chitchat.cluster.liveness import SECOND
 from scapy_chitchat.cluster.peers import Peer
+from scapy_chitchat.cluster.units import SECOND
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
 

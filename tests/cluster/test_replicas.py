@@ -9,8 +9,9 @@ from copy import deepcopy
 
 import pytest
 
-from scapy_chitchat.cluster.liveness import SECOND, DetectorSettings, Window
+from scapy_chitchat.cluster.liveness import DetectorSettings, Window
 from scapy_chitchat.cluster.replicas import Digest, Numbers, Replicas
+from scapy_chitchat.cluster.units import SECOND
 
 OWN = 3
 

@@ -9,9 +9,9 @@ import pytest
 
 from scapy_chitchat.cluster import Settings
 from scapy_chitchat.cluster.lifetimes import Absence
-from scapy_chitchat.cluster.liveness import SECOND
 from scapy_chitchat.cluster.past import Lifetime, Past
 from scapy_chitchat.cluster.reachability import Reach
+from scapy_chitchat.cluster.units import SECOND
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.diagnosis.episode import goes_on
 from scapy_chitchat.diagnosis.facts import ClusterFacts, KeptEvents

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from scapy_chitchat.cluster import Cluster, peers
+from scapy_chitchat.cluster import Cluster, cluster_ids
 from scapy_chitchat.cluster import contents as engine
 from scapy_chitchat.report import traffic as page
 from scapy_chitchat.report.bins import FIRST_WIDTH, Bins
@@ -40,7 +40,7 @@ def test_each_message_is_decoded_once(monkeypatch: pytest.MonkeyPatch) -> None:
         decoded[data] += 1
         return read(data, *more)
 
-    for module in (engine, page, peers, stage):
+    for module in (engine, page, cluster_ids, stage):
         monkeypatch.setattr(module, "outline", counted)
     cluster = Cluster()
     collector = Collector(cluster)

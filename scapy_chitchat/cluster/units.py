@@ -1,0 +1,8 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Define the units of time. The engine counts in nanoseconds."""
+
+from __future__ import annotations
+
+MICROSECOND = 10**3
+MILLISECOND = 10**6
+SECOND = 10**9
