@@ -12,7 +12,7 @@ The words of the engine, in the order in which they build on each other:
 
 - *tracker*: follows one cluster. The class ``Cluster`` has all clusters of a capture.
 - *generation*: a node from its start to its end, named by one ChitchatId. In the code, it is a small number. A
-  *life* (lifetimes.py) is what is known about it. ``Cluster.runs`` and ``NodeState.run`` call it a "run".
+  *life* (life.py) is what is known about it. ``Cluster.runs`` and ``NodeState.run`` call it a "run".
 - *subject*: a generation that others keep a copy of; *replica*: the copy; *observer*: the generation that keeps it.
 - *digest*: the part of a Syn or SynAck that states the numbers of all replicas of its sender: heartbeat,
   last_gc_version and max_version.
@@ -35,13 +35,14 @@ Theory of operation:
 1. **Who sends** (peers.py): the entry of the digest that has the packet's source address.
 2. **What the sender has read** (inbox.py). A node's heartbeat rises by one for each message that it reads and for each
    round. So the difference between two of its digests counts the messages that it has read in between. An answer also
-   names its request (exchanges.py). These messages change the sender's replicas (observer.py, rules.py).
-3. **What the sender has** (observer.py). Its digest corrects these predictions, and shows how good they were. The
+   names its request (exchanges.py). These messages change the sender's replicas (prediction.py, rules.py).
+3. **What the sender has** (prediction.py). Its digest corrects these predictions, and shows how good they were. The
    sections add to the histories (history.py).
-4. **Who considers whom alive** (liveness.py): each observer's failure detector is calculated from the heartbeats that
+4. **Who considers whom alive** (verdicts.py): each observer's failure detector is calculated from the heartbeats that
    the observer has read. An observer that sends nothing any more judges nobody.
-5. **Who is alive** (lifetimes.py). Every digest repeats the heartbeats of all nodes. A generation is alive if its
-   heartbeat rises in any digest. If two claim the same node_id or address, it belongs to the live one.
+5. **Who is alive** (life.py). Every digest repeats the heartbeats of all nodes. A generation is alive if its
+   heartbeat rises in any digest. If two claim the same node_id or address, it belongs to the live one
+   (lifetimes.py). When an output calls a node dead is in liveness_rules.py.
 6. **Who reaches whom** (splits.py, exchanges.py, reachability.py). A node does not hear another one if the other's
    heartbeat stops in its digests and rises elsewhere. And each request was answered, was lost, or that is unknown.
 
@@ -55,7 +56,7 @@ An event that something did not happen needs a proof, because a capture rarely h
 - ``same-name``: the heartbeats of both generations rise for several rounds.
 - ``contradiction``: no order of delayed datagrams explains it.
 
-Point 2 shows whether the capture has all that a node reads: ``Inbox.share`` and ``Inbox.is_whole``. coverage.py says in
+Point 2 shows whether the capture has all that a node reads: loss_accounting.py has the rules. coverage.py says in
 one sentence what is missing.
 
 Limits:
@@ -64,7 +65,7 @@ Limits:
   that it has may count as read instead.
 - If the capture lacks a node's traffic, a node that stalls looks like one that is cut off.
 - A node that restarts with the same generation_id within ten seconds looks like late datagrams for a second.
-- No message has the settings of the failure detector. They are estimated (estimates.py), or those of the crate.
+- No message has the settings of the failure detector. They are estimated (timing.py), or those of the crate.
 - Two nodes with the same ChitchatId, including generation_id and address, are one generation here.
 """
 

@@ -37,8 +37,8 @@ class Exchanges:
             # a node sends the same Syn to several peers in a round
             cluster_id = sender.cluster_id if data == sender.last_data else _cluster_id_in(captured)
             if cluster_id is not None:
-                pair.cluster_id = sender.cluster_id = cluster_id
-                sender.last_data = data
+                pair.syn_named(cluster_id)
+                sender.sent_syn(data)
                 return cluster_id
         return pair.cluster_of(kind.name if kind else None)
 

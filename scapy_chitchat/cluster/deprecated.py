@@ -13,6 +13,7 @@ from scapy_chitchat.cluster.coverage import pair_coverage
 from scapy_chitchat.cluster.figures import still_speaking
 from scapy_chitchat.cluster.liveness_rules import longest_pause
 from scapy_chitchat.cluster.past import Lifetime, has_start_as_id
+from scapy_chitchat.cluster.peers import Peers
 from scapy_chitchat.cluster.reachability import Reach
 from scapy_chitchat.deprecated import FormerReachFields
 
@@ -58,7 +59,7 @@ class MissingNode(NamedTuple):
         return (self.until or now) - self.since - self.unwatched
 
 
-def with_former_fields(reach: Reach, tracker: Tracker) -> Reach:
+def with_former_fields(reach: Reach, tracker: Tracker, peers: Peers) -> Reach:
     """Return a copy of ``reach``, which must have its past, with the deprecated fields."""
     members, live_ids = _members(reach, tracker), set(reach.living)
     live = [each for each in members if (each.node_id, each.generation_id, each.address) in live_ids]
@@ -73,7 +74,7 @@ def with_former_fields(reach: Reach, tracker: Tracker) -> Reach:
         "loners": reach.isolated,
         "strays": reach.misaddressed,
         "speaking": [tracker.ids[each].node_id for each in speaking],
-        "captured": [tracker.ids[each].node_id for each in speaking if tracker.has_traffic_of(each)],
+        "captured": [tracker.ids[each].node_id for each in speaking if tracker.losses.has_traffic_of(each)],
         "missing": [absence for group in by_name.values() for absence in _absences(group, reach, dropped_at)],
         "started": {each.node_id: each.started for each in live},
         "starts": sorted((each.started, each.node_id) for each in members if each.lived and each.started),
@@ -92,7 +93,7 @@ def with_former_fields(reach: Reach, tracker: Tracker) -> Reach:
         "metastores": frozenset(each.node_id for each in live if _is_metastore(each)),
         "response_times": [
             pair_coverage(tracker.ids, source, destination, pair)
-            for source, destination, pair in tracker.peers.pairs()
+            for source, destination, pair in peers.pairs()
             if source != destination and source in live_generations and destination in live_generations
             if len(pair.response_times) >= _LEAST_ANSWERS
         ],

@@ -39,7 +39,8 @@ class CopyFilter:
             since, is_single = waiting.get(old, (0, False))
             if since == time:
                 old_pair, _ = old
-                old_pair.single_syn_acks += is_single
+                if is_single:
+                    old_pair.syn_ack_captured(is_repeated=False)
                 del waiting[old]
         message = pair, data
         if message not in waiting:
@@ -48,7 +49,8 @@ class CopyFilter:
             return False
         if is_syn_ack:
             since, is_single = waiting[message]
-            pair.repeated_syn_acks += is_single
+            if is_single:
+                pair.syn_ack_captured(is_repeated=True)
             waiting[message] = since, False
         if not self._expects_copies(pair):
             return False

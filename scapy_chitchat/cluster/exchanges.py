@@ -114,6 +114,50 @@ class Pair:
     delay: int = 0
     """The least time between a message and a captured statement that knows it; 0 for near nodes."""
 
+    @classmethod
+    def between(cls, source: Peer, destination: Peer) -> Pair:
+        """Return a new pair that is linked with a new pair for the other direction."""
+        pair = cls(source, destination)
+        # a restarted node gossips with its earlier generation, which had its address
+        back = pair if source is destination else cls(destination, source)
+        pair.back, back.back = back, pair
+        return pair
+
+    @property
+    def response_time(self) -> int | None:
+        """The median response time in nanoseconds, the lower one of two medians; None if no request was answered."""
+        # of two medians, the longer one may belong to a request that the capture lacks
+        return median_low(self.response_times) if self.response_times else None
+
+    def message_captured(self) -> None:
+        """Count a captured message that is no copy of another one."""
+        self.messages += 1
+
+    def message_missed(self) -> None:
+        """Count a message that was sent, but that the capture lacks."""
+        self.missing += 1
+
+    def syn_ack_captured(self, *, is_repeated: bool) -> None:
+        """Count a SynAck, once it is known whether the capture has it more than once."""
+        if is_repeated:
+            self.repeated_syn_acks += 1
+        else:
+            self.single_syn_acks += 1
+
+    def deliver(self, message: Delivered) -> None:
+        """Put a message into the inbox of its receiver. If it fits there, a request begins to wait for its answer."""
+        inbox = self.destination.inbox
+        message.departed(self.source.inbox, inbox, self.delay)
+        if inbox.put(message) and message.wants_answer:
+            self.open_requests.append(message)
+
+    # --- the cluster of a message ---
+
+    def syn_named(self, cluster_id: str) -> None:
+        """Record that a Syn has named its cluster, which is also that of its sender and of the rest of the exchange."""
+        self.cluster_id = cluster_id
+        self.source.spoke_in(cluster_id)
+
     def cluster_of(self, kind: str | None) -> str | None:
         """Return the cluster_id of a message from the pair's first address to its second; None if it is unknown.
 
@@ -127,12 +171,6 @@ class Pair:
             return asked.cluster_id
         known = asked.destination.cluster_id
         return asked.source.cluster_id if known is None else known
-
-    @property
-    def response_time(self) -> int | None:
-        """The median response time in nanoseconds, the lower one of two medians; None if no request was answered."""
-        # of two medians, the longer one may belong to a request that the capture lacks
-        return median_low(self.response_times) if self.response_times else None
 
     # --- the request of an answer ---
 
@@ -191,7 +229,7 @@ class Pair:
         ``is_certain``: the answer belongs to no other request, so that the response time can be measured.
         """
         if request is None:
-            self.missing += 1
+            self.message_missed()
             self.unmatched_answers.append(now)
             del self.unmatched_answers[:-_MOST_UNMATCHED]
             return None
@@ -199,8 +237,7 @@ class Pair:
         while waiting[0].time < request.time - LATEST:  # much older requests will not be answered any more
             del waiting[0]
         waiting.remove(request)
-        request.read_at = now or 1  # in a capture without time stamps, all times are 0
-        request.is_timed = is_certain
+        request.answered(now, is_certain=is_certain)
         if now >= self.next_sample and is_certain:
             self.next_sample = now + _MOMENT
             times, response_time = self.response_times, now - request.time
@@ -211,8 +248,8 @@ class Pair:
                 self.delay = fastest if _FAR < fastest < _FARTHEST and len(times) >= _ENOUGH else 0
         return request
 
-    def settle(self, request: Delivered) -> Outcome:
-        """Remember and return the outcome of a request that was answered, or that has waited too long for that."""
+    def settle(self, request: Delivered, *, is_lost: bool = False, is_unread: bool = False) -> None:
+        """Remember the ``Outcome`` of a request that was answered, or that has waited too long for that."""
         time, is_syn = request.time, request.kind == "Syn"
         response_time = request.read_at - time if request.read_at else None
         is_timed = request.is_timed and response_time != SECOND  # time stamps in whole seconds round a short time up
@@ -223,6 +260,8 @@ class Pair:
             request.length > FITS_ALWAYS,
             is_syn and request.version > 0,
             self.back.messages,
+            is_lost,
+            is_unread,
         )
         self.outcomes.append(outcome)
         if len(self.outcomes) > _MOST_OUTCOMES or self.outcomes[0].time < time - RECENT:
@@ -232,9 +271,20 @@ class Pair:
         if response_time is not None:
             self.answered_at = time
             self.answered_syns += is_syn
-        return outcome
+        if is_lost:
+            self.lost_syns += is_syn
 
     # --- requests without an answer ---
+
+    def request_timed_out(self, request: Delivered) -> None:
+        """Stop waiting for the answer to a request, unless its receiver may still read it."""
+        if request.settled and request in self.open_requests:
+            self.open_requests.remove(request)
+
+    def drop_requests(self, before: int) -> None:
+        """Stop waiting for answers to the requests from before this time."""
+        while self.open_requests and self.open_requests[0].time < before:
+            del self.open_requests[0]
 
     def take_unmatched_answer(self, request: Delivered) -> bool:
         """Give this request an answer that has no known request. Return False if no such answer came after it.
@@ -286,6 +336,6 @@ class OpenRequests:
         while self._due and self.next_due < now:
             _, request, pair = self._due.popleft()
             self.next_due = self._due[0][0] if self._due else inf
-            if not request.read_at and request.settled and request in pair.open_requests:
-                pair.open_requests.remove(request)
+            if not request.read_at:
+                pair.request_timed_out(request)
             yield request, pair

@@ -92,11 +92,11 @@ def generations_named_by(observers: Iterable[Observer]) -> set[int]:
 def node_figures(tracker: Tracker, generation: int, speaking: Collection[Observer], time: int) -> NodeFigures:
     """Return what other nodes know about a generation at ``time``. ``speaking`` observers still send digests."""
     versions = [observer.replicas.max_version_of(generation) for observer in speaking]
-    newest = max([tracker.lives[generation].claimed_version, *versions])
-    windows = [observer.windows.get(generation) for observer in speaking if observer.generation != generation]
+    newest = max([tracker.lives[generation].versions.claimed, *versions])
+    windows = [observer.detector.windows.get(generation) for observer in speaking if observer.generation != generation]
     judged = [window for window in windows if window is not None and window.alive is not None]
     alive = sum(window.alive is True for window in judged)
-    phis = [phi for window in judged if (phi := window.phi(time, tracker.detector)) is not None]
+    phis = [phi for window in judged if (phi := window.phi(time, tracker.timing.detector)) is not None]
     return NodeFigures(
         node_id=tracker.ids[generation].node_id,
         alive=alive,
@@ -127,13 +127,13 @@ class Glance(NamedTuple):
 
 def glances(tracker: Tracker, time: int) -> list[Glance]:
     """Return the verdicts of all observers that still send digests at ``time``, in nanoseconds since 1970."""
-    ids, detector = tracker.ids, tracker.detector
+    ids, detector = tracker.ids, tracker.timing.detector
     return [
         Glance(
             ids[observer.generation],
             [
                 Judged(ids[subject], window.alive, None if window.alive is None else window.phi(time, detector))
-                for subject, window in observer.windows.items()
+                for subject, window in observer.detector.windows.items()
                 if subject != observer.generation and subject not in observer.dropped
             ],
         )

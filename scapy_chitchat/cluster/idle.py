@@ -11,8 +11,13 @@ from __future__ import annotations
 from collections import deque
 from dataclasses import dataclass
 
+from scapy_chitchat.cluster.liveness_rules import longest_pause
+from scapy_chitchat.cluster.replicas import Digest
+
 _MOST_PERIODS = 100
 """The number of idle periods that are remembered."""
+_TOLERANCE = 2
+"""The factor by which the rise of a heartbeat may differ from the number of rounds, if the node has read nothing."""
 
 
 @dataclass(slots=True)
@@ -33,6 +38,13 @@ class IdlePeriod:
         """Whether the capture may lack messages of this time."""
         return self.was_busy or not self.was_deaf
 
+    def explain(self, rise: int, rounds: int) -> None:
+        """Learn from a captured node whose heartbeat rose by ``rise`` in ``rounds`` rounds around this period."""
+        if rise > _TOLERANCE * rounds:
+            self.was_busy = True
+        elif _TOLERANCE * rise >= rounds:
+            self.was_deaf = True
+
 
 class IdlePeriods:
     """The idle periods of one cluster."""
@@ -41,18 +53,18 @@ class IdlePeriods:
         self.all: deque[IdlePeriod] = deque(maxlen=_MOST_PERIODS)
         self.resumed = 0
         """The end of the last idle period; 0 if there was none."""
+        self._last_digest_at = 0
 
-    def add(self, since: int, until: int, *, ends_with_start: bool) -> None:
-        """Remember an idle period that has just ended."""
-        self.all.append(IdlePeriod(since, until, ends_with_start))
-        self.resumed = until
+    def digest_captured(self, digest: Digest, is_syn: bool, now: int, interval: int) -> None:
+        """Record that the capture has a digest of the cluster. After a pause, this ends an idle period."""
+        since, self._last_digest_at = self._last_digest_at, now
+        if since and now - since > longest_pause(interval):
+            self.all.append(IdlePeriod(since, now, ends_with_start=is_syn and len(digest) == 1))
+            self.resumed = now
 
     def explain(self, rise: int, rounds: int) -> None:
         """Learn from a captured node whose heartbeat rose by ``rise`` in ``rounds`` rounds around the last period."""
-        if rise > 2 * rounds:
-            self.all[-1].was_busy = True
-        elif 2 * rise >= rounds:
-            self.all[-1].was_deaf = True
+        self.all[-1].explain(rise, rounds)
 
     def watched(self, since: int, until: int, *, of_restart: bool = False) -> int:
         """Return the nanoseconds from ``since`` to ``until`` without the gaps of the capture.

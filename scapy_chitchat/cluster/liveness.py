@@ -148,6 +148,14 @@ class Window(msgspec.Struct, gc=False):
             total += PRIOR_WEIGHT * settings.initial
         return int(min(settings.threshold * total / (count + PRIOR_WEIGHT), LONG)) - 1
 
+    def live(self) -> None:
+        """Record that the observer considers the subject alive."""
+        self.alive, self.judged_dead = True, 0
+
+    def become_unknown(self) -> None:
+        """Record that the observer's verdict depends on intervals from before the capture."""
+        self.alive = None
+
     def die(self, now: int) -> None:
         """Record that the observer considers the subject dead from ``now`` on, and forget the intervals."""
         if not self.judged_dead:

@@ -7,7 +7,7 @@ rely on each of them, for example in alerts: do not merge the rules.
 
 Is a node dead?
 
-- A state shows the cluster as its nodes see it. Half of the verdicts decide, unless the node's own messages are captured.
+- A state shows the cluster as its nodes see it. Half of the verdicts decide, unless the node still sends digests.
 - Metrics raise alerts, and a partition must not look like a crash. Half of the verdicts decide, unless the node's
   heartbeat still rises in the digest of any node.
 - A diagnosis reports what really happened, and failure detectors are slow or unknown in a short capture. The silence

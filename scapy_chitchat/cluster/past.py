@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import msgspec
 
 from scapy_chitchat.cluster.figures import generations_named_by, node_figures
-from scapy_chitchat.cluster.lifetimes import Absence
+from scapy_chitchat.cluster.life import Absence
 from scapy_chitchat.cluster.liveness_rules import Votes, is_dead_in_diagnosis, longest_pause, longest_silence
 from scapy_chitchat.cluster.units import SECOND
 
@@ -83,7 +83,7 @@ def past(tracker: Tracker, observers: list[Observer], latest: int) -> Past:
             count_votes, silent, tracker.interval, is_replaced=life.replaced_at > 0, has_lived=bool(life.lives_since)
         )
         status, announced = key_of(tracker, generation, "ingester.status")
-        got_at, fatal = tracker.troubles.fatal.get(address, (0, ""))
+        got_at, fatal = tracker.anomalies.fatal.get(address, (0, ""))
         member = Lifetime(
             node_id=node_id,
             generation_id=generation_id,
@@ -94,7 +94,7 @@ def past(tracker: Tracker, observers: list[Observer], latest: int) -> Past:
             lived=life.lives_since > 0,
             is_gone=is_gone,
             is_dropped=generation not in named,
-            is_captured=tracker.has_traffic_of(generation),
+            is_captured=tracker.losses.has_traffic_of(generation),
             absences=[
                 each
                 for each in life.absences
@@ -102,11 +102,15 @@ def past(tracker: Tracker, observers: list[Observer], latest: int) -> Past:
             ],
             services=key_of(tracker, generation, "enabled_services")[0],
             announced=announced if status.lower() in _LEAVING else 0,
-            turned_ready=life.turned_ready,
+            turned_ready=tracker.key_values.turned_ready.get(generation, 0),
             fatal=fatal if abs(last - got_at) <= pause else "",
         )
         members.append(member)
-    losses = [(time, ids[one].node_id, ids[other].node_id) for time, one, other in tracker.losses if one is not None]
+    losses = [
+        (time, ids[one].node_id, ids[other].node_id)
+        for time, one, other in tracker.losses.lost_requests
+        if one is not None
+    ]
     return Past(members, watched, losses)
 
 
@@ -117,7 +121,8 @@ def _count_votes(tracker: Tracker, generation: int, observers: list[Observer]) -
 
 def key_of(tracker: Tracker, generation: int, key: str) -> tuple[str, int]:
     """Return the newest value of a generation's key, and when the capture first showed it; "" and 0 without one."""
-    version = tracker.histories[generation].newest(key) if generation in tracker.histories else None
+    history = tracker.key_values.histories.get(generation)
+    version = history.newest(key) if history else None
     return (version.value, version.since) if version else ("", 0)
 
 
@@ -129,7 +134,7 @@ def has_start_as_id(tracker: Tracker, generation: int) -> bool:
 def _start(tracker: Tracker, generation: int) -> int:
     """Return when a generation started; 0 if it is unknown. The capture's clock is preferred to that of the node."""
     life = tracker.lives[generation]
-    appeared = life.first_seen if life.first_seen > tracker.began + SECOND else 0
+    appeared = life.first_seen if life.first_seen > tracker.clock.began + SECOND else 0
     if has_start_as_id(tracker, generation) and not (appeared and life.lives_since):
         return min(life.first_seen, tracker.ids[generation].generation_id)
     return appeared

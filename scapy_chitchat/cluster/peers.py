@@ -11,19 +11,16 @@ A dual-stack node also sends from an address of the other IP version. That addre
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from scapy_chitchat.cluster.addresses import is_loopback
 from scapy_chitchat.cluster.contents import MessageContents, Roster
-from scapy_chitchat.cluster.exchanges import Pair
+from scapy_chitchat.cluster.exchanges import RECENT, Pair
 from scapy_chitchat.cluster.inbox import Inbox
 from scapy_chitchat.cluster.replicas import Digest
 from scapy_chitchat.net.addresses import join_address
-
-if TYPE_CHECKING:
-    from scapy_chitchat.cluster.lifetimes import Life
 
 _MOST_PAIRS = 100_000
 """The number of address pairs that are remembered. When there are more, all are forgotten."""
@@ -50,6 +47,43 @@ class Peer:
     """The time of the last BadCluster to here that answers no message to its sender."""
     cut_at: int = 0
     """The time of the last message from here that the capture has cut short."""
+
+    def sent_syn(self, data: bytes, contents: MessageContents | None = None) -> None:
+        """Remember a new Syn from here, so that its repeats to other peers need not be decoded."""
+        self.last_data, self.last_syn = data, contents
+
+    def spoke_in(self, cluster_id: str) -> None:
+        """Record that a digest from here belongs to this cluster."""
+        self.cluster_id = cluster_id
+
+    def sent_truncated(self, now: int) -> None:
+        """Record that the capture has cut a message from here short."""
+        self.cut_at = now
+
+    def got_unmatched_refusal(self, now: int) -> None:
+        """Record that a BadCluster came here from an address to which no Syn went."""
+        self.refused_at = now
+
+    def identified_as(self, generation: int) -> None:
+        """Record that this generation speaks here, which ends the search among candidates."""
+        self.generation, self.candidates = generation, None
+
+    def narrow_candidates(self, heartbeats: dict[int, int]) -> int | None:
+        """Keep the candidates whose heartbeats rose since the last digest from here. If one is left, return it."""
+        before = self.candidates
+        if before is None:
+            self.candidates = heartbeats or None
+            return None
+        risen = {each: heartbeat for each, heartbeat in heartbeats.items() if heartbeat > before.get(each, heartbeat)}
+        self.candidates = risen or None
+        return next(iter(risen)) if len(risen) == 1 else None
+
+
+class SignsOfLife(Protocol):
+    """The fields of a generation's ``Life`` that help to identify a sender."""
+
+    heartbeat: int
+    replaced_at: int
 
 
 def _is_ipv6(peer: Peer) -> bool:
@@ -96,11 +130,9 @@ class Peers:
         if pair is None:
             if len(self._pairs) >= _MOST_PAIRS:
                 self._pairs.clear()
-            pair = Pair(source, destination)
-            # a restarted node gossips with its earlier generation, which had its address
-            back = pair if source is destination else Pair(destination, source)
-            pair.back, back.back = back, pair
-            self._pairs[source, destination], self._pairs[destination, source] = pair, back
+            pair = Pair.between(source, destination)
+            self._pairs[source, destination] = pair
+            self._pairs[destination, source] = pair.back
         return pair
 
     def pairs(self) -> Iterator[tuple[int, int, Pair]]:
@@ -114,6 +146,14 @@ class Peers:
         """Return whether the capture has messages of a generation to itself."""
         peer = self._peer_of.get(generation)
         return peer is not None and (peer, peer) in self._pairs
+
+    def advertising(self, address: str) -> Sequence[int]:
+        """Return the generations that advertise an address, in the order in which they were first named."""
+        return self._advertising.get(address, ())
+
+    def sharing_address(self, generation: int) -> Sequence[int]:
+        """Return all generations that advertise the address of this one, including itself."""
+        return self.advertising(self._ids[generation].gossip_advertise_addr)
 
     def address_of(self, generation: int) -> str:
         """Return the address from which a generation sends."""
@@ -129,7 +169,7 @@ class Peers:
 
     # --- the sender of a digest ---
 
-    def identify(self, pair: Pair, digest: Digest, lives: Mapping[int, Life]) -> int | None:
+    def identify(self, pair: Pair, digest: Digest, lives: Mapping[int, SignsOfLife]) -> int | None:
         """Return the generation that sends this digest in a pair; None if unknown, or a probe with heartbeat 0."""
         peer, known = pair.source, pair.source.generation
         if pair.back is pair and is_loopback(peer.address):
@@ -155,7 +195,7 @@ class Peers:
         if sender is None or not digest.heartbeat_of(sender):
             return None
         if known != sender:
-            peer.generation, peer.candidates = sender, None
+            peer.identified_as(sender)
             other = self._peer_of.get(sender)
             if other is not None and other.generation == sender and _is_ipv6(other) != _is_ipv6(peer):
                 peer = self._merge(peer, other, sender)
@@ -170,7 +210,9 @@ class Peers:
         self._pairs = {ends: pair for ends, pair in self._pairs.items() if second not in ends}
         return kept
 
-    def _choose_rising(self, peer: Peer, generations: list[int], digest: Digest, lives: Mapping[int, Life]) -> int:
+    def _choose_rising(
+        self, peer: Peer, generations: list[int], digest: Digest, lives: Mapping[int, SignsOfLife]
+    ) -> int:
         """Return which of several generations with the same address speaks there: the one whose heartbeat is new.
 
         If several are, late news of an earlier generation came with it, or two live nodes have the address.
@@ -184,22 +226,19 @@ class Peers:
         name = None if last is None else ids[last].node_id
         return max(risen or generations, key=lambda each: (ids[each].node_id == name, ids[each].generation_id))
 
-    def _find_translated(self, peer: Peer, digest: Digest, lives: Mapping[int, Life]) -> int | None:
+    def _find_translated(self, peer: Peer, digest: Digest, lives: Mapping[int, SignsOfLife]) -> int | None:
         """Return the generation that speaks from an address that nobody advertises, as behind address translation.
 
         It is the only one whose heartbeat is higher than ever in each digest from there, or None. Generations with a
         known address of this IP version are left out.
         """
-        before = peer.candidates
         found = {
             generation: heartbeat
             for generation, (heartbeat, _, _) in digest.items()
             if (generation not in self._peer_of or _is_ipv6(self._peer_of[generation]) != _is_ipv6(peer))
-            and (before is None or heartbeat > before.get(generation, heartbeat))
             and (generation not in lives or heartbeat > lives[generation].heartbeat)
         }
-        peer.candidates = found or None
-        return next(iter(found)) if len(found) == 1 and before is not None else None
+        return peer.narrow_candidates(found)
 
     def syn_bytes(self) -> dict[int, int]:
         """Return the number of bytes of each generation's last Syn."""
@@ -219,8 +258,7 @@ class Peers:
         for peer in self._by_address.values():
             peer.inbox.drop(before)
         for pair in self._pairs.values():
-            while pair.open_requests and pair.open_requests[0].time < before:
-                del pair.open_requests[0]
+            pair.drop_requests(before)
 
     def forget(self, gone: set[int], before: int) -> None:
         """Forget the generations in ``gone`` with their addresses, and unknown peers silent since ``before``."""
@@ -233,3 +271,29 @@ class Peers:
         for generation in gone:
             self._peer_of.pop(generation, None)
         self._advertised = {address: each for address, each in self._advertised.items() if each not in gone}
+
+
+class RecentPairs:
+    """The pairs of one cluster that had a request in the last two minutes."""
+
+    def __init__(self, peers: Peers) -> None:
+        self._peers = peers
+        self._asked_at: dict[Pair, int] = {}
+
+    def request_settled(self, pair: Pair, now: int) -> None:
+        """Record that a request of this pair has got its outcome."""
+        self._asked_at[pair] = now
+
+    def at(self, now: int) -> list[tuple[int, int | None, Pair]]:
+        """Return the sender, the receiver (None: unknown) and the ``Pair`` of each. Older pairs are forgotten."""
+        self._asked_at = {pair: time for pair, time in self._asked_at.items() if time > now - RECENT}
+        receiver_of = self._peers.generation_at
+        return [
+            (pair.source.generation, receiver_of(pair.destination), pair)
+            for pair in self._asked_at
+            if pair.source.generation is not None
+        ]
+
+    def forget(self, before: int) -> None:
+        """Forget the pairs without a request since this time."""
+        self._asked_at = {pair: time for pair, time in self._asked_at.items() if time >= before}

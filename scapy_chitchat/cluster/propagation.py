@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Literal
 
 import msgspec
 
+from scapy_chitchat.cluster.emitter import Emit
 from scapy_chitchat.cluster.events import Json, Result, seconds
 from scapy_chitchat.cluster.history import Version
 from scapy_chitchat.cluster.settings import Settings
@@ -103,6 +104,13 @@ class SpreadingVersion(msgspec.Struct, eq=False):
     last: int | None = None
     """The last observer so far that had the version."""
 
+    def reached(self, observer: int, time: int) -> None:
+        """Record that an observer which lacked the version has it now."""
+        self.lacking.discard(observer)
+        if self.first is None:
+            self.first = observer
+        self.last, self.last_time = observer, time
+
     def event_fields(self, ids: list[ChitchatId]) -> dict[str, object]:
         """Return the fields of a ``propagated`` event about this version. ``ids`` has each generation's ChitchatId."""
         return {
@@ -116,7 +124,8 @@ class SpreadingVersion(msgspec.Struct, eq=False):
 class Propagation:
     """Follows how new versions spread in one cluster: which observers have them, and which lack them."""
 
-    def __init__(self, settings: Settings, cluster_id: str, ids: list[ChitchatId]) -> None:
+    def __init__(self, settings: Settings, cluster_id: str, ids: list[ChitchatId], emit: Emit) -> None:
+        self._emit = emit
         self._follow = settings.follow
         self._cluster_id = cluster_id
         self._ids = ids
@@ -143,9 +152,16 @@ class Propagation:
             spreading = self._spreading.setdefault(subject, deque(maxlen=_MOST_SPREADING))
             spreading.append(SpreadingVersion(version, time, lacking, last_time=time))
 
-    def is_watched(self, subject: int) -> bool:
-        """Return whether some observer may still lack a new version of this subject."""
-        return subject in self._spreading or subject in self._followed
+    def replica_advanced(self, subject: int, observer: int, version: int, time: int) -> None:
+        """Record that an observer has a higher version of a subject. Report those that all observers have now."""
+        if subject in self._spreading or subject in self._followed:
+            for spreading in self.note_replica(subject, observer, version, time):
+                self._emit("propagated", subject, **spreading.event_fields(self._ids))
+
+    def observer_died(self, observer: int, time: int) -> None:
+        """Record that an observer is considered dead. Report the versions that only this observer lacked."""
+        for subject, spreading in self.give_up_observer(observer, time):
+            self._emit("propagated", subject, **spreading.event_fields(self._ids))
 
     def note_replica(self, subject: int, observer: int, version: int, time: int) -> list[SpreadingVersion]:
         """Record that an observer has a version of a subject. Return the versions that all observers have now."""
@@ -157,10 +173,7 @@ class Propagation:
         complete = []
         for spreading in watched:
             if spreading.version <= version and observer in spreading.lacking:
-                spreading.lacking.discard(observer)
-                if spreading.first is None:
-                    spreading.first = observer
-                spreading.last, spreading.last_time = observer, time
+                spreading.reached(observer, time)
                 if not spreading.lacking:
                     complete.append(spreading)
         self._remove(subject, complete)

@@ -22,6 +22,7 @@ from scapy_chitchat.cluster.figures import generations_named_by, node_figures, s
 from scapy_chitchat.cluster.history import History
 from scapy_chitchat.cluster.liveness_rules import longest_pause, longest_silence
 from scapy_chitchat.cluster.past import Past, has_start_as_id, key_of, past
+from scapy_chitchat.cluster.peers import Peers
 from scapy_chitchat.cluster.splits import Split
 from scapy_chitchat.cluster.units import SECOND
 
@@ -32,6 +33,10 @@ if TYPE_CHECKING:
 
 _SLACK = 5 * SECOND
 """The time before and after an absence or a split in which it explains losses."""
+_ENOUGH_MESSAGES = 10
+"""The number of requests from which it is no coincidence who answers them."""
+_RATE_SECONDS = 10
+"""The shortest time over which a rate of changes is calculated."""
 
 
 class Link(msgspec.Struct, frozen=True, eq=False, gc=False):
@@ -123,32 +128,32 @@ class Reach(NamedTuple):
     """The start and the end of each time of ten rounds or more that the capture may lack."""
 
 
-def reach(tracker: Tracker, with_past: bool) -> Reach:
+def reach(tracker: Tracker, peers: Peers, with_past: bool) -> Reach:
     """Return which nodes of a cluster reach each other. ``with_past``: also the history, and all splits."""
     ids, lives, silence = tracker.ids, tracker.lives, longest_silence(tracker.interval)
     living = tracker.owners.live(tracker.interval)
     latest = max((life.last_rise for life in living.values()), default=0)
     observers = still_speaking(tracker, living, tracker.time)
     speaking = [(ids[observer.generation].node_id, observer) for observer in observers]
-    pairs = tracker.recent_pairs()
+    pairs = tracker.recent_pairs.at(tracker.time)
     links = _links(tracker, pairs, living)
     asking = {link.source for link in links if link.is_troubled}
     not_ready = _since(tracker, living, "readiness", "not_ready")
     return Reach(
         cluster_id=tracker.cluster_id,
         interval=tracker.interval,
-        share=tracker.share(living),
-        began=tracker.began,
+        share=tracker.losses.share(living),
+        began=tracker.clock.began,
         ended=tracker.time,
         silence=silence,
         splits=list(tracker.splits.since(0 if with_past else tracker.time)),
         past=past(tracker, observers, latest) if with_past else Past(),
         links=links,
-        isolated=list(_isolated(tracker, pairs, speaking, living)),
+        isolated=list(_isolated(tracker, peers, pairs, speaking, living)),
         misaddressed=[
             Misaddressed(name, lives[observer.generation].first_seen, address, advertised)
             for name, observer in speaking
-            if (address := tracker.peers.address_of(observer.generation))
+            if (address := peers.address_of(observer.generation))
             != (advertised := ids[observer.generation].gossip_advertise_addr)
             and _is_unreached(pairs, observer.generation)
         ],
@@ -165,10 +170,10 @@ def reach(tracker: Tracker, with_past: bool) -> Reach:
         is_probed=tracker.is_probed,
         stuck={
             ids[generation].node_id: node_figures(tracker, generation, observers, tracker.time).behind
-            for generation in tracker.troubles.stuck()
+            for generation in tracker.anomalies.stuck()
             if not lives[generation].replaced_at
         },
-        is_near_limit=not tracker.troubles.near_limit.isdisjoint(living),
+        is_near_limit=not tracker.anomalies.near_limit.isdisjoint(living),
         members=frozenset(
             ids[each][:2] for each in generations_named_by(observers) if each in lives and not lives[each].replaced_at
         ),
@@ -189,7 +194,7 @@ def _links(tracker: Tracker, pairs: list[GenerationPair], living: Collection[int
     ids, lives, earliest = tracker.ids, tracker.lives, tracker.time - RECENT
     if not any(pair.troubled_at > earliest and destination in living for _, destination, pair in pairs):
         return []
-    captured = {generation for generation in living if tracker.has_traffic_of(generation)}
+    captured = {generation for generation in living if tracker.losses.has_traffic_of(generation)}
     splits = list(tracker.splits.since(earliest))
     links = []
     for source, destination, pair in pairs:
@@ -209,7 +214,7 @@ def _links(tracker: Tracker, pairs: list[GenerationPair], living: Collection[int
 
 def _is_starting(tracker: Tracker, generation: int) -> bool:
     """Return whether the capture proves that a generation's key ``readiness`` still has its first value."""
-    history = tracker.histories[generation]
+    history = tracker.key_values.histories[generation]
     version = history.newest("readiness")
     return version is not None and not history.before(version) and history.is_current(None, version.version)
 
@@ -222,16 +227,16 @@ def _is_quickwit(tracker: Tracker, living: Collection[int]) -> bool | None:
     lives = tracker.lives
     if any(key_of(tracker, each, "readiness")[0] for each in living):
         return True
-    if any(lives[each].claimed_version and _is_known(tracker, each, "readiness") for each in living):
+    if any(lives[each].versions.claimed and _is_known(tracker, each, "readiness") for each in living):
         return False
     return None if any(has_start_as_id(tracker, each) for each in living) else False
 
 
 def _is_known(tracker: Tracker, generation: int, key: str) -> bool:
     """Return whether the capture has the present value of a generation's key, or proves that there is no such key."""
-    history, life = tracker.histories.get(generation) or History(), tracker.lives[generation]
-    is_on_its_way = history.order and tracker.time - life.claimed_at < longest_pause(tracker.interval)
-    return history.is_current(history.newest(key), history.order[-1] if is_on_its_way else life.claimed_version)
+    history, life = tracker.key_values.histories.get(generation) or History(), tracker.lives[generation]
+    is_on_its_way = history.order and tracker.time - life.versions.claimed_at < longest_pause(tracker.interval)
+    return history.is_current(history.newest(key), history.order[-1] if is_on_its_way else life.versions.claimed)
 
 
 def _since(tracker: Tracker, among: Collection[int], key: str, value: str) -> dict[str, int]:
@@ -245,11 +250,14 @@ def _since(tracker: Tracker, among: Collection[int], key: str, value: str) -> di
 
 
 def _isolated(
-    tracker: Tracker, pairs: list[GenerationPair], speaking: list[tuple[str, Observer]], living: Collection[int]
+    tracker: Tracker,
+    peers: Peers,
+    pairs: list[GenerationPair],
+    speaking: list[tuple[str, Observer]],
+    living: Collection[int],
 ) -> Iterator[Isolated]:
     """Yield the nodes that know no other node, or else all live nodes if they are few and many seeds never answer."""
     ids, lives = tracker.ids, tracker.lives
-    members = tracker.roster.by_address
     silent: defaultdict[int | None, Counter[str]] = defaultdict(Counter)
     answered, reaches_itself = set(), set()
     for source, destination, pair in pairs:
@@ -263,11 +271,15 @@ def _isolated(
     for name, observer in speaking:
         generation = observer.generation
         if generation in answered and len(observer.last_digest) > 1:
-            seeds.update({address: count for address, count in silent[generation].items() if address not in members})
+            seeds.update(
+                {address: count for address, count in silent[generation].items() if not peers.advertising(address)}
+            )
         is_alone = len(observer.last_digest) == 1 and generation not in answered and not observer.inbox.read_uncaptured
         if is_alone and (silent[generation] or generation in reaches_itself):
             yield Isolated(name, lives[generation].first_seen, dict(silent[generation]))
-    if seeds.total() >= 10 and 2 * len(seeds) >= len(living):  # one stale seed does a larger cluster no harm
+    if seeds.total() >= _ENOUGH_MESSAGES and 2 * len(seeds) >= len(
+        living
+    ):  # one stale seed does a larger cluster no harm
         yield from (
             Isolated(ids[each].node_id, lives[each].first_seen, dict(seeds), knows_others=True) for each in living
         )
@@ -277,7 +289,7 @@ def _is_unreached(pairs: list[GenerationPair], generation: int) -> bool:
     """Return whether a generation gets many answers itself, but has answered no request of other generations."""
     answers = sum(pair.answered_syns for source, _, pair in pairs if source == generation)
     asked = [pair for _, destination, pair in pairs if destination == generation]
-    return answers >= 10 and bool(asked) and not any(pair.answered_syns for pair in asked)
+    return answers >= _ENOUGH_MESSAGES and bool(asked) and not any(pair.answered_syns for pair in asked)
 
 
 def _is_starved(observer: Observer, observers: list[Observer], silence: int) -> bool:
@@ -314,4 +326,4 @@ def _changes(owner: Observer) -> int:
     earliest = owner.own_versions[0]
     seconds = (owner.last_digest_at - earliest.time) // SECOND
     written = owner.last_digest.max_version_of(owner.generation) - earliest.version
-    return written // seconds if seconds >= 10 else 0
+    return written // seconds if seconds >= _RATE_SECONDS else 0

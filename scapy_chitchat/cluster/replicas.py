@@ -129,11 +129,11 @@ class Replicas(NumberColumns):
             setattr(copied, name, getattr(self, name)[:])
         return copied
 
-    def take_heartbeats(self, digest: Digest, own: int, now: int, risen_places: array[int]) -> None:
+    def take_heartbeats(self, digest: Digest, own: int, now: int) -> list[int]:
         """Raise the heartbeats of known subjects to those of a digest that the observer reads, except its own.
 
-        Add the index of each raised heartbeat in its column to ``risen_places``, unless the heartbeat was 0 before: the
-        failure detector does not count a first heartbeat.
+        Return the place of each raised heartbeat in its column, unless the heartbeat was 0 before: the failure detector
+        does not count a first heartbeat.
         """
         heartbeats, judge_after, patience = self.heartbeats, self.judge_after, self.patience
         risen: Iterable[tuple[int, int]]
@@ -144,12 +144,14 @@ class Replicas(NumberColumns):
             known = zip(places, digest.heartbeats, strict=True)
             risen = [(place, stated) for place, stated in known if place is not None and stated > heartbeats[place]]
         own_place, now = self.places.get(own), min(now, FOREVER - LONG)
+        risen_places = []
         for place, heartbeat in risen:
             if place != own_place:
                 if heartbeats[place]:
                     judge_after[place] = now + patience[place]
                     risen_places.append(place)
                 heartbeats[place] = heartbeat
+        return risen_places
 
     def missing_subjects(self, digest: Digest) -> Iterable[int]:
         """Return the subjects in a digest of which the observer has no replica."""

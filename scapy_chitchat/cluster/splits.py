@@ -12,18 +12,21 @@ all the time count: one that starts, stalls or wakes knows old heartbeats, and o
 from __future__ import annotations
 
 from collections import defaultdict, deque
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from math import inf
-from typing import TYPE_CHECKING
 
 import msgspec
 
-from scapy_chitchat.cluster.lifetimes import Life
+from scapy_chitchat.cluster.clock import ClusterClock
+from scapy_chitchat.cluster.emitter import Emit
+from scapy_chitchat.cluster.life import Life
+from scapy_chitchat.cluster.lifetimes import Owners
 from scapy_chitchat.cluster.liveness_rules import counts_in_state, longest_pause, longest_silence
+from scapy_chitchat.cluster.observer import Observer
+from scapy_chitchat.cluster.peers import RecentPairs
+from scapy_chitchat.cluster.timing import Timing
 from scapy_chitchat.cluster.units import SECOND
-
-if TYPE_CHECKING:
-    from scapy_chitchat.cluster.tracker import Tracker
+from scapy_chitchat.records.identity import ChitchatId
 
 _SPREAD_ROUNDS = 3
 """The number of rounds after which all nodes know the heartbeat of a node that has started, and it knows theirs."""
@@ -62,12 +65,55 @@ class Split(msgspec.Struct, eq=False):
         """Return the places in ``groups`` of the sides that have some of these generations."""
         return tuple(place for place, side in enumerate(self.groups) if not side.isdisjoint(group))
 
+    def regrouped(self, groups: list[set[int]], sides: list[list[str]]) -> None:
+        """Record that the split has had more sides from its start than were known at first."""
+        self.groups, self.sides, self.lost_from = groups, sides, None
+
+    def continued(self, groups: list[set[int]]) -> None:
+        """Add the generations in the present ``groups`` to the sides that they hear."""
+        for group in groups:
+            for place in self.sides_of(group):
+                self.groups[place] = self.groups[place] | group
+
+    def last_answered(self, time: int, recently: int) -> None:
+        """Record when the sides last answered each other. It only counts if that was after the time ``recently``."""
+        if time <= max(self.since + SECOND, recently):
+            self.answered_since = 0
+        elif not self.answered_since:
+            self.answered_since = time
+
+    def healed(self, now: int, active: set[str]) -> None:
+        """End the split, because its sides hear each other again. ``active`` has the node_ids of all active nodes."""
+        self.until = self.answered_since or now
+        self.has_healed = True
+        if self.are_strangers:
+            self.joined_by = sorted(active.difference(*self.sides))
+
+    def lost_other_sides(self, time: int) -> None:
+        """End the split, because only one side has given signs of life since this time."""
+        self.until = time
+
 
 class Splits:
     """Finds and remembers the splits of one cluster. A side may split again, so several can last at once."""
 
-    def __init__(self, tracker: Tracker) -> None:
-        self._tracker = tracker
+    def __init__(
+        self,
+        observers: Mapping[int, Observer],
+        owners: Owners,
+        timing: Timing,
+        recent_pairs: RecentPairs,
+        ids: list[ChitchatId],
+        clock: ClusterClock,
+        emit: Emit,
+    ) -> None:
+        self._observers = observers
+        self._owners = owners
+        self._timing = timing
+        self._recent_pairs = recent_pairs
+        self._ids = ids
+        self._clock = clock
+        self._emit = emit
         self._next_update = 0
         self._heartbeats: deque[tuple[int, dict[int, int]]] = deque(maxlen=_MOST_UPDATES)
         """The time of each recent update, and the highest heartbeat of each live generation then."""
@@ -76,10 +122,10 @@ class Splits:
 
     def update(self, now: int) -> None:
         """Find out whether a split of the cluster begins or ends. Do so at most once a second."""
-        if now < self._next_update or not self._tracker.interval:
+        if now < self._next_update or not self._timing.interval:
             return
-        self._next_update = now + max(SECOND, self._tracker.interval)
-        live = self._tracker.owners.live(self._tracker.interval)
+        self._next_update = now + max(SECOND, self._timing.interval)
+        live = self._owners.live(self._timing.interval)
         self._heartbeats.append((now, {generation: life.heartbeat for generation, life in live.items()}))
         active = self._active_nodes(live, now)
         unheard = self._unheard(active, now)
@@ -88,7 +134,7 @@ class Splits:
         # that others hear a deaf node proves no end: only its own digest does
         deaf = (split.groups[1 - split.lost_from] for split in self._lasting if split.lost_from is not None)
         groups = _groups(active.difference(*deaf) | unheard.keys(), unheard)
-        groups.sort(key=lambda group: (-len(group), _sides([group], self._tracker)))
+        groups.sort(key=lambda group: (-len(group), _sides([group], self._ids)))
         for split in self._lasting:
             self._continue_split(split, groups, active, now)
         self._ended += (split for split in self._lasting if split.until)
@@ -102,10 +148,9 @@ class Splits:
 
     def since(self, time: int) -> Iterator[Split]:
         """Yield the splits that had not ended by this time."""
-        tracker = self._tracker
         for split in self._lasting:
             until = self._last_with_two_sides(split)
-            is_over = tracker.owners.idle.watched(until, tracker.time) > longest_silence(tracker.interval)
+            is_over = self._owners.idle.watched(until, self._clock.time) > longest_silence(self._timing.interval)
             yield msgspec.structs.replace(split, until=until) if is_over else split
         for split in reversed(self._ended):
             if (split.until or 0) + _GIVEN_UP_AFTER < time:
@@ -118,7 +163,7 @@ class Splits:
 
     def _last_with_two_sides(self, split: Split) -> int:
         """Return the last time at which two sides of a split gave signs of life."""
-        lives = self._tracker.lives
+        lives = self._owners.lives
         signs = sorted(
             max((lives[each].last_rise for each in side if each in lives), default=0) for side in split.groups
         )
@@ -129,7 +174,7 @@ class Splits:
 
         A node that knows no other one is left out, because it is on no side of a split.
         """
-        interval, observers = self._tracker.interval, self._tracker.observers
+        interval, observers = self._timing.interval, self._observers
         since = now - longest_silence(interval) - _SPREAD_ROUNDS * interval
         return {
             generation
@@ -141,19 +186,18 @@ class Splits:
 
     def _unheard(self, active: set[int], now: int) -> dict[int, set[int]]:
         """Return for each active node with a recent digest the nodes whose heartbeats are long outdated there."""
-        tracker = self._tracker
         found = {}
-        for observer in (tracker.observers[each] for each in active if each in tracker.observers):
-            latest = observer.last_digest_at - longest_silence(tracker.interval)
+        for observer in (self._observers[each] for each in active if each in self._observers):
+            latest = observer.last_digest_at - longest_silence(self._timing.interval)
             earlier = next((heartbeats for time, heartbeats in reversed(self._heartbeats) if time <= latest), None)
-            if earlier and counts_in_state(observer.last_digest_at, now, tracker.interval):
+            if earlier and counts_in_state(observer.last_digest_at, now, self._timing.interval):
                 heartbeat_of = observer.last_digest.heartbeat_of
                 found[observer.generation] = {each for each in active if heartbeat_of(each) < earlier.get(each, 0)}
         return found
 
     def _last_heard(self, observer: int, subject: int) -> int:
         """Return about when an observer last had the newest heartbeat of a subject; 0 if the capture began later."""
-        known = self._tracker.observers[observer].last_digest.heartbeat_of(subject)
+        known = self._observers[observer].last_digest.heartbeat_of(subject)
         times = (time for time, heartbeats in reversed(self._heartbeats) if heartbeats.get(subject, inf) <= known)
         return next(times, self._heartbeats[0][0] if len(self._heartbeats) == _MOST_UPDATES else 0)
 
@@ -162,7 +206,7 @@ class Splits:
 
         If another split began at the same time, it gets ``all_groups`` as its sides instead.
         """
-        tracker, observers = self._tracker, self._tracker.observers
+        observers = self._observers
         side_of = {generation: number for number, group in enumerate(groups) for generation in group}
         last_heard = [
             self._last_heard(generation, other)
@@ -174,21 +218,21 @@ class Splits:
         if self._last_answer_between(groups) > since + SECOND:
             return
         for split in self._lasting:
-            if abs(split.since - (since or tracker.began)) <= longest_pause(tracker.interval):
-                split.groups, split.sides, split.lost_from = all_groups, _sides(all_groups, tracker), None
+            if abs(split.since - (since or self._clock.began)) <= longest_pause(self._timing.interval):
+                split.regrouped(all_groups, _sides(all_groups, self._ids))
                 return
         split = Split(
             groups=groups,
-            sides=_sides(groups, tracker),
-            since=since or tracker.began,
-            frame=tracker.frame,
+            sides=_sides(groups, self._ids),
+            since=since or self._clock.began,
+            frame=self._clock.frame,
             from_start=not since,
             are_strangers=not last_heard,
             lost_from=_lost_from(groups, unheard) if len(groups) == 2 else None,
         )
         self._lasting.append(split)
         if last_heard:
-            self._emit(split)
+            self._report(split)
 
     def _last_answer_between(self, groups: Iterable[Iterable[int]]) -> int:
         """Return when two generations of different groups last answered each other; 0 if they never did."""
@@ -196,7 +240,7 @@ class Splits:
         # a captured answer may be lost on its further way, but not if it has an answer itself
         answers = (
             min(pair.answered_at, pair.back.answered_at)
-            for source, destination, pair in self._tracker.recent_pairs()
+            for source, destination, pair in self._recent_pairs.at(self._clock.time)
             if source in side_of and destination in side_of and side_of[source] != side_of[destination]
         )
         return max(answers, default=0)
@@ -206,27 +250,21 @@ class Splits:
 
         Heartbeats prove the end up to 13 rounds late, so the first answers between the sides give its time.
         """
-        tracker = self._tracker
         answered_at = self._last_answer_between(split.groups)
-        is_answered = answered_at > max(split.since + SECOND, now - longest_silence(tracker.interval))
-        split.answered_since = (split.answered_since or answered_at) if is_answered else 0
+        split.last_answered(answered_at, recently=now - longest_silence(self._timing.interval))
         if any(len(split.sides_of(group)) > 1 for group in groups):
-            split.until, split.has_healed = split.answered_since or now, True
-            if split.are_strangers:
-                split.joined_by = sorted({tracker.ids[each].node_id for each in active}.difference(*split.sides))
-            else:
-                self._emit(split)
+            split.healed(now, {self._ids[each].node_id for each in active})
+            if not split.are_strangers:
+                self._report(split)
         elif now - (last := self._last_with_two_sides(split)) > _GIVEN_UP_AFTER:
-            split.until = last
+            split.lost_other_sides(last)
         else:
-            for group in groups:
-                for place in split.sides_of(group):
-                    split.groups[place] = split.groups[place] | group
+            split.continued(groups)
 
-    def _emit(self, split: Split) -> None:
+    def _report(self, split: Split) -> None:
         until = {"until": split.until} if split.until else {}
         from_start = {"from_start": True} if split.from_start else {}
-        self._tracker.emit("split", None, sides=split.sides, since=split.since, **until, **from_start)
+        self._emit("split", None, sides=split.sides, since=split.since, **until, **from_start)
 
 
 def _lost_from(groups: list[set[int]], unheard: dict[int, set[int]]) -> int | None:
@@ -242,9 +280,9 @@ def _lost_from(groups: list[set[int]], unheard: dict[int, set[int]]) -> int | No
     return None if hears[0] == hears[1] else hears.index(True)
 
 
-def _sides(groups: Iterable[Collection[int]], tracker: Tracker) -> list[list[str]]:
+def _sides(groups: Iterable[Collection[int]], ids: list[ChitchatId]) -> list[list[str]]:
     """Return the node_ids of each group."""
-    return [sorted({tracker.ids[generation].node_id for generation in group}) for group in groups]
+    return [sorted({ids[generation].node_id for generation in group}) for group in groups]
 
 
 def _groups(active: set[int], unheard: dict[int, set[int]]) -> list[set[int]]:

@@ -132,8 +132,8 @@ class PresumedReplicas(NamedTuple):
 def view(tracker: Tracker, time: int) -> ClusterState:
     """Return the state of a cluster at ``time``, which must not be before the last message."""
     for observer in tracker.observers.values():
-        if observer.round_end < time:
-            tracker.judge(observer)
+        if observer.rounds.end < time:
+            tracker.verdicts.round_ended(observer)
     speaking = [observer for observer in tracker.observers.values() if observer.has_stated]
     presumed = {observer.generation: _presume(tracker, observer) for observer in speaking}
     best: dict[int, PresumedReplicas] = {}
@@ -144,15 +144,15 @@ def view(tracker: Tracker, time: int) -> ClusterState:
         for each, place in known.replicas.places.items():
             if each not in best or known.replicas.max_versions[place] > best[each].replicas.max_version_of(each):
                 best[each] = known
-        for generation, window in known.observer.windows.items():
+        for generation, window in known.observer.detector.windows.items():
             last_rise[generation] = max(window.last, last_rise.get(generation, 0))
     best.update(presumed)
     current = tracker.owners.current()
     return ClusterState(
         cluster_id=tracker.cluster_id,
         time=time,
-        decimals=tracker.decimals,
-        messages=tracker.messages,
+        decimals=tracker.clock.decimals,
+        messages=tracker.clock.messages,
         predicted=tracker.predicted,
         nodes=[
             _node(tracker, each, best.get(each), last_rise.get(each, 0), is_current=each in current)
@@ -171,26 +171,27 @@ def _presume(tracker: Tracker, observer: Observer) -> PresumedReplicas:
     latest = last + _ROUNDS_PRESUMED_READ * tracker.interval if tracker.interval else tracker.time
     waiting = [message for message in observer.inbox.waiting if message.read_at or last <= message.time <= latest]
     if not waiting:
-        return PresumedReplicas(observer, observer.replicas, observer.gaps, set())
-    trial = Observer(observer.generation, observer.rules.name)
-    trial.rules = observer.rules
-    trial.replicas, trial.gaps = observer.replicas.copy(), dict(observer.gaps)
-    trial.forgotten = dict(observer.forgotten)
+        return PresumedReplicas(observer, observer.replicas, observer.model.gaps, set())
+    trial = observer.model.trial()
     unproven: set[int] = set()
     for message in waiting:
-        if message.cluster_id == tracker.cluster_id:
-            if message.digest is not None and not message.read_at:
-                unproven.update(trial.replicas.missing_subjects(message.digest))
-            for subject, _, kind, _, _ in trial.read_message(message, tracker.detector):
-                if kind in ("apply", "reset") and not message.read_at:
-                    unproven.add(subject)
+        if message.cluster_id != tracker.cluster_id:
+            continue
+        changed: list[int] = []
+        if message.digest is not None:
+            changed += trial.replicas.missing_subjects(message.digest)
+            trial.read_digest(message.digest, message.read_at or message.time)
+        effects = trial.read_delta(message)
+        changed += (effect.subject for effect in effects if effect.kind in ("apply", "reset"))
+        if not message.read_at:
+            unproven.update(changed)
     return PresumedReplicas(observer, trial.replicas, trial.gaps, unproven)
 
 
 def _replicas(tracker: Tracker, presumed: PresumedReplicas, time: int) -> list[ReplicaState]:
     """Return the ``presumed`` replicas of an observer, with its verdicts if it still sends digests at ``time``."""
     observer, replicas, gaps, unproven = presumed
-    windows = observer.windows if counts_in_state(observer.last_digest_at, time, tracker.interval) else {}
+    windows = observer.detector.windows if counts_in_state(observer.last_digest_at, time, tracker.interval) else {}
     found = []
     for subject in sorted(replicas, key=lambda each: tracker.ids[each][:2]):
         window, is_dropped = windows.get(subject), subject in observer.dropped
@@ -198,9 +199,9 @@ def _replicas(tracker: Tracker, presumed: PresumedReplicas, time: int) -> list[R
         if subject == observer.generation:
             alive = True
         elif window is not None and window.alive is not None:
-            phi = window.phi(time, tracker.detector)
+            phi = window.phi(time, tracker.timing.detector)
             # a dropped subject is dead until the observer forgets it, and that time must be known
-            if not is_dropped or (tracker.dead_grace and window.judged_dead):
+            if not is_dropped or (tracker.timing.dead_grace and window.judged_dead):
                 alive = window.alive
         key_values, unknown = _contents(tracker, subject, replicas[subject], gaps.get(subject, NO_GAPS))
         found.append(
@@ -220,7 +221,7 @@ def _replicas(tracker: Tracker, presumed: PresumedReplicas, time: int) -> list[R
 
 def _contents(tracker: Tracker, subject: int, numbers: Numbers, gaps: Gaps) -> tuple[dict[str, KeyValueState], Ranges]:
     """Return the key-values of a replica by key, and the ranges of versions whose key-values are unknown."""
-    history = tracker.histories.get(subject) or History()
+    history = tracker.key_values.histories.get(subject) or History()
     _, gc_version, max_version = numbers
     gaps = gaps._replace(unknown=history.unknown(gaps.unknown, max_version))
     key_values = {
@@ -254,6 +255,6 @@ def _node(
         last_seen=max(life.last_seen, last_rise),
         last_spoke=life.last_spoke,
         heartbeat_rate=rate,
-        stuck=tracker.troubles.is_stuck(generation),
-        rules=shown(observer.possible_rules) if observer else None,
+        stuck=tracker.anomalies.is_stuck(generation),
+        rules=shown(observer.model.possible_rules) if observer else None,
     )

@@ -1,15 +1,15 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Report troubles that no single message shows: stuck key-values, large digests, addresses that nobody reaches.
+"""Report anomalies that no single message shows: stuck key-values, large digests, addresses that nobody reaches.
 
-Each trouble is reported once, and again if it comes back after it was gone.
+Each anomaly is reported once, and again if it comes back after it was gone.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from scapy_chitchat.cluster.addresses import is_loopback
 from scapy_chitchat.cluster.contents import ReadSection
+from scapy_chitchat.cluster.emitter import Emit
+from scapy_chitchat.cluster.inbox import Delivered
 from scapy_chitchat.cluster.replicas import Digest
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.wire.protocol import DIGEST_NEAR_LIMIT
@@ -20,12 +20,8 @@ _LOOPBACK_AFTER = 5
 """The number of successive messages from another address after which an advertised loopback address is reported."""
 
 
-Emit = Callable[..., None]
-"""The method ``Tracker.emit``, which adds an event to those of its cluster."""
-
-
-class Troubles:
-    """Reports troubles of one cluster as events: too large key-values, digests near the size limit, wrong addresses."""
+class Anomalies:
+    """Reports anomalies of one cluster: too large key-values, digests near the size limit, wrong addresses."""
 
     def __init__(self, ids: list[ChitchatId], emit: Emit) -> None:
         self._ids = ids
@@ -58,6 +54,10 @@ class Troubles:
             if count + 1 == _STUCK_AFTER:
                 self._emit("stuck", subject, from_version_excluded=start, behind=sender_version - start)
 
+    def fatal_section_sent(self, message: Delivered, finding: str) -> None:
+        """Remember that a message has a section that makes its receiver panic, for the reason ``finding``."""
+        self.fatal[message.to] = message.time, f"{finding}, frame {message.frame}"
+
     def is_stuck(self, subject: int) -> bool:
         """Return whether gossip about a subject is stuck: its next key-value is too large for a datagram."""
         count, _ = self._empty_sections.get(subject, (0, 0))
@@ -68,7 +68,7 @@ class Troubles:
         return [generation for generation in self._empty_sections if self.is_stuck(generation)]
 
     def forget(self, generations: set[int]) -> None:
-        """Forget the troubles of generations that are gone from the cluster."""
+        """Forget the anomalies of generations that are gone from the cluster."""
         for generation in generations:
             self._empty_sections.pop(generation, None)
             self._from_elsewhere.pop(generation, None)

@@ -8,8 +8,8 @@ from collections.abc import Iterator, Sequence
 from math import inf
 
 from scapy_chitchat.cluster.liveness_rules import longest_pause
+from scapy_chitchat.cluster.loss_accounting import MOST_COUNTED
 from scapy_chitchat.cluster.reachability import Reach
-from scapy_chitchat.cluster.tracker import MOST_COUNTED
 from scapy_chitchat.diagnosis.problem import duration, names, short
 from scapy_chitchat.net.text import counted
 

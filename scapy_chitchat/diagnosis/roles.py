@@ -12,7 +12,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from operator import itemgetter
 
-from scapy_chitchat.cluster.lifetimes import Absence
+from scapy_chitchat.cluster.life import Absence
 from scapy_chitchat.cluster.past import Lifetime
 from scapy_chitchat.diagnosis.episode import Span, length_of, union
 from scapy_chitchat.diagnosis.successors import Successors

@@ -100,7 +100,7 @@ def test_feeding_again_holds_no_more() -> None:
         held.append(
             (
                 len(cluster._roster),
-                sum(len(each.versions) for each in tracker.histories.values()),
+                sum(len(each.versions) for each in tracker.key_values.histories.values()),
                 sum(len(each.replicas) for each in tracker.observers.values()),
             )
         )

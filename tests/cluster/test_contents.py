@@ -105,7 +105,7 @@ def test_memory_does_not_grow_with_the_versions_of_a_key() -> None:
         told.ack(A, B, (A, 0, version - 1, [kv("k", version)]))
         heard += 1
     (tracker,) = told.cluster._trackers.values()
-    (made,) = tracker.histories.values()
+    (made,) = tracker.key_values.histories.values()
     assert len(made.versions) < 200
     assert told.keys(B, A)["k"][:2] == ("v", 999)
 

@@ -9,15 +9,15 @@ import pytest
 
 from scapy_chitchat.cluster import Settings
 from scapy_chitchat.cluster.contents import ReadSection
-from scapy_chitchat.cluster.estimates import Samples, roundest
 from scapy_chitchat.cluster.exchanges import Pair
 from scapy_chitchat.cluster.history import History
 from scapy_chitchat.cluster.inbox import MOST_BYTES, Inbox
+from scapy_chitchat.cluster.key_values import KeyValues
 from scapy_chitchat.cluster.liveness import DetectorSettings, Window
 from scapy_chitchat.cluster.peers import Peer
 from scapy_chitchat.cluster.replicas import Replicas
-from scapy_chitchat.cluster.tracker import Tracker
-from scapy_chitchat.cluster.troubles import Troubles
+from scapy_chitchat.cluster.timing import Samples, roundest
+from scapy_chitchat.cluster.troubles import Anomalies
 from scapy_chitchat.cluster.units import MILLISECOND, SECOND
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
@@ -251,7 +251,7 @@ def test_who_has_read_nothing_has_read_no_share() -> None:
     assert inbox.share == 0
     inbox.add_uncaptured(1)
     assert inbox.share == 0
-    inbox.read_captured += 3
+    inbox.add_captured(3)
     assert inbox.share == 0.75
 
 
@@ -263,13 +263,13 @@ def test_who_said_nothing_for_long_is_no_observer() -> None:
 
 def test_old_versions_are_looked_for_when_there_are_twice_as_many(monkeypatch: pytest.MonkeyPatch) -> None:
     sizes: list[int] = []
-    tidy = Tracker.tidy
+    tidy = KeyValues.tidy
 
-    def counted(self: Tracker, subject: int, history: History) -> None:
+    def counted(self: KeyValues, subject: int, history: History) -> None:
         sizes.append(len(history.order))
         tidy(self, subject, history)
 
-    monkeypatch.setattr(Tracker, "tidy", counted)
+    monkeypatch.setattr(KeyValues, "tidy", counted)
     told = introduced()
     for version in range(2, 140):
         told.ack(A, B, (A, 0, version - 1, [kv("k", version)]))
@@ -300,24 +300,24 @@ def test_the_defaults_are_those_of_the_crate() -> None:
 @pytest.mark.parametrize(("size", "events"), [(58_955, 0), (58_957, 1)])
 def test_a_digest_near_the_limit_is_told_of_once(size: int, events: int) -> None:
     said: list[object] = []
-    troubles = Troubles([ChitchatId("n1", 1, "")], lambda *_, **more: said.append(more))
+    anomalies = Anomalies([ChitchatId("n1", 1, "")], lambda *_, **more: said.append(more))
     digest = introduced().cluster._trackers["c"].observers[0].last_digest
     for _ in range(2):
-        troubles.check_digest(0, digest, size)
+        anomalies.check_digest(0, digest, size)
     assert len(said) == events
 
 
 def test_a_key_that_fits_no_datagram_is_stuck_only_while_others_lack_it() -> None:
     said: list[object] = []
-    troubles = Troubles([ChitchatId("n1", 1, "")], lambda *_, **more: said.append(more))
+    anomalies = Anomalies([ChitchatId("n1", 1, "")], lambda *_, **more: said.append(more))
     empty = ReadSection(ChitchatId("n1", 1, ""), 0, 5, [], 0)
     for sender_version in (5, 5, 5, 5):
-        troubles.check_section(0, empty, sender_version, is_first=True)
-        troubles.check_section(0, empty, 6, is_first=False)  # other sections have filled the datagram
-    assert not troubles.is_stuck(0)
+        anomalies.check_section(0, empty, sender_version, is_first=True)
+        anomalies.check_section(0, empty, 6, is_first=False)  # other sections have filled the datagram
+    assert not anomalies.is_stuck(0)
     for sender_version in (6, 6, 6, 6):
-        troubles.check_section(0, empty, sender_version, is_first=True)
-    assert troubles.is_stuck(0)
+        anomalies.check_section(0, empty, sender_version, is_first=True)
+    assert anomalies.is_stuck(0)
     assert said == [{"from_version_excluded": 5, "behind": 1}]
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from scapy_chitchat.cluster import Settings
-from scapy_chitchat.cluster.estimates import roundest
 from scapy_chitchat.cluster.liveness import DetectorSettings, Window
+from scapy_chitchat.cluster.timing import roundest
 from scapy_chitchat.cluster.units import SECOND
 from tests.cluster.telling import A, B, Who, introduced
 

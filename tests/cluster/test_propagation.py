@@ -11,7 +11,7 @@ OWNER, AT_WORK, KILLED = range(3)
 
 
 def test_nobody_waits_for_an_observer_that_lies_dead_until_it_speaks_again() -> None:
-    propagation = Propagation(Settings(), "c", [])
+    propagation = Propagation(Settings(), "c", [], lambda *_, **fields: None)
     at_work, killed = observers = [Observer(run, None) for run in (AT_WORK, KILLED)]
     for each in observers:
         each.has_stated, each.last_digest_at = True, 1
@@ -25,7 +25,7 @@ def test_nobody_waits_for_an_observer_that_lies_dead_until_it_speaks_again() -> 
 
 
 def test_what_only_a_dead_observer_lacks_is_everywhere_since_the_others_had_it() -> None:
-    propagation = Propagation(Settings(), "c", [])
+    propagation = Propagation(Settings(), "c", [], lambda *_, **fields: None)
     observers = [Observer(run, None) for run in (AT_WORK, KILLED)]
     for each in observers:
         each.has_stated, each.last_digest_at = True, 1

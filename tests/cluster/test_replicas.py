@@ -32,8 +32,7 @@ def test_what_a_digest_has_higher_or_other_is_found_in_any_order(arranged: bool)
     if arranged:
         replicas.arrange(said.places)
     assert replicas.differing_subjects(said, OWN) == [1, 2, 4]
-    news = array("I")
-    replicas.take_heartbeats(said, OWN, SECOND, news)
+    news = replicas.take_heartbeats(said, OWN, SECOND)
     assert [list(replicas)[list(replicas.places.values()).index(place)] for place in news] == [1]
     assert dict(replicas) == {OWN: (10, 0, 7), 1: (11, 0, 7), 4: (5, 0, 0), 2: (10, 0, 7)}
     assert replicas.differing_subjects(said, OWN) == [2]

@@ -8,7 +8,7 @@ from itertools import count
 import pytest
 
 from scapy_chitchat.cluster import Settings
-from scapy_chitchat.cluster.lifetimes import Absence
+from scapy_chitchat.cluster.life import Absence
 from scapy_chitchat.cluster.past import Lifetime, Past
 from scapy_chitchat.cluster.reachability import Reach
 from scapy_chitchat.cluster.units import SECOND
