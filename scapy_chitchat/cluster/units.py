@@ -4,5 +4,8 @@
 from __future__ import annotations
 
 MICROSECOND = 10**3
+"""The nanoseconds in a microsecond."""
 MILLISECOND = 10**6
+"""The nanoseconds in a millisecond."""
 SECOND = 10**9
+"""The nanoseconds in a second."""

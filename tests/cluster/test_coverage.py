@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.cluster import Cluster
 from tests.cluster.telling import A, B, C, Telling, introduced
+from tests.support import PCAPS
 
-PCAPS = Path(__file__).parents[2] / "pcaps"
 HOST = "127.0.0.2:7280"
 
 WAYS = {
