@@ -11,10 +11,11 @@ from copy import copy
 from pathlib import Path
 
 from scapy_chitchat.fuzz.draw import Context
+from scapy_chitchat.fuzz.failure import COST_KINDS, Failure
 from scapy_chitchat.fuzz.finding import CampaignFinding, folder_name, remove_finding, write_finding
 from scapy_chitchat.fuzz.plan import CampaignProgress, Plan
 from scapy_chitchat.fuzz.registry import CaseMessages
-from scapy_chitchat.fuzz.target import PATIENCE, Failure, Target
+from scapy_chitchat.fuzz.target import PATIENCE, Target
 from scapy_chitchat.fuzz.trial import QUICK_SECONDS, confirm_finding, narrow_finding
 
 NEW_SHARE, LISTED_SHARE = 1 / 3, 1 / 40
@@ -138,7 +139,7 @@ class Findings:
 
     def confirm(self, finding: CampaignFinding) -> None:
         """Count how often the case of a listed finding fails. One of costs that no try repeats is a mere suspicion."""
-        if self.reproduces(finding) or finding.kind not in ("slow", "growth"):
+        if self.reproduces(finding) or finding.kind not in COST_KINDS:
             write_finding(finding, Path(finding.folder))
         else:
             self.withdraw(finding)

@@ -11,6 +11,9 @@ import re
 from contextlib import suppress
 from pathlib import Path
 
+from scapy_chitchat.fuzz.catalogue import ENTRIES, SILENCE, SPREADS_PANIC
+from scapy_chitchat.fuzz.titles import with_reason
+
 UNKNOWN_RELEASE = "if this is a vendored chitchat, its release is unknown here: list the finding in --known yourself"
 """The hint for a panic in a folder `chitchat` without a version in its name."""
 
@@ -49,24 +52,9 @@ PANICS = frozenset(
 """The places of the crate's panics."""
 
 _OTHERS = {
-    f"no longer answers a Syn: {TOO_LARGE}",
-    "a node's own keys are written from outside",
-    "a node's own version is put far ahead from outside",
-    "a node's own last_gc_version is put far ahead from outside",
-    "a node drops its own keys when it is told to",
-    "a living member is dead for ever after one heartbeat far ahead of its own",
-    "nothing that a member writes is taken after one version far ahead of its own",
-    "a member's last_gc_version far ahead of its own is kept for ever",
-    "keys are dropped that their owner still has",
-    "takes more than a gigabyte of memory to read one message",
-    "takes more than 64 MB of memory to read one message",
-    "computes for half a second and more over a few messages",
-    "a message to one node rewrites the keys of another, there too",
-    "a message to one node puts the version of another far ahead, there too",
-    "a message to one node puts the last_gc_version of another far ahead, there too",
-    "a message to one node makes another drop its own keys",
-    "one heartbeat far ahead makes a living member dead for all nodes",
-    *(f"a message to one node makes another panic that never got it: {place}" for place in PANICS),
+    *(group for group, entry in ENTRIES.items() if entry.of_crate),
+    with_reason(SILENCE.group, TOO_LARGE),
+    *(with_reason(SPREADS_PANIC.group, place) for place in PANICS),
 }
 
 

@@ -23,6 +23,7 @@ import scapy_chitchat.fuzz.waiting as waiting
 from scapy_chitchat.fuzz.bisection import fewest, first_culprit
 from scapy_chitchat.fuzz.collection import Findings
 from scapy_chitchat.fuzz.draw import Context, Draw
+from scapy_chitchat.fuzz.failure import COST_KINDS
 from scapy_chitchat.fuzz.finding import CampaignFinding
 from scapy_chitchat.fuzz.keys import KEYLESS, LATE, PLAIN, SECOND, Deviation
 from scapy_chitchat.fuzz.members import LifeStep, lives_of
@@ -182,7 +183,7 @@ class KeySearch:
         finding = self._finding(failed)
         self._findings.doubt(finding.group)
         if Trial(self._target, finding).fails_alone(failed.seconds + 1):
-            if finding.kind in ("slow", "growth"):
+            if finding.kind in COST_KINDS:
                 self.player.checks_costs = False
                 self._findings.withdraw(self._findings.has(finding.group) or finding)
                 return

@@ -17,15 +17,16 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 import scapy_chitchat.fuzz.waiting as waiting
+from scapy_chitchat.fuzz.catalogue import RESTARTED
 from scapy_chitchat.fuzz.draw import Context
-from scapy_chitchat.fuzz.finding import RESTART
+from scapy_chitchat.fuzz.failure import Failure
 from scapy_chitchat.fuzz.keys import Deviation, MadeUpMember, RealKeys, keys_in
 from scapy_chitchat.fuzz.members import Cast, LifeStep, generations_of, messages_of, seconds_until_dead
 from scapy_chitchat.fuzz.messages import entry
 from scapy_chitchat.fuzz.pause import Pause
 from scapy_chitchat.fuzz.registry import CaseMessages
 from scapy_chitchat.fuzz.startup import LONGEST_START, StartupWatch, translator
-from scapy_chitchat.fuzz.target import OBSERVER, Failure, Target
+from scapy_chitchat.fuzz.target import OBSERVER, Target
 from scapy_chitchat.fuzz.waiting import CostWatch, await_failure, await_round
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
@@ -297,7 +298,7 @@ class Player:
         """Return how a node has failed that still answers: it computes on, keeps memory, or was restarted."""
         target = self._target
         if not target.command:
-            return next(iter(target.verdicts(lambda group: group == RESTART)), None)
+            return next(iter(target.verdicts(lambda group: group == RESTARTED.group)), None)
         return (costs.failure() if self.checks_costs else None) or target.seen_panic()
 
 

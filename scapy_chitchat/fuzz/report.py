@@ -10,7 +10,8 @@ import msgspec
 
 from scapy_chitchat import __version__
 from scapy_chitchat.fuzz.campaign import Campaign
-from scapy_chitchat.fuzz.finding import CampaignFinding, Kind, minimize_command, repetitions
+from scapy_chitchat.fuzz.failure import Kind
+from scapy_chitchat.fuzz.finding import CampaignFinding, minimize_command, repetitions
 from scapy_chitchat.fuzz.log import caller_in, excerpt
 from scapy_chitchat.net import shell
 from scapy_chitchat.net.text import counted, one_line

@@ -16,14 +16,16 @@ from dataclasses import replace
 from pathlib import Path
 
 from scapy_chitchat.fuzz.batches import BatchQueue, CaseBatch, shares_of
+from scapy_chitchat.fuzz.catalogue import RESTARTED
 from scapy_chitchat.fuzz.collection import Findings
 from scapy_chitchat.fuzz.coverage.corpus import Corpus
 from scapy_chitchat.fuzz.coverage.explorer import Explorer
 from scapy_chitchat.fuzz.draw import Context, Draw
-from scapy_chitchat.fuzz.finding import RESTART, CampaignFinding, write_finding
+from scapy_chitchat.fuzz.failure import Failure
+from scapy_chitchat.fuzz.finding import CampaignFinding, write_finding
 from scapy_chitchat.fuzz.pause import pause_seconds
 from scapy_chitchat.fuzz.registry import STRATEGIES
-from scapy_chitchat.fuzz.target import Failure, Target
+from scapy_chitchat.fuzz.target import Target
 from scapy_chitchat.fuzz.trial import Trial
 
 FRESH_AFTER = 5000
@@ -220,7 +222,7 @@ class BatchSender:
         They always look for restarts, and for everything if the user's check may fail because of it. They look for
         another group until it has a finding, or MOST_ATTEMPTS failures that no fresh target repeated.
         """
-        if group == RESTART or self._target.check:
+        if group == RESTARTED.group or self._target.check:
             return True
         return not (self._findings.has(group) or self._progress.suspicions[group] >= MOST_ATTEMPTS)
 

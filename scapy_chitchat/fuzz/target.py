@@ -16,15 +16,16 @@ import socket
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from ipaddress import ip_address
 from itertools import cycle
 from typing import Protocol
 
 from scapy_chitchat.deprecated import TargetLook
+from scapy_chitchat.fuzz.catalogue import CHECK_FAILS, RESTARTED, SILENCE
 from scapy_chitchat.fuzz.crate import TOO_LARGE, vendored_release
 from scapy_chitchat.fuzz.draw import DEFAULT_RECEIVER, Context
-from scapy_chitchat.fuzz.finding import CHECK_FAILS, RESTART, SILENCE, Kind
+from scapy_chitchat.fuzz.failure import Failure
 from scapy_chitchat.fuzz.log import Panic, crash_reason, find_panic, is_in_rusts_library, last_words
 from scapy_chitchat.fuzz.messages import entry, syn_ack
 from scapy_chitchat.fuzz.pause import Pause
@@ -37,7 +38,6 @@ from scapy_chitchat.fuzz.process import (
     require_startable,
     run_check,
 )
-from scapy_chitchat.fuzz.registry import CaseMessages
 from scapy_chitchat.fuzz.startup import Startup
 from scapy_chitchat.fuzz.titles import with_reason
 from scapy_chitchat.fuzz.view import View
@@ -93,36 +93,6 @@ OBSERVER = "fuzz-observer"
 
 class TimeUpError(Exception):
     """There is no time for a further test."""
-
-
-@dataclass(frozen=True)
-class Failure:
-    """One way in which a target fails."""
-
-    symptom: str
-    """A sentence that is the same in every run."""
-    place: str = ""
-    """The line of source code at which the target panicked."""
-    stderr: str = ""
-    kind: Kind = "silence"
-    by_design: bool = False
-    """True if anybody can cause the failure, because chitchat has no authentication: it is no fault of this target."""
-    shown_by: CaseMessages = ()
-    """Messages that make the failure visible after the case, such as a question whose answer is too large."""
-    path: str = ""
-    """The source file of a panic, as the log has it."""
-    release: str = ""
-    """The release of chitchat, if the panic is in a vendored copy of it."""
-
-    @property
-    def has_own_place(self) -> bool:
-        """True if the group identifies one bug. Otherwise different keys may meet different bugs in one group."""
-        return bool(self.place) and not is_in_rusts_library(self.path)
-
-    @property
-    def group(self) -> str:
-        """The name that reports give to all failures of this kind: the place of a panic, otherwise the symptom."""
-        return self.place or self.symptom
 
 
 Wanted = Callable[[str], bool]
@@ -322,7 +292,7 @@ class Target(TargetLook):
                 return failure
             if times > 1 and time.monotonic() >= until:
                 log = self.process.stderr() if self.process else ""
-                return Failure(CHECK_FAILS, "", f"{log}\nthe check failed: {why}\n".lstrip(), "check")
+                return Failure(CHECK_FAILS.group, "", f"{log}\nthe check failed: {why}\n".lstrip(), "check")
             time.sleep(CHECK_AGAIN)
         return None
 
@@ -610,7 +580,7 @@ class Target(TargetLook):
             return []
         failures = {failure.group: failure for oracle in self.oracles for failure in oracle.check(self, wanted)}
         self.recent.clear()
-        if RESTART in failures or self.context.receiver not in self.view.generations:
+        if RESTARTED.group in failures or self.context.receiver not in self.view.generations:
             self.lived = time.monotonic() - self._generation_start
             self._learn_receiver()
             self.begin_oracles()
@@ -657,7 +627,7 @@ class Target(TargetLook):
             return Failure(with_reason(f"ended with {describe_exit(code)}", crash_reason(log)), "", log, "exit")
         reads = self.knows_cluster and answer_to(self.address, other_than(self.context.cluster_id), 1, ASK_AGAIN)
         is_too_large = reads and self._ask(ASK_AGAIN) is None  # a node that was only slow has caught up by now
-        return Failure(with_reason(SILENCE, TOO_LARGE if is_too_large else crash_reason(log)), "", log, "silence")
+        return Failure(with_reason(SILENCE.group, TOO_LARGE if is_too_large else crash_reason(log)), "", log, "silence")
 
 
 def free_address(address: Address) -> Address:

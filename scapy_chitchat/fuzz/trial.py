@@ -12,15 +12,16 @@ from msgspec import structs
 
 import scapy_chitchat.fuzz.waiting as waiting
 from scapy_chitchat.fuzz.amplifiers import smaller_amplifiers
+from scapy_chitchat.fuzz.catalogue import groups_needing
+from scapy_chitchat.fuzz.failure import COST_KINDS, FATAL_KINDS, Failure
 from scapy_chitchat.fuzz.finding import CampaignFinding
 from scapy_chitchat.fuzz.narrow import Narrower, grows
-from scapy_chitchat.fuzz.oracles.failures import OF_NEIGHBOURS, OF_WITNESS
 from scapy_chitchat.fuzz.oracles.witness import NODE_ID as WITNESS
 from scapy_chitchat.fuzz.pause import Pause, pause_seconds
 from scapy_chitchat.fuzz.process import TargetDownError
 from scapy_chitchat.fuzz.registry import CaseMessages
 from scapy_chitchat.fuzz.startup import Startup, translator
-from scapy_chitchat.fuzz.target import Failure, Target, TimeUpError
+from scapy_chitchat.fuzz.target import Target, TimeUpError
 from scapy_chitchat.fuzz.titles import without_reason
 from scapy_chitchat.fuzz.variation import as_new_generations, only_members, raise_numbers, readdress, with_texts
 from scapy_chitchat.fuzz.waiting import CostWatch, await_failure, longer, with_longer_pauses
@@ -36,9 +37,6 @@ QUICK_SECONDS = 3.0
 
 AHEAD = 1000
 """How far to raise the versions of a case if the target may have written more since the case was made."""
-
-ENDS = ("panic", "exit", "silence")
-"""Kinds of findings after which no node is left."""
 
 LONGEST_WAIT, LEAST_WAIT, WAIT_TIMES = 1.5, 0.1, 6
 """Seconds to wait for a target that does not fail at once: somewhat more than six times its delay."""
@@ -84,7 +82,7 @@ def confirm_finding(finding: CampaignFinding, target: Target, seconds: float, te
 def _narrow(trial: Trial, history: CaseMessages, seconds: float, tell: Callable[[str], None]) -> None:
     finding, target = trial.finding, trial.target
     patience = target.patience  # a busy target answers late
-    if finding.kind in ENDS and not finding.is_restart:
+    if finding.kind in FATAL_KINDS and not finding.is_restart:
         patience = NARROW_PATIENCE if finding.is_silence else PANIC_PATIENCE
     tries = 0
     until = time.monotonic() + seconds
@@ -101,7 +99,7 @@ def _narrow(trial: Trial, history: CaseMessages, seconds: float, tell: Callable[
 
     candidates = filter(None, _candidates(finding, history))
     # a busy node changes by itself, so what an oracle found has to occur twice
-    start = next((case for case in candidates if fails(case) and (finding.kind in ENDS or fails(case))), None)
+    start = next((case for case in candidates if fails(case) and (finding.kind in FATAL_KINDS or fails(case))), None)
     if start is None and finding.kind == "panic":  # a node may end or fall silent without a case, if one waits for long
         trial.waits = LONGEST_WAIT
         start = next((case for case in (finding.messages, history) if case and fails(case)), None)
@@ -110,7 +108,7 @@ def _narrow(trial: Trial, history: CaseMessages, seconds: float, tell: Callable[
     if start is not None and finding.kind == "amplification":  # the smallest known messages show the same
         steps = [*smaller_amplifiers(fails), start]
     elif start is not None:
-        narrower = Narrower(start, fails, has_time, writes=finding.kind not in ENDS)
+        narrower = Narrower(start, fails, has_time, writes=finding.kind not in FATAL_KINDS)
         try:
             narrower.narrow()
         finally:
@@ -140,7 +138,7 @@ def patient_trials(target: Target, finding: CampaignFinding) -> Iterator[Trial]:
     The first keeps the times of the case, and only waits longer at its end. In the second, the node is older and each
     pause is long enough for a timer.
     """
-    if finding.deviations or finding.kind in (*ENDS, "check"):
+    if finding.deviations or finding.kind in (*FATAL_KINDS, "check"):
         finding = structs.replace(finding, waits=longer(finding.waits))
     yield Trial(target, finding)
     if finding.deviations:
@@ -199,13 +197,13 @@ def _confirm(trial: Trial, cases: Sequence[CaseMessages], seconds: float, tell: 
 
 def _candidates(finding: CampaignFinding, history: CaseMessages) -> Iterator[CaseMessages]:
     """Yield cases to try on fresh targets, one after the other. The first one that fails is then reduced."""
-    if finding.kind in ("growth", "slow"):  # most have a single cause: a large message that grows when it is unpacked
+    if finding.kind in COST_KINDS:  # most have a single cause: a large message that grows when it is unpacked
         growing = tuple(filter(grows, finding.messages))
         yield from ((message,) for message in sorted(growing, key=len, reverse=True)[:4])
         yield growing
     yield finding.messages
     yield finding.messages
-    if finding.kind not in ENDS:  # a target that writes all the time may already be ahead of the case's versions
+    if finding.kind not in FATAL_KINDS:  # a target that writes all the time may already be ahead of the case's versions
         yield raise_numbers(finding.messages, AHEAD)
     yield history
 
@@ -263,7 +261,7 @@ class Trial:
 
     def _why_unchecked(self) -> str:
         finding, target = self.finding, self.target
-        needs_cluster = finding.kind not in ENDS or finding.is_restart
+        needs_cluster = finding.kind not in FATAL_KINDS or finding.is_restart
         if not finding.messages:
             return "its case.pcapng has no message"
         if not target.knows_cluster and (needs_cluster or target.is_node):
@@ -272,11 +270,13 @@ class Trial:
             return "the case was sent and the node still answers: look for a panic in its log, or use --spawn"
         if finding.kind == "check" and not target.check:
             return "it needs the command of --check"
-        if without_reason(finding.group) in OF_NEIGHBOURS and not target.neighbours:
+        if without_reason(finding.group) in groups_needing("neighbours") and not target.neighbours:
             return "it needs several nodes; use a --spawn with {listen}, {node_id} and {seed}"
-        if finding.kind in ("growth", "slow") and not target.shows_costs:
+        if finding.kind in COST_KINDS and not target.shows_costs:
             return "memory and CPU time are measured only on Linux, with --spawn, and not in another container"
-        if finding.group in OF_WITNESS and not any(each.node_id == WITNESS for each in target.view.generations):
+        if finding.group in groups_needing("witness") and all(
+            each.node_id != WITNESS for each in target.view.generations
+        ):
             return "the node has not accepted the member with which its state is checked"
         return ""
 
@@ -312,7 +312,7 @@ class Trial:
         sent = time.monotonic()
         failure = target.failure(patience) or (await_failure(target, self.waits, patience) if self.waits else None)
         self.waited = time.monotonic() - sent
-        if failure is None and costs and finding.kind in ("growth", "slow"):
+        if failure is None and costs and finding.kind in COST_KINDS:
             failure = costs.failure()
         if failure is None and finding.kind == "check":
             failure = target._check_failure()

@@ -5,11 +5,12 @@ from __future__ import annotations
 
 import time
 
+from scapy_chitchat.fuzz.catalogue import KEEPS_MUCH, SPINS
+from scapy_chitchat.fuzz.failure import Failure
 from scapy_chitchat.fuzz.oracles.costs import KEPT
-from scapy_chitchat.fuzz.oracles.failures import KEEPS_MUCH, SPINS
 from scapy_chitchat.fuzz.pause import Pause
 from scapy_chitchat.fuzz.registry import CaseMessages
-from scapy_chitchat.fuzz.target import POLL, Failure, Target
+from scapy_chitchat.fuzz.target import POLL, Target
 
 SLOWEST = 10.5
 """Seconds that an application may need to react to a step: a timer of 10 s, and a margin."""

@@ -18,8 +18,9 @@ from types import SimpleNamespace
 from unittest import mock
 
 from scapy_chitchat import decode
-from scapy_chitchat.fuzz.finding import SILENCE
-from scapy_chitchat.fuzz.target import Failure, Target
+from scapy_chitchat.fuzz.catalogue import SILENCE
+from scapy_chitchat.fuzz.failure import Failure
+from scapy_chitchat.fuzz.target import Target
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import delta_of, digest_of, sections
@@ -248,7 +249,7 @@ class ModelTarget(Target):
     def _symptom(self, *, answered):
         if self._shows("panic"):
             return Failure("panicked: bug", "src/app.rs:7", kind="panic", path="src/app.rs")
-        return Failure(SILENCE)
+        return SILENCE
 
     def _run_check(self, seconds):
         self.clock.sleep(0.01)

@@ -15,9 +15,10 @@ import pytest
 from scapy_chitchat import DecodeError, decode, encode
 from scapy_chitchat.fuzz import STRATEGIES, Context, sender
 from scapy_chitchat.fuzz.campaign import Campaign, Plan
+from scapy_chitchat.fuzz.failure import Failure
 from scapy_chitchat.fuzz.messages import entry, syn_ack
 from scapy_chitchat.fuzz.sender import LEAST_WEIGHT
-from scapy_chitchat.fuzz.target import Failure, Target
+from scapy_chitchat.fuzz.target import Target
 from scapy_chitchat.fuzz.traps import TRAPS
 from scapy_chitchat.records.identity import ChitchatId
 

@@ -19,11 +19,12 @@ from scapy_chitchat import decode, encode
 from scapy_chitchat.fuzz import Case, Context, case, trial
 from scapy_chitchat.fuzz.campaign import Campaign, Plan
 from scapy_chitchat.fuzz.draw import FAKE_NODES
+from scapy_chitchat.fuzz.failure import Failure
 from scapy_chitchat.fuzz.finding import CampaignFinding, as_python, evaluate, read_finding, write_finding
 from scapy_chitchat.fuzz.messages import ack, entry, section, syn_ack
 from scapy_chitchat.fuzz.pause import Pause
 from scapy_chitchat.fuzz.process import Process, TargetDownError
-from scapy_chitchat.fuzz.target import Failure, Target
+from scapy_chitchat.fuzz.target import Target
 from scapy_chitchat.fuzz.trial import narrow_finding
 from scapy_chitchat.fuzz.variation import readdress
 from scapy_chitchat.records.classes import Ack, BadCluster

@@ -18,19 +18,20 @@ from typing import Any
 import pytest
 import zstandard
 
-from scapy_chitchat.fuzz import STRATEGIES, Case, trial
+from scapy_chitchat.fuzz import STRATEGIES, Case, catalogue, trial
 from scapy_chitchat.fuzz.campaign import Campaign, Plan
 from scapy_chitchat.fuzz.draw import Context, Draw
+from scapy_chitchat.fuzz.failure import Failure
 from scapy_chitchat.fuzz.finding import CampaignFinding
 from scapy_chitchat.fuzz.known import Known
 from scapy_chitchat.fuzz.messages import ack, entry, section, syn_ack
-from scapy_chitchat.fuzz.oracles import failures, watched_target
+from scapy_chitchat.fuzz.oracles import watched_target
 from scapy_chitchat.fuzz.oracles.witness import KEYS, Witness
 from scapy_chitchat.fuzz.pause import Pause
 from scapy_chitchat.fuzz.port import NodePort
 from scapy_chitchat.fuzz.process import fill_placeholders
 from scapy_chitchat.fuzz.registry import CaseMessages, Strategy
-from scapy_chitchat.fuzz.target import Failure, Target
+from scapy_chitchat.fuzz.target import Target
 from scapy_chitchat.fuzz.titles import TITLES
 from scapy_chitchat.fuzz.trial import narrow_finding
 from scapy_chitchat.net.addresses import join_address
@@ -73,18 +74,18 @@ def written(node: ChitchatId, version: int = 9, **more: int) -> Message:
 
 
 MAKERS: dict[Failure, Callable[[Context], Message]] = {
-    failures.OWN_WRITTEN: lambda context: written(context.receiver),
-    failures.OWN_VERSION: lambda context: written(context.receiver, MAX_U64),
-    failures.OWN_COLLECTED: lambda context: written(context.receiver, last_gc_version=MAX_U64),
-    failures.OWN_DROPPED: lambda context: written(context.receiver, last_gc_version=7),
-    failures.WRITTEN: lambda context: written(context.members[-1]),
-    failures.KEPT_ALIVE: lambda context: syn_ack([entry(context.members[-1], 99)], ()),
-    failures.HEARTBEAT: lambda context: syn_ack([entry(context.members[-1], MAX_U64)], ()),
-    failures.VERSION: lambda context: written(context.members[-1], MAX_U64),
-    failures.COLLECTED: lambda context: written(context.members[-1], last_gc_version=MAX_U64),
-    failures.DROPPED: lambda context: written(context.members[-1], last_gc_version=7),
-    failures.MADE_UP: lambda context: syn_ack([entry(STRANGER)], ()),
-    failures.OTHER_GENERATION: lambda context: syn_ack([entry(context.members[-1]._replace(generation_id=9))], ()),
+    catalogue.OWN_WRITTEN: lambda context: written(context.receiver),
+    catalogue.OWN_VERSION: lambda context: written(context.receiver, MAX_U64),
+    catalogue.OWN_COLLECTED: lambda context: written(context.receiver, last_gc_version=MAX_U64),
+    catalogue.OWN_DROPPED: lambda context: written(context.receiver, last_gc_version=7),
+    catalogue.WRITTEN: lambda context: written(context.members[-1]),
+    catalogue.KEPT_ALIVE: lambda context: syn_ack([entry(context.members[-1], 99)], ()),
+    catalogue.HEARTBEAT: lambda context: syn_ack([entry(context.members[-1], MAX_U64)], ()),
+    catalogue.VERSION: lambda context: written(context.members[-1], MAX_U64),
+    catalogue.COLLECTED: lambda context: written(context.members[-1], last_gc_version=MAX_U64),
+    catalogue.DROPPED: lambda context: written(context.members[-1], last_gc_version=7),
+    catalogue.MADE_UP: lambda context: syn_ack([entry(STRANGER)], ()),
+    catalogue.OTHER_GENERATION: lambda context: syn_ack([entry(context.members[-1]._replace(generation_id=9))], ()),
 }
 """A message that makes each failure of a node's state."""
 
@@ -101,8 +102,8 @@ def test_each_poisoning_of_a_real_node_is_seen(peer: Path, version: str) -> None
 def test_each_failure_is_explained() -> None:
     """With its kind, and whether the protocol allows it."""
     text = (ROOT / "docs" / "reference" / "fuzzing.md").read_text("utf-8")
-    known = [failure for failure in vars(failures).values() if isinstance(failure, Failure)]
-    known += failures.SPREADS.values()
+    of_classifier = (catalogue.SILENCE, catalogue.PANICKED, catalogue.PANICKED_BUT_ANSWERS, catalogue.CHECK_FAILS)
+    known = [each.failure for each in catalogue.ENTRIES.values() if each.failure not in of_classifier]
     assert len(known) > 20
     kinds = {one: one.kind + ", by design" * one.by_design + ", crate" * Known("crate").has(one.group) for one in known}
     rows = {f"| {kinds[one]} | {TITLES[one.group]} |" for one in known}
@@ -110,14 +111,12 @@ def test_each_failure_is_explained() -> None:
 
 
 SPREADING: dict[Failure, Callable[[Context], Message]] = {
-    failures.SPREADS[failures.OWN_WRITTEN.group]: lambda context: written(context.members[0]),
-    failures.SPREADS[failures.OWN_VERSION.group]: lambda context: written(context.members[0], MAX_U64),
-    failures.SPREADS[failures.OWN_COLLECTED.group]: lambda context: written(
-        context.members[0], last_gc_version=MAX_U64
-    ),
-    failures.SPREADS[failures.OWN_DROPPED.group]: lambda context: written(context.members[0], last_gc_version=7),
-    failures.SPREADS_HEARTBEAT: lambda context: syn_ack([entry(context.members[0], MAX_U64)], ()),
-    failures.SPREADS_MADE_UP: lambda context: syn_ack([entry(STRANGER)], ()),
+    catalogue.SPREADS_WRITTEN: lambda context: written(context.members[0]),
+    catalogue.SPREADS_VERSION: lambda context: written(context.members[0], MAX_U64),
+    catalogue.SPREADS_COLLECTED: lambda context: written(context.members[0], last_gc_version=MAX_U64),
+    catalogue.SPREADS_DROPPED: lambda context: written(context.members[0], last_gc_version=7),
+    catalogue.SPREADS_HEARTBEAT: lambda context: syn_ack([entry(context.members[0], MAX_U64)], ()),
+    catalogue.SPREADS_MADE_UP: lambda context: syn_ack([entry(STRANGER)], ()),
 }
 """A message to one node that makes each failure of another, or of all."""
 
@@ -135,7 +134,7 @@ def test_what_a_case_has_written_is_no_loss_of_the_node(peer: Path) -> None:
     with closing(watched_target(("127.0.0.1", free_port()), plain, "c")) as target:
         target.start()
         own = target.context.receiver
-        assert verdicts_after(target, ack(section(own, [KeyValueOp("a", "1", 5, "Set")]))) == {failures.OWN_WRITTEN}
+        assert verdicts_after(target, ack(section(own, [KeyValueOp("a", "1", 5, "Set")]))) == {catalogue.OWN_WRITTEN}
         assert verdicts_after(target, ack(section(own, [SetMaxVersionOp(20)], last_gc_version=10))) == set()
 
 
@@ -156,8 +155,8 @@ def test_a_message_that_takes_much_memory_and_time_is_seen(peer: Path) -> None:
     with started(peer, "0.13") as target:
         for blocks, expected in {
             2: set(),
-            300: {failures.TAKES_MUCH},
-            2300: {failures.TAKES_GIGABYTE, failures.SLOW},
+            300: {catalogue.TAKES_MUCH},
+            2300: {catalogue.TAKES_GIGABYTE, catalogue.SLOW},
         }.items():
             target.send([bomb(blocks)])
             assert target.failure(30.0) is None
@@ -170,7 +169,7 @@ def test_an_answer_that_is_far_larger_than_the_question_is_seen(peer: Path) -> N
     with started(peer, "0.13", f"--key large={value}") as target:
         verdicts = {failure.group: failure for failure in target.verdicts()}
         syn, syn_ack = (
-            verdicts[failure.group].shown_by[0] for failure in (failures.ANSWERS_SYN, failures.ANSWERS_SYN_ACK)
+            verdicts[failure.group].shown_by[0] for failure in (catalogue.ANSWERS_SYN, catalogue.ANSWERS_SYN_ACK)
         )
         assert len(syn) <= 9
         assert len(syn_ack) == 7
@@ -287,7 +286,7 @@ def test_a_lossy_network_neither_blames_the_node_nor_hides_what_is_wrong(peer: P
                 (run,) = target.context.members
                 target.send([encode(syn_ack([entry(run, 2**60)], ()))] * 10)
                 # now and then a look is lost, and all that asks again
-                assert any(target.ask_all() and failures.HEARTBEAT in target.verdicts() for _ in range(3))
+                assert any(target.ask_all() and catalogue.HEARTBEAT in target.verdicts() for _ in range(3))
 
 
 @contextmanager
@@ -344,7 +343,7 @@ def test_an_end_that_a_supervisor_hides_is_found(peer: Path, tmp_path: Path) -> 
     finally:
         target.close()
     reported = [finding for finding in campaign.progress.findings if not finding.by_design]
-    assert [(finding.group, finding.confirmed) for finding in reported] == [(failures.RESTARTED.symptom, True)]
+    assert [(finding.group, finding.confirmed) for finding in reported] == [(catalogue.RESTARTED.symptom, True)]
 
 
 @pytest.mark.parametrize("generation", ["", "--generation 5"], ids=["another-run", "the-same-run"])
@@ -377,7 +376,7 @@ def test_an_end_below_a_supervisor_of_somebody_else_is_a_finding(
         os.killpg(supervisor.pid, signal.SIGKILL)
         supervisor.communicate()
     (finding,) = (finding for finding in campaign.progress.findings if finding.fails)
-    assert finding.group == failures.RESTARTED.group
+    assert finding.group == catalogue.RESTARTED.group
     assert finding.seen == 2
     assert finding.tries
 
@@ -425,7 +424,7 @@ def test_what_ends_by_itself_while_a_try_goes_on_is_not_reproduced(peer: Path, t
     try:
         target.start()
         finding = CampaignFinding(
-            failures.RESTARTED.group, "", "harmless", 1, 0, "", target.command, "c", target.context.receiver,
+            catalogue.RESTARTED.group, "", "harmless", 1, 0, "", target.command, "c", target.context.receiver,
             messages=(encode(BadCluster()), Pause(500)), kind="exit",
         )  # fmt: skip
         narrow_finding(finding, target, seconds=3.0)

@@ -7,10 +7,9 @@ from pathlib import Path
 import pytest
 
 from scapy_chitchat import encode
-from scapy_chitchat.fuzz import Campaign, Known, Plan, Target, TargetDownError, sender
+from scapy_chitchat.fuzz import Campaign, Known, Plan, Target, TargetDownError, catalogue, sender
 from scapy_chitchat.fuzz.finding import write_finding
 from scapy_chitchat.fuzz.messages import entry, syn_ack
-from scapy_chitchat.fuzz.oracles import failures
 from scapy_chitchat.records.classes import Ack
 from scapy_chitchat.records.identity import ChitchatId
 from tests.fuzz.commands import run
@@ -71,8 +70,8 @@ def test_a_silence_of_the_crate_is_told_from_a_hang(command):
     ("failure", "is_spawned", "why"),
     [
         (None, False, "look for a panic in its log"),
-        (failures.SLOW, False, "CPU time are measured only"),
-        (failures.SPREADS_HEARTBEAT, True, "needs several nodes"),
+        (catalogue.SLOW, False, "CPU time are measured only"),
+        (catalogue.SPREADS_HEARTBEAT, True, "needs several nodes"),
     ],
 )
 def test_reproduce_does_not_pass_what_it_cannot_check(command, tmp_path, failure, is_spawned, why):
@@ -86,7 +85,7 @@ def test_reproduce_does_not_pass_what_it_cannot_check(command, tmp_path, failure
 
 
 def test_reproduce_takes_a_run_and_learns_another_cluster_id(command, tmp_path):
-    for name, group in (("01", failures.MADE_UP), ("02", failures.OWN_VERSION), ("03", failures.MADE_UP)):
+    for name, group in (("01", catalogue.MADE_UP), ("02", catalogue.OWN_VERSION), ("03", catalogue.MADE_UP)):
         finding = some_finding((encode(syn_ack([entry(ChitchatId("forged", 1, "127.66.0.1:9"))], ())),))
         finding.group, finding.kind, finding.cluster_id, finding.known = group.group, group.kind, "ci", name == "03"
         finding.reproduced = finding.tries = 1

@@ -17,13 +17,13 @@ from typing import Any
 import pytest
 
 from scapy_chitchat.cli.fuzz.summary import summary
-from scapy_chitchat.fuzz import campaign, collection, plan, port, sender, target, trial
+from scapy_chitchat.fuzz import campaign, catalogue, collection, plan, port, sender, target, trial
 from scapy_chitchat.fuzz.campaign import Campaign, Plan
+from scapy_chitchat.fuzz.failure import Failure
 from scapy_chitchat.fuzz.finding import read_finding, write_finding
 from scapy_chitchat.fuzz.known import Known
-from scapy_chitchat.fuzz.oracles import failures
 from scapy_chitchat.fuzz.process import TargetDownError, require_startable
-from scapy_chitchat.fuzz.target import Failure, Target
+from scapy_chitchat.fuzz.target import Target
 from scapy_chitchat.fuzz.titles import TITLES
 from scapy_chitchat.testing.node import NodeUnderTest
 from tests.cli.test_choosing import run
@@ -270,18 +270,18 @@ def test_reducing_is_bounded_and_every_finding_is_saved(slow: SlowTarget, tmp_pa
 
 
 def test_a_finding_has_the_number_of_its_folder_and_a_title(tmp_path: Path) -> None:
-    coming = [failures.DROPPED, failures.WRITTEN]
+    coming = [catalogue.DROPPED, catalogue.WRITTEN]
     with closing(QuietTarget(lambda _: coming.pop() if coming else None)) as target:
         running = Campaign(target, Plan(strategies=("order",), cases=3), tmp_path)
         running.run()
     text = "\n".join(summary(running))
     assert "--known crate:\n  1. The node drops keys that their owner still has;" in text
     assert "  1. Any sender can write the keys of another member;" in text
-    assert read_finding(tmp_path / "crate-01-The-node-drops-keys-that-their-owner-sti").group == failures.DROPPED.group
+    assert read_finding(tmp_path / "crate-01-The-node-drops-keys-that-their-owner-sti").group == catalogue.DROPPED.group
 
 
 def test_each_failure_has_a_title_by_which_it_can_be_known() -> None:
-    for failure in (*vars(failures).values(), *failures.SPREADS.values()):
+    for failure in vars(catalogue).values():
         if isinstance(failure, Failure):
             assert Known([TITLES[failure.group]]).has(failure.group)
             assert Known([failure.group]).has(failure.group)

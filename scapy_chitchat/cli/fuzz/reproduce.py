@@ -17,10 +17,11 @@ from scapy_chitchat.cli.fuzz.options import (
     Timeout,
     with_own_exit_code,
 )
+from scapy_chitchat.fuzz.failure import Failure
 from scapy_chitchat.fuzz.finding import CampaignFinding, finding_folders
 from scapy_chitchat.fuzz.log import last_lines
 from scapy_chitchat.fuzz.process import TargetDownError
-from scapy_chitchat.fuzz.target import Failure, Target
+from scapy_chitchat.fuzz.target import Target
 from scapy_chitchat.fuzz.titles import title_of
 from scapy_chitchat.fuzz.trial import Trial, patient_trials, require_reproduced
 from scapy_chitchat.net.text import one_line, printable

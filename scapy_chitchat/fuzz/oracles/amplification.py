@@ -7,8 +7,9 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
 
-from scapy_chitchat.fuzz.oracles.failures import ANSWERS_SYN, ANSWERS_SYN_ACK
-from scapy_chitchat.fuzz.target import Failure, Target, Wanted
+from scapy_chitchat.fuzz.catalogue import ANSWERS_SYN, ANSWERS_SYN_ACK
+from scapy_chitchat.fuzz.failure import Failure
+from scapy_chitchat.fuzz.target import Target, Wanted
 from scapy_chitchat.net.udp import Line
 from scapy_chitchat.node import asking
 from scapy_chitchat.records.classes import KeyValueOp

@@ -10,8 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 
-import scapy_chitchat.fuzz.oracles.failures as failures
-from scapy_chitchat.fuzz.target import Failure, Target, Wanted
+import scapy_chitchat.fuzz.catalogue as catalogue
+from scapy_chitchat.fuzz.failure import Failure
+from scapy_chitchat.fuzz.target import Target, Wanted
 from scapy_chitchat.fuzz.view import View
 from scapy_chitchat.records.classes import KeyValueOp, Message
 from scapy_chitchat.records.codec import DecodeError, decode
@@ -56,7 +57,7 @@ class OwnGeneration:
         """Yield a failure if the target was restarted, and for each way in which messages changed its own state."""
         before, self._before = self._before, target.view
         if _is_restarted(target.context.receiver, before, target.view):
-            yield failures.RESTARTED
+            yield catalogue.RESTARTED
         yield from changed_from_outside(target, before, target.recent, wanted, self._planted)
 
 
@@ -88,23 +89,23 @@ def changed_from_outside(
     if was is None or now is None:  # the node was restarted
         return
     if now.max_version > was.max_version + FAR:
-        yield failures.OWN_VERSION
+        yield catalogue.OWN_VERSION
     if now.last_gc_version > was.max_version + FAR:
-        yield failures.OWN_COLLECTED
+        yield catalogue.OWN_COLLECTED
     old = before.keys(own)
     new = {(op.key, op.value, op.version) for op in after.keys(own).values() if old.get(op.key) != op}
-    if new and (wanted(failures.OWN_WRITTEN.group) or wanted(failures.OWN_DROPPED.group)):
+    if new and (wanted(catalogue.OWN_WRITTEN.group) or wanted(catalogue.OWN_DROPPED.group)):
         changes = (change for section in _sections_about(own, messages) for change in section.changes)
         written = new & {(op.key, op.value, op.version) for op in changes if isinstance(op, KeyValueOp)}
         planted |= written
         if written:
-            yield failures.OWN_WRITTEN
-    if now.last_gc_version > was.last_gc_version and wanted(failures.OWN_DROPPED.group):
+            yield catalogue.OWN_WRITTEN
+    if now.last_gc_version > was.last_gc_version and wanted(catalogue.OWN_DROPPED.group):
         lasting = [op for op in old.values() if not DeletionStatus[op.status].is_collectable]
         real = [op for op in lasting if (op.key, op.value, op.version) not in planted]
         claimed = {section.node.last_gc_version for section in _sections_about(own, messages)}
         if now.last_gc_version in claimed and target.ask_about(own).lacks(own, real):
-            yield failures.OWN_DROPPED
+            yield catalogue.OWN_DROPPED
 
 
 class Strangers:
@@ -123,7 +124,7 @@ class Strangers:
 
     def check(self, target: Target, wanted: Wanted) -> Iterator[Failure]:
         """Yield a failure if the target knows a generation that only a case has named."""
-        if not (wanted(failures.MADE_UP.group) or wanted(failures.OTHER_GENERATION.group)):
+        if not (wanted(catalogue.MADE_UP.group) or wanted(catalogue.OTHER_GENERATION.group)):
             return
         new = [
             generation
@@ -132,6 +133,6 @@ class Strangers:
         ]
         made_up = set(new) & named_in(target.recent) if new else set()
         if any(generation.node_id not in self._newest_generations for generation in made_up):
-            yield failures.MADE_UP
+            yield catalogue.MADE_UP
         if any(generation.node_id in self._newest_generations for generation in made_up):
-            yield failures.OTHER_GENERATION
+            yield catalogue.OTHER_GENERATION

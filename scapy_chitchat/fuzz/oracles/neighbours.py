@@ -11,14 +11,23 @@ import time
 from collections.abc import Iterator
 from dataclasses import replace
 
-import scapy_chitchat.fuzz.oracles.failures as failures
+import scapy_chitchat.fuzz.catalogue as catalogue
+from scapy_chitchat.fuzz.failure import Failure
 from scapy_chitchat.fuzz.oracles.generations import FAR, Planted, changed_from_outside, named_in
-from scapy_chitchat.fuzz.target import Failure, Target, Wanted
+from scapy_chitchat.fuzz.target import Target, Wanted
 from scapy_chitchat.fuzz.titles import with_reason
 from scapy_chitchat.fuzz.view import View
 
 CHECK_SECONDS = 0.25
 """Seconds between two checks of the neighbours. After a start, the first check comes at once."""
+
+SPREADS = {
+    catalogue.OWN_WRITTEN.group: catalogue.SPREADS_WRITTEN,
+    catalogue.OWN_VERSION.group: catalogue.SPREADS_VERSION,
+    catalogue.OWN_COLLECTED.group: catalogue.SPREADS_COLLECTED,
+    catalogue.OWN_DROPPED.group: catalogue.SPREADS_DROPPED,
+}
+"""For the group of a failure of a node's own generation: the same failure at a neighbour."""
 
 
 class Neighbours:
@@ -62,18 +71,17 @@ def _check_neighbour(
     messages. New ones are added.
     """
     if panic := neighbour.seen_panic():
-        group = with_reason(failures.SPREADS_PANIC.group, panic.place)
+        group = with_reason(catalogue.SPREADS_PANIC.group, panic.place)
         yield replace(
-            failures.SPREADS_PANIC, symptom=group, stderr=panic.stderr, path=panic.path, release=panic.release
+            catalogue.SPREADS_PANIC, symptom=group, stderr=panic.stderr, path=panic.path, release=panic.release
         )
         return
-    spreads = failures.SPREADS
-    for failure in changed_from_outside(neighbour, before, messages, lambda own: wanted(spreads[own].group), planted):
-        yield spreads[failure.group]
+    for failure in changed_from_outside(neighbour, before, messages, lambda own: wanted(SPREADS[own].group), planted):
+        yield SPREADS[failure.group]
     generations = neighbour.view.generations
     if any(generations[member].heartbeat > FAR for member in target.context.members if member in generations):
-        yield failures.SPREADS_HEARTBEAT
-    if wanted(failures.SPREADS_MADE_UP.group):
+        yield catalogue.SPREADS_HEARTBEAT
+    if wanted(catalogue.SPREADS_MADE_UP.group):
         known = {*before.generations, *target.context.members, target.context.receiver}
         if (generations.keys() - known) & named_in(messages):
-            yield failures.SPREADS_MADE_UP
+            yield catalogue.SPREADS_MADE_UP
