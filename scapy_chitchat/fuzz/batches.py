@@ -18,7 +18,7 @@ from typing import NamedTuple
 from scapy_chitchat.fuzz.draw import ODD_ADDRESSES, Context
 from scapy_chitchat.fuzz.pause import pause_seconds
 from scapy_chitchat.fuzz.registry import STRATEGIES, CaseMessages, case
-from scapy_chitchat.fuzz.target import QUEUE_BYTES, QUEUE_MESSAGES
+from scapy_chitchat.fuzz.sockets import QUEUE_BYTES, QUEUE_MESSAGES
 from scapy_chitchat.fuzz.variation import readdress
 from scapy_chitchat.jobs.workers import Worker
 from scapy_chitchat.net.targets import stays_here

@@ -25,10 +25,11 @@ from scapy_chitchat.fuzz.coverage.explorer import Explorer
 from scapy_chitchat.fuzz.key_search import KeySearch
 from scapy_chitchat.fuzz.known import CRATE
 from scapy_chitchat.fuzz.plan import CampaignProgress, Plan
+from scapy_chitchat.fuzz.port import is_reachable
 from scapy_chitchat.fuzz.process import TargetDownError
 from scapy_chitchat.fuzz.registry import KEYS, STRATEGIES, Case
 from scapy_chitchat.fuzz.sender import BatchSender
-from scapy_chitchat.fuzz.target import Target, is_reachable
+from scapy_chitchat.fuzz.target import Target
 from scapy_chitchat.fuzz.variation import on_loopback, with_captured
 
 __all__ = ["Campaign", "CampaignProgress", "Plan"]
@@ -66,7 +67,7 @@ class Campaign:
         self.progress = CampaignProgress()
         self.keys: KeySearch | None = None
         """The search of the strategy ``keys``, once it has begun."""
-        self._is_patient = False
+        self.is_patient = False
         """True to wait for the application's timers also if the cases are counted or given."""
         self._watch = watch
         self._warn = warn
@@ -147,7 +148,7 @@ class Campaign:
         if self.keys is None:
             most = plan.cases // 2 if plan.cases is not None and self._others else plan.cases
             start = partial(self._start, checks_state=False)
-            self.keys = KeySearch(self.target, start, self._findings, most, is_patient=self._is_patient or most is None)
+            self.keys = KeySearch(self.target, start, self._findings, most, is_patient=self.is_patient or most is None)
         search, sent = self.keys, self.keys.schedule.sent
         goes_on = not self._others or (CRATE in plan.known.patterns and plan.cases is None)
         has_tested, until = True, end
@@ -179,7 +180,7 @@ class Campaign:
         """Wait for a late failure after the last batch, and run the user's check once more."""
         if not batch or self._findings.is_enough() or self.target.failure():
             return
-        failure = waiting.await_failure(self.target, waiting.longer(0.0)) if self._is_patient else None
+        failure = waiting.await_failure(self.target, waiting.longer(0.0)) if self.is_patient else None
         if failure := failure or self._sender.check_failure():
             self._sender.take_failure(failure, batch)
 

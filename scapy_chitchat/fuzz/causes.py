@@ -10,8 +10,9 @@ from contextlib import suppress
 from scapy_chitchat.fuzz.bisection import fewest
 from scapy_chitchat.fuzz.finding import CampaignFinding
 from scapy_chitchat.fuzz.keys import PLAIN, SECOND
-from scapy_chitchat.fuzz.target import Target, TimeUpError
+from scapy_chitchat.fuzz.target import Target
 from scapy_chitchat.fuzz.trial import Trial, failing_form, with_members
+from scapy_chitchat.fuzz.waiter import TimeUpError
 
 
 def with_cause(

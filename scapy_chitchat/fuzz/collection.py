@@ -14,8 +14,9 @@ from scapy_chitchat.fuzz.draw import Context
 from scapy_chitchat.fuzz.failure import COST_KINDS, Failure
 from scapy_chitchat.fuzz.finding import CampaignFinding, folder_name, remove_finding, write_finding
 from scapy_chitchat.fuzz.plan import CampaignProgress, Plan
+from scapy_chitchat.fuzz.prober import PATIENCE
 from scapy_chitchat.fuzz.registry import CaseMessages
-from scapy_chitchat.fuzz.target import PATIENCE, Target
+from scapy_chitchat.fuzz.target import Target
 from scapy_chitchat.fuzz.trial import QUICK_SECONDS, confirm_finding, narrow_finding
 
 NEW_SHARE, LISTED_SHARE = 1 / 3, 1 / 40
@@ -91,12 +92,12 @@ class Findings:
 
     def same_as(self, finding: CampaignFinding) -> CampaignFinding | None:
         """Return the listed form of a finding, or None."""
-        return next((each for each in self.progress.findings if finding._continues(each)), None)
+        return next((each for each in self.progress.findings if finding.continues(each)), None)
 
     def save(self, finding: CampaignFinding, *, is_better: bool = False) -> None:
         """List a finding and write it. It replaces an earlier form of it if it ``is_better`` or has fewer members."""
         findings, earlier = self.progress.findings, self.same_as(finding)
-        if earlier and not (is_better or finding._improves(earlier)):
+        if earlier and not (is_better or finding.improves(earlier)):
             earlier.seen += 1
             return
         if earlier:

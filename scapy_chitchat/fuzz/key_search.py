@@ -31,8 +31,9 @@ from scapy_chitchat.fuzz.playing import FailedTest, NewKeysError, Player, Test
 from scapy_chitchat.fuzz.registry import KEYS
 from scapy_chitchat.fuzz.schedule import Schedule, Stage
 from scapy_chitchat.fuzz.startup import Startup
-from scapy_chitchat.fuzz.target import Target, TimeUpError
+from scapy_chitchat.fuzz.target import Target
 from scapy_chitchat.fuzz.trial import Trial, failing_form, with_members
+from scapy_chitchat.fuzz.waiter import TimeUpError
 
 MOST_WITHOUT_RESTART = 200
 """The most deviations for a node that the fuzzer cannot restart: it keeps all members."""
@@ -116,14 +117,14 @@ class KeySearch:
         pace = {Stage.JOINING: 0.0, Stage.QUICK: QUICK_PACE, Stage.SLOW: waiting.SLOWEST}[stage]
         self.player.learns_keys = True
         with suppress(TimeUpError, NewKeysError):
-            with self._target._until(end if self.schedule.sent else math.inf):
+            with self._target.waiter.until(end if self.schedule.sent else math.inf):
                 self.schedule.sent.update(dict.fromkeys(deviations))
                 failed = self._play(Test(deviations, last, pace, needs_fresh_node=stage is Stage.SLOW))
             if failed is None:
                 self.schedule.advance(deviations, stage)
             elif self._target.command:
                 self.player.learns_keys = False
-                with self._target._until(last_end):
+                with self._target.waiter.until(last_end):
                     self._explain(failed)
             else:
                 self.schedule.drop(deviations)

@@ -24,9 +24,10 @@ from scapy_chitchat.fuzz.keys import Deviation, MadeUpMember, RealKeys, keys_in
 from scapy_chitchat.fuzz.members import Cast, LifeStep, generations_of, messages_of, seconds_until_dead
 from scapy_chitchat.fuzz.messages import entry
 from scapy_chitchat.fuzz.pause import Pause
+from scapy_chitchat.fuzz.prober import OBSERVER
 from scapy_chitchat.fuzz.registry import CaseMessages
 from scapy_chitchat.fuzz.startup import LONGEST_START, StartupWatch, translator
-from scapy_chitchat.fuzz.target import OBSERVER, Target
+from scapy_chitchat.fuzz.target import Target
 from scapy_chitchat.fuzz.waiting import CostWatch, await_failure, await_round
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
@@ -119,7 +120,7 @@ class Player:
         self._on_keys = on_keys
         self._captured = list({op.key: op for op in keys_in(target.context.captured)}.values())
         self._others = [member for member in target.view.generations if not _is_forged(member)]
-        self._first_keys = target._own_keys()
+        self._first_keys = target.prober.own_keys()
         """The node's keys with the ids that they had when they were first seen, which ``real`` has too."""
         self._watch = StartupWatch(target.startup, self._first_keys)
         self._cast = Cast(target.context.receiver, target.view.generations)
@@ -137,7 +138,7 @@ class Player:
     def learn(self) -> bool:
         """Learn the keys that real members have set by now. Return True if the node has only now got some."""
         target = self._target
-        own = target._own_keys()
+        own = target.prober.own_keys()
         has_changed = self._watch.see(own, target.age)
         as_first = translator(own, self._first_keys)
         own = {as_first(key): as_first(value) for key, value in own.items()}
@@ -182,7 +183,7 @@ class Player:
     def play(self, test: Test) -> FailedTest | None:
         """Play the members of a test. Return how the node failed, if it did. Raises TimeUpError and NewKeysError."""
         self._prepare(test)
-        target, node_keys = self._target, self._target._own_keys()
+        target, node_keys = self._target, self._target.prober.own_keys()
         members = self._members_of(test, node_keys)
         self._held += generations_of(members)
         self.members += len(members)
@@ -199,12 +200,12 @@ class Player:
     def _prepare(self, test: Test) -> None:
         """Start a fresh node unless the present one can take the test, and wait until it is old enough."""
         target = self._target
-        target._require_time()
+        target.waiter.require_time()
         is_full = len(self._held) + len(test.deviations) > self._room_in_digest + 20
         is_worth_a_start = bool(self._held) and (self.is_start_quick or test.needs_fresh_node)
         if target.command and (self._is_spent or is_full or is_worth_a_start or target.starts != self._start_number):
             self._start()
-            self._watch.restart(target._own_keys())
+            self._watch.restart(target.prober.own_keys())
             self._cast = Cast(target.context.receiver, target.view.generations)
             self._held, self._played, self._start_number = [], [], target.starts
         if test.least_age > target.age:
@@ -230,7 +231,7 @@ class Player:
             if step > test.last or (step >= LifeStep.LAST_DEATH and not target.check):
                 break
             if step is LifeStep.CHECK:
-                failure, lag = target._check_failure(), 0.0
+                failure, lag = target.classifier.check_failure(), 0.0
             elif (messages := messages_of(step, members)) or step is test.last:
                 if messages:
                     sent += [Pause(round(waits * 1000)), *messages] if step > LifeStep.LIVE else messages
@@ -284,14 +285,14 @@ class Player:
         """Give the application so many seconds. Return its failure, and the seconds until then."""
         target, started = self._target, time.monotonic()
         while (left := started + seconds - time.monotonic()) > 0:
-            target._sleep(min(left, LOOK_EVERY))
+            target.waiter.sleep(min(left, LOOK_EVERY))
             lag = time.monotonic() - started
             if failure := target.failure():
                 return failure, lag
             if self.learns_keys and self.learn() and target.command:
                 raise NewKeysError
             if lag > 1:
-                target._require_time()
+                target.waiter.require_time()
         return None, seconds
 
     def _hidden_failure(self, costs: CostWatch) -> Failure | None:

@@ -1,15 +1,16 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Checks that the listener at a node's address is the node that the fuzzer started. Nothing is sent for this."""
+"""A node's UDP port: finds a free one, and checks that its listener is the node that was started. Nothing is sent."""
 
 from __future__ import annotations
 
 import errno
 import socket
 import time
+from ipaddress import ip_address
 
 from scapy_chitchat.fuzz.process import Process, TargetDownError
 from scapy_chitchat.net.addresses import join_address
-from scapy_chitchat.net.queues import sockets_at
+from scapy_chitchat.net.queues import listens_for_all, sockets_at
 from scapy_chitchat.net.udp import Address
 
 RELEASE_SECONDS = 5.0
@@ -68,3 +69,16 @@ class NodePort:
                 "ends on SIGTERM only if it was started with docker run --init"
             )
         return TargetDownError(f"another process listens at {address}: stop it, or start the node at another address")
+
+
+def free_address(address: Address) -> Address:
+    """Return an address of the same host with an unused port."""
+    with socket.socket(socket.AF_INET6 if ":" in address[0] else socket.AF_INET, socket.SOCK_DGRAM) as unused:
+        unused.bind((address[0], 0, *address[2:]))
+        free: Address = unused.getsockname()
+        return free
+
+
+def is_reachable(address: Address) -> bool:
+    """Return True if other machines can reach a program at this address, as far as this machine knows."""
+    return not ip_address(str(address[0]).partition("%")[0]).is_loopback or listens_for_all(address)

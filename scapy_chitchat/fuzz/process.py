@@ -165,7 +165,7 @@ class Process:
         """Return the memory and processor time that the node has used, or None if the system does not report them."""
         return _usage(self._node_pid)
 
-    def _wants_cpu(self) -> bool:
+    def wants_cpu(self) -> bool:
         """Return True if a thread of the node is running or waiting for a CPU, as far as /proc shows it."""
         for stat in Path(f"/proc/{self._node_pid}/task").glob("*/stat"):
             with suppress(OSError):  # the thread has ended

@@ -152,7 +152,7 @@ class BatchSender:
 
     def check_failure(self) -> Failure | None:
         """Run the user's check, unless a reported fault in the node's state would explain its failure."""
-        failure = None if self._is_damaged else self._target._check_failure()
+        failure = None if self._is_damaged else self._target.classifier.check_failure()
         self._next_check = time.monotonic() + CHECK_EVERY
         return failure
 

@@ -21,9 +21,10 @@ from scapy_chitchat.fuzz.pause import Pause, pause_seconds
 from scapy_chitchat.fuzz.process import TargetDownError
 from scapy_chitchat.fuzz.registry import CaseMessages
 from scapy_chitchat.fuzz.startup import Startup, translator
-from scapy_chitchat.fuzz.target import Target, TimeUpError
+from scapy_chitchat.fuzz.target import Target
 from scapy_chitchat.fuzz.titles import without_reason
 from scapy_chitchat.fuzz.variation import as_new_generations, only_members, raise_numbers, readdress, with_texts
+from scapy_chitchat.fuzz.waiter import TimeUpError
 from scapy_chitchat.fuzz.waiting import CostWatch, await_failure, longer, with_longer_pauses
 
 FIRM_TRIES = 5
@@ -315,7 +316,7 @@ class Trial:
         if failure is None and costs and finding.kind in COST_KINDS:
             failure = costs.failure()
         if failure is None and finding.kind == "check":
-            failure = target._check_failure()
+            failure = target.classifier.check_failure()
         verdicts = [] if failure or not self._checks_state else target.verdicts(finding.is_like)
         failure = failure or target.seen_panic() or next(iter(verdicts), None)
         self.took = time.monotonic() - started
@@ -326,7 +327,7 @@ class Trial:
         finding, target = self.finding, self.target
         messages = readdress(messages, finding, target.context)
         if finding.node_keys:
-            renewed = translator(finding.node_keys, target._own_keys())
+            renewed = translator(finding.node_keys, target.prober.own_keys())
             messages = with_texts(messages, lambda key, value: (renewed(key), renewed(value)))
         if finding.deviations and not target.command:
             messages = as_new_generations(messages, target.view.generations, target.context.receiver)

@@ -10,7 +10,8 @@ from scapy_chitchat.fuzz.failure import Failure
 from scapy_chitchat.fuzz.oracles.costs import KEPT
 from scapy_chitchat.fuzz.pause import Pause
 from scapy_chitchat.fuzz.registry import CaseMessages
-from scapy_chitchat.fuzz.target import POLL, Target
+from scapy_chitchat.fuzz.target import Target
+from scapy_chitchat.fuzz.waiter import POLL
 
 SLOWEST = 10.5
 """Seconds that an application may need to react to a step: a timer of 10 s, and a margin."""
@@ -45,7 +46,7 @@ def await_round(target: Target) -> Failure | None:
 
 def await_failure(target: Target, seconds: float, patience: float | None = None) -> Failure | None:
     """Wait for so many seconds, or until the node has panicked or ended. Then return how it has failed, if it has."""
-    target._sleep(seconds)
+    target.waiter.sleep(seconds)
     return target.failure(patience)
 
 
@@ -79,10 +80,10 @@ class CostWatch:
         while True:
             before = target.cpu_seconds()
             time.sleep(SAMPLE)
-            if target._has_crashed():
+            if target.launcher.has_crashed():
                 return target.failure()
             # on a busy machine, a node that spins gets less CPU time, but it always waits for more
-            is_waiting = target.process is not None and target.process._wants_cpu()
+            is_waiting = target.process is not None and target.process.wants_cpu()
             if target.cpu_seconds() - before < BUSY * SAMPLE and not is_waiting:
                 break
             if time.monotonic() > until:

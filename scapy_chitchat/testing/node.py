@@ -11,9 +11,11 @@ from scapy_chitchat.fuzz import Case, CaseMessages, Context
 from scapy_chitchat.fuzz.campaign import Campaign, CampaignProgress, Plan
 from scapy_chitchat.fuzz.finding import CampaignFinding
 from scapy_chitchat.fuzz.known import Known
+from scapy_chitchat.fuzz.launcher import START_SECONDS
 from scapy_chitchat.fuzz.oracles import all_oracles
 from scapy_chitchat.fuzz.pause import pause_seconds
-from scapy_chitchat.fuzz.target import START_SECONDS, Target, free_address
+from scapy_chitchat.fuzz.port import free_address
+from scapy_chitchat.fuzz.target import Target
 from scapy_chitchat.fuzz.variation import as_new_generations, with_loopback_values
 from scapy_chitchat.fuzz.waiting import with_longer_pauses
 from scapy_chitchat.net.text import printable
@@ -98,7 +100,7 @@ class NodeUnderTest:
         count = cases if isinstance(cases, int) else None
         plan = Plan(seed, tuple(strategies), count, stop_on_first=True, known=Known(known))
         campaign = Campaign(self._target, plan, self._findings / f"{time.time_ns()}")
-        campaign._is_patient = True
+        campaign.is_patient = True
         if count is not None and count > 0:
             campaign.run()
         elif not isinstance(cases, int):
@@ -137,7 +139,7 @@ class NodeUnderTest:
 
 
 def _describe(finding: CampaignFinding) -> str:
-    size = f"{finding.repetitions}; {finding._extent}; in {finding.folder}"
+    size = f"{finding.repetitions}; {finding.extent}; in {finding.folder}"
     lines = [printable(finding.title), *finding.details, printable(size)]
     if finding.of_crate:
         lines.append('this is a known failure of the chitchat crate; known="crate" accepts those')

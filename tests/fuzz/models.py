@@ -17,16 +17,18 @@ from functools import lru_cache
 from types import SimpleNamespace
 from unittest import mock
 
-from scapy_chitchat import decode
+from scapy_chitchat import decode, encode
 from scapy_chitchat.fuzz.catalogue import SILENCE
 from scapy_chitchat.fuzz.failure import Failure
 from scapy_chitchat.fuzz.target import Target
-from scapy_chitchat.records.classes import KeyValueOp
+from scapy_chitchat.fuzz.waiter import Waiter
+from scapy_chitchat.records.classes import KeyValueOp, SynAck
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import delta_of, digest_of, sections
 
 NODE = ChitchatId("node-1", 1, "127.0.0.1:7280")
 KEYS = {"slots": "4", "meta": '{"cores":2,"tags":[]}'}
+ANSWER = encode(SynAck())
 TRIGGERS = ("any member", "key", "field", "change", "death", "death with a key", "two members", "two keys")
 
 
@@ -213,14 +215,18 @@ class ModelTarget(Target):
         self.pick = random.Random(seed)
         self.check = sys.executable if application.symptom == "check" else ""
         self.context = replace(self.context, receiver=NODE)
-        self.is_node = self.knows_cluster = True
+        # the model takes the place of the process and of the network
+        self.launcher.launch = self._launch
+        self.launcher.has_crashed = self._has_crashed
+        self.launcher.run_check = self._run_check
+        self.sockets.discard_answers = lambda: None
+        self.prober.ask = self._ask
+        self.classifier._classify = self._classify
+        self.waiter = Waiter(self._has_crashed)
 
-    def _start_process(self, seed):
+    def _launch(self, seed):
         self.clock.sleep(self.application.start)
-        self.starts += 1
-        self._first_answered = self.clock.now
         self.node = Node(self.application, self.clock.now, self.pick, self.has_bug)
-        self._ask(0)
 
     def _shows(self, symptom):
         self.node.run_until(self.clock.now)
@@ -231,9 +237,6 @@ class ModelTarget(Target):
         self.node.receive(data, self.clock.now)
         self.clock.sleep(1e-4)
 
-    def _discard_answers(self):
-        pass
-
     def _ask(self, patience):
         if self._shows("panic") or self._shows("hang"):
             self.clock.sleep(patience if self._shows("hang") else 0)
@@ -241,12 +244,12 @@ class ModelTarget(Target):
         self.node.heartbeat += 1
         own = SimpleNamespace(heartbeat=self.node.heartbeat)
         self.view = SimpleNamespace(generations=ChainMap({NODE: own}, self.node.members), keys=lambda _: self.OWN)
-        return b"answer"
+        return ANSWER
 
     def _has_crashed(self):
         return self._shows("panic")
 
-    def _symptom(self, *, answered):
+    def _classify(self, *, answered):
         if self._shows("panic"):
             return Failure("panicked: bug", "src/app.rs:7", kind="panic", path="src/app.rs")
         return SILENCE

@@ -19,8 +19,9 @@ import pytest
 from scapy_chitchat.capture import read_messages
 from scapy_chitchat.fuzz import STRATEGIES, case
 from scapy_chitchat.fuzz.messages import entry, syn_ack
+from scapy_chitchat.fuzz.port import is_reachable
 from scapy_chitchat.fuzz.process import TargetDownError
-from scapy_chitchat.fuzz.target import Target, is_reachable
+from scapy_chitchat.fuzz.target import Target
 from scapy_chitchat.fuzz.variation import with_captured
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.identity import ChitchatId

@@ -55,7 +55,7 @@ def test_a_node_that_advertises_another_address_is_recognized(command):
         assert target.context.receiver.gossip_advertise_addr == "127.0.0.7:7946"
         target.send([encode(syn_ack([entry(ChitchatId("newer", 2**63, "127.66.0.1:9"))], ()))])
         target.ask_all()
-        assert target._own_ids() == [target.context.receiver]
+        assert target.prober._own_ids() == [target.context.receiver]
 
 
 def test_a_silence_of_the_crate_is_told_from_a_hang(command):

@@ -17,7 +17,7 @@ from typing import Any
 import pytest
 
 from scapy_chitchat.cli.fuzz.summary import summary
-from scapy_chitchat.fuzz import campaign, catalogue, collection, plan, port, sender, target, trial
+from scapy_chitchat.fuzz import campaign, catalogue, collection, plan, port, sender, starter, target, trial
 from scapy_chitchat.fuzz.campaign import Campaign, Plan
 from scapy_chitchat.fuzz.failure import Failure
 from scapy_chitchat.fuzz.finding import read_finding, write_finding
@@ -94,14 +94,14 @@ def test_a_port_that_is_taken_before_a_restart_is_noticed(node: str, monkeypatch
 @linux_only
 def test_a_port_that_is_shared_during_a_start_is_noticed(node: str, monkeypatch: pytest.MonkeyPatch) -> None:
     with closing(Target(("127.0.0.1", free_port()), node, "c")) as target, ExitStack() as others:
-        first_answer = target._first_answer
+        first_answer = target.starter._first_answer
 
         def with_another() -> bytes:
             answer = first_answer()
             others.enter_context(listener(*target.address))
             return answer
 
-        monkeypatch.setattr(target, "_first_answer", with_another)
+        monkeypatch.setattr(target.starter, "_first_answer", with_another)
         with pytest.raises(TargetDownError, match="another process"):
             target.start()
 
@@ -123,7 +123,7 @@ def test_a_wrapper_restarts_a_node_that_is_not_its_child(tmp_path: Path, node: s
         target.start()
         target.start()
         assert target.failure() is None
-    target._port.require_free()
+    target.launcher._port.require_free()
 
 
 REAPER = """
@@ -212,7 +212,7 @@ class SlowTarget(QuietTarget):
 
     def start(self) -> None:
         self.now += 2
-        self.starts, self._first_answered = self.starts + 1, self.now
+        self.starts, self.starter._first_answered = self.starts + 1, self.now
 
     def _hear(self, messages: tuple[bytes, ...]) -> Failure | None:
         self.now += 0.1
@@ -233,7 +233,7 @@ class SlowTarget(QuietTarget):
 @pytest.fixture
 def slow(monkeypatch: pytest.MonkeyPatch) -> Iterator[SlowTarget]:
     with closing(SlowTarget()) as node:
-        for module in (campaign, collection, plan, sender, target, trial):
+        for module in (campaign, collection, plan, sender, starter, target, trial):
             monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=lambda: node.now, sleep=lambda _: None))
         yield node
 

@@ -14,8 +14,9 @@ from scapy_chitchat.cli.options import To
 from scapy_chitchat.fuzz.coverage.corpus import case_runner, minimize_corpus
 from scapy_chitchat.fuzz.coverage.mapping import Place
 from scapy_chitchat.fuzz.coverage.reached import CodeCoverage
+from scapy_chitchat.fuzz.launcher import START_SECONDS
 from scapy_chitchat.fuzz.registry import CaseMessages
-from scapy_chitchat.fuzz.target import START_SECONDS, Target
+from scapy_chitchat.fuzz.target import Target
 
 
 @with_own_exit_code

@@ -37,7 +37,7 @@ def minimize(
     if not target.command:
         target.close()
         raise WrongUsage("each try needs a fresh node: give the command that starts it with --spawn")
-    before, stored = finding._extent, copy(finding)
+    before, stored = finding.extent, copy(finding)
     activity = "waiting for timers of the application"
     status = StatusLine(lambda: printable(activity))
 
@@ -73,7 +73,7 @@ def minimize(
         print(printable(stored.title), f"failed 0 of {counted(finding.tries, 'time')}", sep="\n")
         require_reproduced(stored)
         return 0
-    print(printable(finding.title), *finding.details, f"{before} became {finding._extent}", sep="\n")
+    print(printable(finding.title), *finding.details, f"{before} became {finding.extent}", sep="\n")
     print(f"failed {finding.reproduced} of {counted(finding.tries, 'time')}" if finding.tries else finding.repetitions)
     if finding.unfinished and finding.deviations and not plain_members(finding):
         print("the case has no plain member as a control: let fuzz run find this failure again")

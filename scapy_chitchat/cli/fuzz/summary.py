@@ -136,7 +136,7 @@ def _about_finding(number: int, finding: CampaignFinding) -> Iterable[str]:
     yield from (f"     {line}" for line in finding.details)
     if finding.is_restart:
         yield "     the reason is in the node's own log; with --spawn it is printed here"
-    yield f"     {finding._extent}; {finding.repetitions}; seen {counted(finding.seen, 'time')}"
+    yield f"     {finding.extent}; {finding.repetitions}; seen {counted(finding.seen, 'time')}"
     yield f"     found by {first}; {one_line(finding.folder)}"
     if finding.next_step:
         yield f"     {one_line(finding.next_step)}"

@@ -11,7 +11,8 @@ from scapy_chitchat.fuzz.oracles.costs import Costs
 from scapy_chitchat.fuzz.oracles.generations import OwnGeneration, Strangers
 from scapy_chitchat.fuzz.oracles.neighbours import Neighbours
 from scapy_chitchat.fuzz.oracles.witness import Witness
-from scapy_chitchat.fuzz.target import Oracle, Target, free_address
+from scapy_chitchat.fuzz.port import free_address
+from scapy_chitchat.fuzz.target import Oracle, Target
 from scapy_chitchat.net.udp import Address
 
 __all__ = ["all_oracles", "watched_target"]

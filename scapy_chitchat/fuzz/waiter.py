@@ -1,0 +1,49 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Waits for a node, but no longer than it runs, and no longer than a campaign has time."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+POLL = 0.02
+"""Seconds between two looks at a node while the fuzzer waits for it."""
+
+LONG_WAIT = 1.0
+"""Seconds of a wait from which a deadline interrupts it. A shorter one is finished."""
+
+
+class TimeUpError(Exception):
+    """There is no time for a further test."""
+
+
+class Waiter:
+    """Sleeps until a crash or a deadline. ``has_crashed``: returns True if the node has panicked or ended."""
+
+    def __init__(self, has_crashed: Callable[[], bool]) -> None:
+        self._has_crashed = has_crashed
+        self._deadline = math.inf
+
+    @contextmanager
+    def until(self, deadline: float) -> Iterator[None]:
+        """Let long waits in the block raise TimeUpError after this time of the monotonic clock."""
+        usual, self._deadline = self._deadline, deadline
+        try:
+            yield
+        finally:
+            self._deadline = usual
+
+    def require_time(self) -> None:
+        """Raise TimeUpError if the deadline has passed."""
+        if time.monotonic() > self._deadline:
+            raise TimeUpError
+
+    def sleep(self, seconds: float) -> None:
+        """Wait for so many seconds, or until the node has panicked or ended."""
+        until = time.monotonic() + seconds
+        while (left := until - time.monotonic()) > 0 and not self._has_crashed():
+            if left > LONG_WAIT:
+                self.require_time()
+            time.sleep(min(left, POLL))
