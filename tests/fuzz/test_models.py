@@ -17,8 +17,8 @@ from unittest import mock
 import pytest
 
 from scapy_chitchat.cli.fuzz import reproduce
-from scapy_chitchat.fuzz import Campaign, Plan, collection, key_search, read_finding
-from scapy_chitchat.fuzz.causes import with_cause
+from scapy_chitchat.fuzz import Campaign, Plan, collection, key_search, read_finding, reproduction
+from scapy_chitchat.fuzz.causes import CulpritSearch, with_cause
 from scapy_chitchat.fuzz.finding import write_finding
 from scapy_chitchat.fuzz.process import TargetDownError
 from scapy_chitchat.fuzz.trial import Trial, confirm_finding, failing_form
@@ -100,8 +100,8 @@ def test_a_fixed_bug_passes_only_if_its_case_has_failed_before():
 @pytest.mark.parametrize(
     ("verdict", "change"),
     [
-        ("wrong cause", (key_search.KeySearch, "_control_fails", lambda *_: False)),
-        ("unfixed bug passes", (reproduce, "patient_trials", lambda target, finding: [Trial(target, finding)])),
+        ("wrong cause", (CulpritSearch, "_control_fails", lambda *_: False)),
+        ("unfixed bug passes", (reproduction, "patient_trials", lambda target, finding: [Trial(target, finding)])),
     ],
 )
 def test_the_judge_notices_a_missing_precaution(verdict, change, monkeypatch):

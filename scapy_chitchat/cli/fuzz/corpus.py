@@ -11,11 +11,9 @@ from scapy_chitchat.cli.common import MOST, StatusLine, WrongUsage, counted
 from scapy_chitchat.cli.declaring import Argument, Command, Option
 from scapy_chitchat.cli.fuzz.options import Spawn, StartTimeout, address_of, open_corpus, with_own_exit_code
 from scapy_chitchat.cli.options import To
-from scapy_chitchat.fuzz.coverage.corpus import case_runner, minimize_corpus
-from scapy_chitchat.fuzz.coverage.mapping import Place
+from scapy_chitchat.fuzz.coverage.corpus import minimize_on
 from scapy_chitchat.fuzz.coverage.reached import CodeCoverage
 from scapy_chitchat.fuzz.launcher import START_SECONDS
-from scapy_chitchat.fuzz.registry import CaseMessages
 from scapy_chitchat.fuzz.target import Target
 
 
@@ -41,19 +39,15 @@ def corpus(
         raise WrongUsage(f"{folder}: no cases there")
     tries = 0
     status = StatusLine(lambda: f"{counted(len(opened.cases), 'case')}, try {tries}")
+
+    def count_try() -> None:
+        nonlocal tries
+        tries += 1
+        status.update()
+
     with closing(CodeCoverage()) as coverage, closing(Target(address_of(to, False), spawn)) as target:
         target.start_timeout = start_timeout
-        reaches = case_runner(target, coverage)
-
-        def reaches_with_status(messages: CaseMessages) -> set[Place]:
-            nonlocal tries
-            tries += 1
-            status.update()
-            return reaches(messages)
-
-        kept_back = [case for case in opened.cases if not target.may_send(case)]
-        sendable = [case for case in opened.cases if case not in kept_back]
-        minimized = minimize_corpus(sendable, reaches_with_status, seconds)
+        minimized, kept_back = minimize_on(target, coverage, opened.cases, seconds, count_try)
     before = len(opened.cases)
     opened.replace([*minimized, *kept_back])
     status.clear()

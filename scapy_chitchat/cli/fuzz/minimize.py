@@ -3,21 +3,13 @@
 
 from __future__ import annotations
 
-from copy import copy
-from pathlib import Path
 from typing import Annotated
 
 from scapy_chitchat.cli.common import BAD_INPUT, INTERRUPTED, MOST, StatusLine, WrongUsage, counted
 from scapy_chitchat.cli.declaring import Command, Option
 from scapy_chitchat.cli.fuzz.options import EXIT_CODES, RETRY_HELP, FindingFolder, RetryOptions, with_own_exit_code
-from scapy_chitchat.fuzz.causes import plain_members, with_cause
-from scapy_chitchat.fuzz.finding import write_finding
+from scapy_chitchat.fuzz.minimization import Minimization
 from scapy_chitchat.fuzz.trial import (
-    CONFIRM_SECONDS,
-    Trial,
-    confirm_finding,
-    failing_form,
-    narrow_finding,
     require_reproduced,
 )
 from scapy_chitchat.net.text import printable
@@ -37,8 +29,8 @@ def minimize(
     if not target.command:
         target.close()
         raise WrongUsage("each try needs a fresh node: give the command that starts it with --spawn")
-    before, stored = finding.extent, copy(finding)
-    activity = "waiting for timers of the application"
+    minimization = Minimization(finding, target)
+    activity = ""
     status = StatusLine(lambda: printable(activity))
 
     def show(text: str) -> None:
@@ -48,34 +40,21 @@ def minimize(
 
     code = 0
     try:
-        trial = Trial(target, finding)
-        trial.start()
-        trial.require_check()
-        status.update()
-        failing = failing_form(target, finding)
-        finding = failing or finding
-        if not finding.deviations:
-            narrow_finding(finding, target, (), seconds, show)
-        elif failing:
-            finding = failing if failing.cause else with_cause(failing, target, seconds, show)
-            confirm_finding(finding, target, CONFIRM_SECONDS, show)
-        else:
-            finding.reproduced, finding.tries = 0, 1
-        finding.spawn, finding.check, finding.to = target.command, target.check, target.address_text
+        minimization.run(seconds, show)
     except KeyboardInterrupt:
         code = INTERRUPTED
     finally:
         target.close()
         status.clear()
-        if finding.reproduced or finding.messages != stored.messages:
-            write_finding(finding, Path(folder))
+        minimization.save()
+    stored, finding = minimization.stored, minimization.finding
     if not (code or finding.reproduced):
         print(printable(stored.title), f"failed 0 of {counted(finding.tries, 'time')}", sep="\n")
         require_reproduced(stored)
         return 0
-    print(printable(finding.title), *finding.details, f"{before} became {finding.extent}", sep="\n")
+    print(printable(finding.title), *finding.details, f"{stored.extent} became {finding.extent}", sep="\n")
     print(f"failed {finding.reproduced} of {counted(finding.tries, 'time')}" if finding.tries else finding.repetitions)
-    if finding.unfinished and finding.deviations and not plain_members(finding):
+    if finding.unfinished and minimization.lacks_control:
         print("the case has no plain member as a control: let fuzz run find this failure again")
     elif finding.unfinished:
         print("the case is not fully reduced: run this again, or with a longer --seconds")

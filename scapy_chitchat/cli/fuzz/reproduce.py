@@ -21,9 +21,10 @@ from scapy_chitchat.fuzz.failure import Failure
 from scapy_chitchat.fuzz.finding import CampaignFinding, finding_folders
 from scapy_chitchat.fuzz.log import last_lines
 from scapy_chitchat.fuzz.process import TargetDownError
+from scapy_chitchat.fuzz.reproduction import try_again
 from scapy_chitchat.fuzz.target import Target
 from scapy_chitchat.fuzz.titles import title_of
-from scapy_chitchat.fuzz.trial import Trial, patient_trials, require_reproduced
+from scapy_chitchat.fuzz.trial import require_reproduced
 from scapy_chitchat.net.text import one_line, printable
 
 
@@ -65,7 +66,7 @@ def reproduce(
 
 def _findings_in(folder: Path, options: RetryOptions) -> list[CampaignFinding]:
     """Return the finding in a folder. For the folder of a run, return those that have failed the run."""
-    inside = [] if (folder / "finding.json").exists() else list(map(options.read, finding_folders(folder)))
+    inside = list(map(options.read, finding_folders(folder)))
     failing = [finding for finding in inside if finding.fails]
     if inside and not failing:
         raise WrongUsage(f"{folder}: all its findings are known or allowed; to try one, name its own folder")
@@ -75,24 +76,16 @@ def _findings_in(folder: Path, options: RetryOptions) -> list[CampaignFinding]:
 
 
 def _fails(target: Target, finding: CampaignFinding, tries: int) -> bool:
-    """Try a finding's case, and print each result. Raises TargetDownError if passing proves nothing.
-
-    The first try gives the bug all the time that it may need. If it has needed that, so do the others.
-    """
-    trials, failed, log = list(patient_trials(target, finding)), 0, ""
+    """Try a finding's case, and print each result. Raises TargetDownError if passing proves nothing."""
     status = StatusLine(lambda: "  waiting for timers of the application")
-    for number in range(1, tries + 1):
-        result = "passed"
-        for trial in trials:
-            status.update()
-            if failure := trial.failure(trial.finding.messages):
-                failed, log, trials = failed + 1, failure.stderr, [trial]
-                result = _how(failure, trial)
-                break
-            trial.require_check()
+    failed = 0
+    log = ""
+    for number, failure in enumerate(try_again(target, finding, tries, status.update), 1):
         status.clear()
-        trials = trials if failed else [Trial(target, finding)]
-        print(f"  {number} of {tries}: {printable(result)}", flush=True)
+        print(f"  {number} of {tries}: {printable(_describe_try(failure, finding, target))}", flush=True)
+        if failure:
+            failed += 1
+            log = failure.stderr
     print(f"  failed {failed} of {counted(tries, 'time')}", flush=True)
     if log.strip():
         print("  the node's log:", *(f"    {printable(line)}" for line in last_lines(log)), sep="\n", flush=True)
@@ -101,10 +94,12 @@ def _fails(target: Target, finding: CampaignFinding, tries: int) -> bool:
     return bool(failed)
 
 
-def _how(failure: Failure, trial: Trial) -> str:
-    if failure.kind == "silence" and not trial.target.command:
+def _describe_try(failure: Failure | None, finding: CampaignFinding, target: Target) -> str:
+    if failure is None:
+        return "passed"
+    if failure.kind == "silence" and not target.command:
         return "failed: the node no longer answers, as after a crash or at a breakpoint"
-    return "failed" if trial.finding.is_like(failure.group) else f"failed in another way: {title_of(failure.group)}"
+    return "failed" if finding.is_like(failure.group) else f"failed in another way: {title_of(failure.group)}"
 
 
 COMMAND = Command(
