@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from scapy_chitchat.fuzz.draw import ODD_ADDRESSES, Context
 from scapy_chitchat.fuzz.pause import pause_seconds
-from scapy_chitchat.fuzz.registry import STRATEGIES, CaseMessages, case
+from scapy_chitchat.fuzz.registry import STRATEGIES, CaseMessages, case, is_built_in
 from scapy_chitchat.fuzz.sockets import QUEUE_BYTES, QUEUE_MESSAGES
 from scapy_chitchat.fuzz.variation import readdress
 from scapy_chitchat.jobs.workers import Worker
@@ -151,7 +151,7 @@ class BatchQueue:
         ``context_for``: returns the context for the cases of a strategy.
         """
         self._end_process: Callable[[], None] = lambda: None
-        if all(strategy.make.__module__.startswith(f"{__package__}.") for strategy in STRATEGIES.values()):
+        if all(map(is_built_in, STRATEGIES.values())):
             worker = Worker(BatchMaker, *maker)
             self._make_batch: Callable[..., CaseBatch] = partial(worker.ask, "batch")
             self._end_process = worker.end

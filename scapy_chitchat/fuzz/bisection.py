@@ -7,10 +7,9 @@ from bisect import bisect_left
 from collections.abc import Callable, Sequence
 from typing import TypeVar
 
-Member = TypeVar("Member")
+from scapy_chitchat.fuzz.finding import MOST_CULPRITS
 
-MOST_CULPRITS = 2
-"""The most members that one cause names."""
+Member = TypeVar("Member")
 
 
 def first_culprit(

@@ -76,6 +76,11 @@ def strategy(
     return enter
 
 
+def is_built_in(strategy: Strategy) -> bool:
+    """Return True if a strategy is part of this package, so that every process that imports the package has it."""
+    return strategy.make.__module__.startswith("scapy_chitchat.fuzz.")
+
+
 def _sort_strategies() -> None:
     """Put STRATEGIES into ORDER, so that it does not matter which module is imported first."""
     for name in (*ORDER, *sorted(STRATEGIES.keys() - ORDER)):

@@ -325,7 +325,7 @@ class Trial:
     def _for_this_node(self, messages: CaseMessages) -> CaseMessages:
         """Return messages with the identity of the running node, and with the ids in its present keys."""
         finding, target = self.finding, self.target
-        messages = readdress(messages, finding, target.context)
+        messages = readdress(messages, finding.context, target.context)
         if finding.node_keys:
             renewed = translator(finding.node_keys, target.prober.own_keys())
             messages = with_texts(messages, lambda key, value: (renewed(key), renewed(value)))

@@ -9,7 +9,6 @@ from dataclasses import replace
 from msgspec import structs
 
 from scapy_chitchat.fuzz.draw import ANY_NODE, Context, Draw
-from scapy_chitchat.fuzz.finding import CampaignFinding
 from scapy_chitchat.fuzz.pause import Pause
 from scapy_chitchat.fuzz.registry import STRATEGIES, CaseMessages, strategy
 from scapy_chitchat.net.hosts import to_loopback
@@ -165,7 +164,7 @@ def _change_numbers(message: Message, new: Callable[[int], int]) -> Message:
 # --- for another target ---
 
 
-def readdress(messages: Sequence[bytes], origin: CampaignFinding | Context, context: Context) -> CaseMessages:
+def readdress(messages: Sequence[bytes], origin: Context, context: Context) -> CaseMessages:
     """Return messages that were made for one target, changed for another one.
 
     The ids of the cluster and its nodes in ``origin``, for which the messages were made, become those in ``context``.

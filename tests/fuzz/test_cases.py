@@ -175,3 +175,8 @@ def test_the_order_of_strategies_does_not_follow_that_of_imports(monkeypatch) ->
     for each in reversed(STRATEGIES.values()):
         registry.strategy(share=each.share)(each.make)
     assert list(registry.STRATEGIES) == list(STRATEGIES)
+
+
+def test_all_strategies_count_as_built_in_so_that_another_process_makes_their_cases() -> None:
+    assert all(map(registry.is_built_in, STRATEGIES.values()))
+    assert not registry.is_built_in(registry.Strategy("own", "", 1, True, lambda draw, number: (b"x",)))
