@@ -3,11 +3,17 @@
 
 from __future__ import annotations
 
+import ast
+import inspect
 from collections.abc import Iterator
+from itertools import pairwise
 
-from scapy_chitchat.fuzz.catalogue import ENTRIES, CatalogueEntry
+from scapy_chitchat.fuzz import catalogue
 from scapy_chitchat.fuzz.crate import PANICS
+from scapy_chitchat.fuzz.failure import Failure
 from tools.reference.markdown import paragraph, table
+
+_NOT_OF_CHECKS = (catalogue.SILENCE, catalogue.PANICKED, catalogue.PANICKED_BUT_ANSWERS, catalogue.CHECK_FAILS)
 
 OUTCOMES = (
     (
@@ -56,8 +62,15 @@ BLIND_SPOTS = (
 )
 
 
-def _kind(entry: CatalogueEntry) -> str:
-    return entry.failure.kind + ", by design" * entry.failure.by_design + ", crate" * entry.of_crate
+def _state_checks() -> Iterator[tuple[str, str, str]]:
+    """Yield the kind, the title and the meaning of each failure in the catalogue. Its docstring is the meaning."""
+    statements = ast.parse(inspect.getsource(catalogue)).body
+    for statement, docstring in pairwise(statements):
+        failure = getattr(catalogue, statement.targets[0].id) if isinstance(statement, ast.Assign) else None
+        if isinstance(failure, Failure) and failure not in _NOT_OF_CHECKS:
+            entry = catalogue.ENTRIES[failure.group]
+            kind = failure.kind + ", by design" * failure.by_design + ", crate" * entry.of_crate
+            yield kind, entry.title, ast.literal_eval(docstring.value).replace("\n", " ")
 
 
 def page() -> Iterator[str]:
@@ -107,7 +120,6 @@ def page() -> Iterator[str]:
         accepts. To accept another finding, copy its title into the `--known` file. The last seven can occur only with
         `--nodes`."""
     )
-    checks = ((_kind(entry), entry.title, entry.meaning) for entry in ENTRIES.values() if entry.meaning)
-    yield table(("Kind", "Title", "Meaning"), checks)
+    yield table(("Kind", "Title", "Meaning"), _state_checks())
     yield "The checks have these blind spots:"
     yield "\n".join(f"- {spot}" for spot in BLIND_SPOTS)
