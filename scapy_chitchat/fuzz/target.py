@@ -14,7 +14,8 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Generic, Protocol, TypeVar
+from operator import attrgetter
+from typing import Any, Protocol
 
 from scapy_chitchat.deprecated import TargetLook
 from scapy_chitchat.fuzz.catalogue import RESTARTED
@@ -36,8 +37,6 @@ from scapy_chitchat.records.classes import NodeDigest
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.replay.reach import names_elsewhere
 
-Value = TypeVar("Value")
-
 Wanted = Callable[[str], bool]
 """Gets a group's name. Returns True if oracles should look for its failures: for others, they can skip slow checks."""
 
@@ -52,58 +51,49 @@ class Oracle(Protocol):
         """Yield a failure for each fault since the last check. ``target.recent`` has the messages since then."""
 
 
-class _Forwarded(Generic[Value]):
-    """An attribute of Target that stands for the attribute of the same name of one of its parts."""
+def _forwarded(path: str) -> Any:
+    """Return a property of Target that stands for an attribute of one of its parts, such as ``prober.view``."""
+    part, name = path.split(".")
 
-    def __init__(self, part: str) -> None:
-        self._part = part
+    def assign(target: Target, value: object) -> None:
+        setattr(getattr(target, part), name, value)
 
-    def __set_name__(self, owner: type, name: str) -> None:
-        self._name = name
+    def delete(target: Target) -> None:
+        delattr(getattr(target, part), name)
 
-    def __get__(self, target: Target | None, owner: type | None = None) -> Value:
-        if target is None:  # looked up on the class, as by help()
-            return self  # type: ignore[return-value]
-        value: Value = getattr(getattr(target, self._part), self._name)
-        return value
-
-    def __set__(self, target: Target, value: Value) -> None:
-        setattr(getattr(target, self._part), self._name, value)
-
-    def __delete__(self, target: Target) -> None:
-        delattr(getattr(target, self._part), self._name)
+    return property(attrgetter(path), assign, delete, f"The same as ``{path}``.")
 
 
 class Target(TargetLook):
     """The node under test, at ``address``. With a ``command``, the fuzzer can start a fresh node at any time."""
 
     # The parts own and describe these attributes.
-    address = _Forwarded[Address]("launcher")
-    command = _Forwarded[str]("launcher")
-    name = _Forwarded[str]("launcher")
-    environment = _Forwarded[Mapping[str, str]]("launcher")
-    backtraces = _Forwarded[bool]("launcher")
-    check = _Forwarded[str]("launcher")
-    start_timeout = _Forwarded[float]("launcher")
-    process = _Forwarded[Process | None]("launcher")
-    early_panic = _Forwarded[Panic | None]("launcher")
+    address: Address = _forwarded("launcher.address")
+    command: str = _forwarded("launcher.command")
+    name: str = _forwarded("launcher.name")
+    environment: Mapping[str, str] = _forwarded("launcher.environment")
+    backtraces: bool = _forwarded("launcher.backtraces")
+    check: str = _forwarded("launcher.check")
+    start_timeout: float = _forwarded("launcher.start_timeout")
+    process: Process | None = _forwarded("launcher.process")
+    early_panic: Panic | None = _forwarded("launcher.early_panic")
 
-    patience = _Forwarded[float]("prober")
-    allow_remote = _Forwarded[bool]("prober")
-    probe_digest = _Forwarded[Sequence[NodeDigest]]("prober")
-    context = _Forwarded[Context]("prober")
-    is_node = _Forwarded[bool]("prober")
-    knows_cluster = _Forwarded[bool]("prober")
-    view = _Forwarded[View]("prober")
+    patience: float = _forwarded("prober.patience")
+    allow_remote: bool = _forwarded("prober.allow_remote")
+    probe_digest: Sequence[NodeDigest] = _forwarded("prober.probe_digest")
+    context: Context = _forwarded("prober.context")
+    is_node: bool = _forwarded("prober.is_node")
+    knows_cluster: bool = _forwarded("prober.knows_cluster")
+    view: View = _forwarded("prober.view")
 
-    startup = _Forwarded[Startup]("starter")
-    while_starting = _Forwarded[Callable[[], None]]("starter")
-    starts = _Forwarded[int]("starter")
-    start_seconds = _Forwarded[float]("starter")
-    ready_age = _Forwarded[float]("starter")
-    is_fresh = _Forwarded[bool]("starter")
+    startup: Startup = _forwarded("starter.startup")
+    while_starting: Callable[[], None] = _forwarded("starter.while_starting")
+    starts: int = _forwarded("starter.starts")
+    start_seconds: float = _forwarded("starter.start_seconds")
+    ready_age: float = _forwarded("starter.ready_age")
+    is_fresh: bool = _forwarded("starter.is_fresh")
 
-    slowest = _Forwarded[float]("classifier")
+    slowest: float = _forwarded("classifier.slowest")
 
     def __init__(
         self,
