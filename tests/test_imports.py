@@ -24,7 +24,7 @@ PACKAGE = ROOT / "scapy_chitchat"
 
 BELOW = {
     "net": set(),
-    "jobs": set(),
+    "jobs": {"net"},
     "wire": {"net"},
     "records": {"wire", "net"},
     "capture": {"records", "wire", "net"},
@@ -34,10 +34,10 @@ BELOW = {
     "diagnosis": {"cluster", "sightings", "capture", "records", "wire", "net"},
     "formatting": {"diagnosis", "cluster", "sightings", "capture", "records", "wire", "net"},
     "analysis": {"formatting", "diagnosis", "cluster", "sightings", "capture", "records", "wire", "net"},
-    "metrics": {"diagnosis", "cluster", "sightings", "capture", "records", "wire", "net"},
+    "metrics": {"analysis", "diagnosis", "cluster", "sightings", "capture", "records", "wire", "net"},
     "report": {"formatting", "diagnosis", "cluster", "sightings", "capture", "records", "wire", "net"},
-    "export": {"jobs", "cluster", "sightings", "capture", "records", "wire", "net"},
-    "watch": {"formatting", "diagnosis", "cluster", "sightings", "capture", "records", "wire", "net"},
+    "export": {"analysis", "jobs", "cluster", "sightings", "capture", "records", "wire", "net"},
+    "watch": {"analysis", "formatting", "diagnosis", "cluster", "sightings", "capture", "records", "wire", "net"},
     "replay": {"node", "capture", "records", "wire", "net"},
     "integration": {"capture", "records", "wire", "net"},
     "wireshark": {"records", "wire", "net"},

@@ -18,9 +18,10 @@ from pathlib import Path
 from textual.pilot import Pilot
 
 from scapy_chitchat.capture import CaptureSet
-from scapy_chitchat.cli.watch import WatchOptions, reader_of, settings_of
+from scapy_chitchat.cli.watch import WatchOptions, settings_of
 from scapy_chitchat.watch.app import WatchApp
 from scapy_chitchat.watch.screens import TableScreen
+from scapy_chitchat.watch.sources import WatchedFiles
 from scapy_chitchat.watch.table import RowView
 from scapy_chitchat.watch.watcher import Watcher
 from tests.support import ROOT
@@ -34,7 +35,7 @@ OPTIONS = WatchOptions()
 
 def watcher_of(path: Path, speed: float = 1.0) -> Watcher:
     """What watches a file, as the command does."""
-    return Watcher(CaptureSet([path]).frames, reader_of(OPTIONS), settings_of(OPTIONS), speed=speed)
+    return Watcher(WatchedFiles(CaptureSet([path]), OPTIONS.reading_settings), settings_of(OPTIONS), speed=speed)
 
 
 @asynccontextmanager

@@ -9,11 +9,12 @@ from datetime import datetime
 
 from scapy_chitchat.analysis.part import Part
 from scapy_chitchat.analysis.reader import EngineReader
+from scapy_chitchat.analysis.source import MessageSource
 from scapy_chitchat.capture import CaptureSet, Unwrap
 from scapy_chitchat.capture.settings import ReadingSettings
-from scapy_chitchat.cluster import ClusterState, Settings
+from scapy_chitchat.cluster import Cluster, ClusterState, Settings
 from scapy_chitchat.diagnosis import Problem
-from scapy_chitchat.formatting.moments import SECOND, parse_moment
+from scapy_chitchat.formatting.moments import SECOND, TimeRange, parse_moment
 from scapy_chitchat.formatting.nodes import lacks
 from scapy_chitchat.net import shell
 from scapy_chitchat.net.arguments import Paths, check_type, path_list
@@ -73,18 +74,21 @@ def analyze_captures(
     sources.check_each()
 
     cluster_ids = [] if cluster_id is None else [cluster_id]
-    reader = EngineReader(sources, reading, settings or Settings())
-    part = Part(reader, "", end, shell.join(paths))
+    period = TimeRange(until=end, files=sources.files)
     states: list[ClusterState] = []
-    part.at_end = lambda: states.extend(reader.states(cluster_ids, at_end_of=part.period))
-    for _ in part.events():
-        pass
+
+    def keep_states(reader: EngineReader) -> None:
+        states.extend(reader.states(cluster_ids, at_end_of=period))
+
+    part = Part(MessageSource(sources, reading), Cluster(settings), period, shell.join(paths), at_end=keep_states)
+    part.read()
+    reader = part.reader
 
     verdict = part.verdict(part.problems(), cluster_ids, "start")
     if sources.failed and verdict.all_clear:
         verdict = verdict._replace(all_clear="", why_not_judged="a capture could not be read completely")
     lacking = [*lacks(reader.cluster.coverage(), cluster_ids), part.shortfall("start")]
-    warnings = [*unread, *lacking, *verdict.caveats, *reader.warnings(), reader.undecoded()]
+    warnings = [*unread, *lacking, *verdict.caveats, *reader.warnings(), *reader.corrections, reader.undecoded()]
     return Analysis(
         states=states,
         problems=verdict.problems,

@@ -11,8 +11,12 @@ from collections.abc import Callable, Iterator, Sequence
 from math import inf
 from typing import NamedTuple
 
+from scapy_chitchat.analysis.feed import EngineFeed, Poll
 from scapy_chitchat.analysis.reader import EngineReader
-from scapy_chitchat.cluster import Event
+from scapy_chitchat.analysis.source import MessageSource
+from scapy_chitchat.analysis.window import WindowWithContext
+from scapy_chitchat.capture import CapturedMessage
+from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.cluster.reachability import Reach
 from scapy_chitchat.diagnosis import Diagnosis, Problem, caveats
 from scapy_chitchat.diagnosis.problem import duration, names
@@ -25,6 +29,10 @@ READS_ON = 600 * SECOND
 """How long after the part an episode may end. Kubernetes replaces a pod within this time."""
 _UNTIL_VERDICT = 30 * SECOND
 """The time after which all that began in the part has a verdict."""
+_CHECK_EVERY = 10 * SECOND
+"""The time between two checks whether the episodes have ended."""
+_ONE_REFUSED_IN = 10
+"""There is no verdict if one in so many messages cannot be decoded."""
 _TOLERANCE = 10 * SECOND
 """The time without messages at either end of the part that is not worth a word."""
 
@@ -41,34 +49,53 @@ class PartVerdict(NamedTuple):
 
 
 class Part:
-    """Diagnoses the messages of ``reader`` in a period, or all of them if the period has no ends."""
+    """Diagnoses the messages of a source in a period, or all of them if the period has no ends."""
 
-    def __init__(self, reader: EngineReader, since: str, until: str, capture: str, *, is_rotated: bool = False) -> None:
-        """``capture``: the words that name the captures in suggested commands. ``is_rotated``: they lose old files."""
-        self.period = TimeRange(since, until, reader.sources.files)
-        self.diagnosis = Diagnosis(reader.cluster, capture)
-        self.at_end: Callable[[], None] = lambda: None
-        """Is called when the engine has got the last message of the part."""
-        self.asked_end = self.period.implied_end()
-        """The time up to which an answer is expected if there is no ``--until``; 0 if there is no such time."""
-        self._reader = reader
-        self._is_rotated = is_rotated or reader.sources.files != reader.sources.arguments[:1]
+    def __init__(
+        self,
+        source: MessageSource,
+        cluster: Cluster,
+        period: TimeRange,
+        capture: str,
+        *,
+        is_rotated: bool = False,
+        poll: Poll | None = None,
+        on_message: Callable[[CapturedMessage], None] | None = None,
+        at_end: Callable[[EngineReader], None] = lambda reader: None,
+    ) -> None:
+        """``capture``: the words that name the captures in suggested commands. ``is_rotated``: they lose old files.
+
+        ``on_message``: gets each message of the part before the engine does. ``at_end``: is called when the engine has
+        got the last of them, and no later one yet.
+        """
+        self.period = period
+        self._implied_end = period.implied_end()
+        self._is_rotated = is_rotated or source.captures.files != source.captures.arguments[:1]
+        self._at_end = at_end
         self._reach: dict[str, Reach] | None = None
         self._next_check = 0
-        reader.counts_earlier, reader.on_event, reader.reads_on = False, self.diagnosis.see, self._reads_on
-        reader.skip_far_files(self.period, NEAR)
+        self._diagnosis = Diagnosis(cluster, capture)
+        self._feed = EngineFeed(cluster, self._diagnosis, poll)
+        origin = source.skip_far_files(period, NEAR)
+        window = WindowWithContext(period, self._reads_on)
+        self.reader = EngineReader(source, self._feed, window, origin=origin, on_message=on_message)
 
     def events(self) -> Iterator[Event]:
         """Read the captures, and yield the events of the part. Raises KeyboardInterrupt on Ctrl-C."""
         try:
-            yield from self._reader.events(self.period)
+            yield from self.reader.events()
         finally:
             self._reach_at_end()
 
+    def read(self) -> None:
+        """Read the captures as ``events`` does, for a caller that only wants the verdict."""
+        for _ in self.events():
+            pass
+
     def _reach_at_end(self) -> dict[str, Reach]:
         if self._reach is None:
-            self._reach = self._reader.cluster.facts()
-            self.at_end()
+            self._reach = self.reader.cluster.facts()
+            self._at_end(self.reader)
         return self._reach
 
     def _reads_on(self, time: int) -> bool:
@@ -76,21 +103,21 @@ class Part:
         self._reach_at_end()
         if time < max(self._next_check, self.period.end + _UNTIL_VERDICT):
             return True
-        self._next_check = time + 10 * SECOND
+        self._next_check = time + _CHECK_EVERY
         return time < self.period.end + READS_ON and any(
             each.until is None or each.severity == "note" for each in self.problems()
         )
 
     def problems(self) -> list[Problem]:
         """Return the problems that overlap the part, the worst first."""
-        reader, period = self._reader, (self.period.start, self.period.end)
+        reader, period = self.reader, (self.period.start, self.period.end)
         if not reader.messages:
             return []
-        return self.diagnosis.problems(reader.last_time, origin=reader.origin, period=period, dates=self._is_rotated)
+        return self._diagnosis.problems(reader.last_time, origin=reader.origin, period=period, dates=self._is_rotated)
 
     def clock(self, zone: Zone) -> Clock:
         """Return the clock for times. Seconds become dates if the user typed a date, or if the captures span days."""
-        reader = self._reader
+        reader = self.reader
         is_dated = self.period.is_dated or max(self.period.latest, reader.last_time) - reader.origin > DAY
         return reader.clock("utc" if zone == "start" and is_dated else zone)
 
@@ -106,10 +133,13 @@ class Part:
         all_clear, doubts = self._all_clear(cluster_ids, zone, has_notes=bool(own))
         return PartVerdict(own, all_clear=all_clear, caveats=doubts)
 
-    def shortfall(self, zone: Zone) -> str:
-        """Return a sentence if the messages cover less than was asked for; otherwise an empty text."""
-        reader, clock = self._reader, self.clock(zone)
-        start, end = self.period.start, self.asked_end or self.period.end
+    def shortfall(self, zone: Zone, asked_end: int = 0) -> str:
+        """Return a sentence if the messages cover less than was asked for; otherwise an empty text.
+
+        ``asked_end``: when a live capture ended.
+        """
+        reader, clock = self.reader, self.clock(zone)
+        start, end = self.period.start, asked_end or self._implied_end or self.period.end
         if not reader.messages:
             return ""
         if -inf < start < reader.first_time - _TOLERANCE or reader.last_time + _TOLERANCE < end < inf:
@@ -122,12 +152,12 @@ class Part:
 
         ``cluster_ids``: the clusters that were asked for; empty for all.
         """
-        reader, seen = self._reader, self._reach_at_end()
+        reader, seen = self.reader, self._reach_at_end()
         if not reader.messages:
             return reader.why_no_messages()
         if not reader.last_time:
             return "the packets have no times, so it cannot be known which nodes are alive"
-        if 10 * reader.cluster.refused >= reader.fed:
+        if _ONE_REFUSED_IN * reader.cluster.refused >= self._feed.messages:
             return reader.undecoded()
         if why := reader.why_no_digests():
             return why
@@ -140,7 +170,7 @@ class Part:
 
     def _all_clear(self, cluster_ids: Sequence[str], zone: Zone, *, has_notes: bool) -> tuple[str, list[str]]:
         """Return the all-clear for clusters without a problem or a warning, and a sentence for each of its caveats."""
-        reader, clock, final = self._reader, self.clock(zone), self._reader.cluster.facts()
+        reader, clock, final = self.reader, self.clock(zone), self.reader.cluster.facts()
         judged = self._judged(cluster_ids)
         doubts = [
             doubt
@@ -155,13 +185,13 @@ class Part:
         asked = [reach for name, reach in self._reach_at_end().items() if name in cluster_ids or not cluster_ids]
         if unjudged := [reach.cluster_id for reach in asked if reach not in judged and reach.living]:
             doubts.append(f"Cluster {names(unjudged)} has too few messages for a verdict.")
-        if reader.began - reader.origin > NEAR:
+        if self._feed.first_time - reader.origin > NEAR:
             doubts.append("Earlier files were not read, so a node that had left the digests by then is not counted.")
         return f"{line}.", [*doubts, *filter(None, [caveats.unknown_readiness(judged)])]
 
     def _judged(self, cluster_ids: Sequence[str]) -> list[Reach]:
         """Return each cluster that was asked for as it was at the end of the part, if its messages allow a verdict."""
-        final = self._reader.cluster.facts()
+        final = self.reader.cluster.facts()
         return [
             reach
             for name, reach in self._reach_at_end().items()
@@ -171,5 +201,5 @@ class Part:
         ]
 
     def _extent(self) -> str:
-        reader = self._reader
+        reader = self.reader
         return f"{counted(reader.messages, 'message')} of {duration(reader.last_time - reader.first_time)}"

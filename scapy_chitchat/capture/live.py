@@ -1,66 +1,45 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The one source of live frames for all commands: it opens, drops privileges, filters, saves, counts losses and ends.
 
-Frames come from a packet socket (packet_socket.py) or from dumpcap or tcpdump (programs.py). Signal handlers only set
-flags, and the loop over the frames does the work, so a signal never interrupts a message or a write.
+Frames come from a backend (backends.py) until a deadline (deadline.py). Signals only move that deadline or a timer
+(chores.py), and the loop over the frames does the work, so a signal never interrupts a message or a write.
 """
 
 from __future__ import annotations
 
-import signal
 import socket
-import subprocess
 import time
-from collections.abc import Callable, Collection, Iterator, Sequence
-from contextlib import ExitStack, suppress
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack
+from itertools import repeat
 from math import inf
 
 from scapy_chitchat.capture import privileges
+from scapy_chitchat.capture.backends import LiveSettings, interface_name, open_backend
+from scapy_chitchat.capture.chores import ChoreTimer, LossReports
 from scapy_chitchat.capture.counters import Counters, notes
 from scapy_chitchat.capture.datagrams import DatagramReader
+from scapy_chitchat.capture.deadline import CaptureDeadline
 from scapy_chitchat.capture.foreign import OwnPackets
 from scapy_chitchat.capture.frame import Frame
+from scapy_chitchat.capture.messages import CapturedMessage, read_datagrams
+from scapy_chitchat.capture.oversized import without_oversized
 from scapy_chitchat.capture.packet_socket import ANY, PacketSocket
-from scapy_chitchat.capture.programs import PROGRAMS, CapturingProgram, commands
+from scapy_chitchat.capture.programs import CapturingProgram
 from scapy_chitchat.capture.recording import Recording
+from scapy_chitchat.capture.settings import ReadingSettings
 from scapy_chitchat.capture.sources import CaptureError
 from scapy_chitchat.capture.writing import WriteError
 from scapy_chitchat.net.interfaces import LinkWatch
-from scapy_chitchat.net.interrupts import on_ctrl_c
-from scapy_chitchat.net.programs import find_program
+from scapy_chitchat.net.interrupts import end_at_once, on_ctrl_c, on_signals
 from scapy_chitchat.net.text import counted
 
-WAYS = ("auto", "socket", *PROGRAMS)
-"""The ways to capture. ``auto`` takes the first of the others that works."""
-
-CHORES_EVERY = 0.2
-"""Seconds between two checks of the links, the losses and the clock."""
-LOSSES_EVERY = 9.0
-"""The fewest seconds between two reports of losses."""
 FRAGMENTS_WAIT = 5.0
 """Seconds after which a datagram that lacks fragments counts as lost."""
 SHOW_AFTER_END = 1.5
 """Seconds for which frames from before the end are still yielded. The rest of them are only saved."""
 _FRAMES_PER_TICK = 64
-
-
-@dataclass(frozen=True)
-class LiveSettings:
-    """What to capture, for how long, and where to save it."""
-
-    interfaces: Sequence[str]
-    ports: Collection[int] = ()
-    """Empty for all UDP ports."""
-    tunnels: bool = False
-    promiscuous: bool = True
-    way: str = "auto"
-    user: str = ""
-    seconds: float = 0
-    path: str = ""
-    file_size: int = 0
-    """Bytes after which the next file begins; 0 for one file."""
-    file_count: int = 0
+_NANOSECOND_DECIMALS = 9
 
 
 class LiveSource:
@@ -71,24 +50,22 @@ class LiveSource:
     """
 
     def __init__(self, settings: LiveSettings, say: Callable[[str], None]) -> None:
-        self.settings, self.say = settings, say
-        self.names = [*dict.fromkeys(_interface_name(name, settings.way) for name in settings.interfaces)]
+        self.settings = settings
+        self._say = say
+        self.names = [*dict.fromkeys(interface_name(name, settings.way) for name in settings.interfaces)]
         self.failure = ""
         self.is_interrupted = False
         self.unread = 0
         """Frames from before the end that were saved, but not yielded."""
-        self.on_tick: Callable[[int], None] = lambda now: None
-        """Called when no frame waits, and every few frames, with the time up to which frames have been yielded."""
-        self.reader = DatagramReader()
+        self._reader = DatagramReader()
         """The reader that gets the frames. Its losses are reported."""
-        self._end: float = inf
-        """The time of the first frame that is too late, in nanoseconds since 1970."""
-        self._wants_counts = self._is_over = False
-        self._next_chores = self._next_losses = 0.0
-        self._told: set[str] = set()
+        self._timer = ChoreTimer()
+        self._loss_reports = LossReports()
+        self._is_over = False
+        """True once the chores have noticed that the deadline has passed."""
         account = privileges.account_for(settings.user)
         with ExitStack() as opened:
-            self._backend = _open(settings, self.names)
+            self._backend = open_backend(settings, self.names)
             opened.callback(self._backend.close)
             self._recording = None
             if settings.path:
@@ -100,85 +77,86 @@ class LiveSource:
                 self._recording.begin(self._backend.linktype, self.names)
                 if earlier := self._recording.earlier:
                     say(f"{counted(len(earlier), 'file')} of an earlier run will stay until reused: {earlier[0]} …")
-            self._handle_signals(opened)
+            self._deadline = CaptureDeadline(settings.seconds)
+            opened.enter_context(on_ctrl_c(self._interrupted))
+            opened.enter_context(on_signals(["SIGUSR1", "SIGINFO"], self._timer.counts_requested))
+            opened.enter_context(on_signals(["SIGUSR2"], self._timer.flush_requested))
             self._opened = opened.pop_all()
-        self.delay = self._backend.delay
-        """Nanoseconds that a frame may take to arrive."""
         self._links = LinkWatch([] if ANY in self.names or not hasattr(socket, "AF_PACKET") else self.names)
         self._own = OwnPackets(settings.ports, tunnels=settings.tunnels)
         self._incoming = self._own.of(self._backend) if settings.ports else iter(self._backend)
-        self._deadline = time.monotonic() + (settings.seconds or inf)
-        self._set_end()
 
-    def _handle_signals(self, undo: ExitStack) -> None:
-        def interrupt(*_: object) -> None:
-            if self.is_interrupted:  # a second Ctrl-C ends the command at once
-                signal.signal(signal.SIGINT, signal.SIG_DFL)
-                signal.raise_signal(signal.SIGINT)
-            self.is_interrupted = True
-            self.stop()
+    @property
+    def delay(self) -> int:
+        """Nanoseconds that a frame may take to arrive."""
+        return self._backend.delay
 
-        def count(*_: object) -> None:
-            self._wants_counts, self._next_chores = True, 0.0
-
-        def flush(*_: object) -> None:
-            self._next_chores = 0.0
-
-        undo.callback(signal.signal, signal.SIGINT, signal.getsignal(signal.SIGINT))
-        on_ctrl_c(interrupt)
-        for name, handler in (("SIGUSR1", count), ("SIGINFO", count), ("SIGUSR2", flush)):
-            if hasattr(signal, name):
-                signal.signal(getattr(signal, name), handler)
-                undo.callback(signal.signal, getattr(signal, name), signal.SIG_IGN)
+    def _interrupted(self) -> None:
+        if self.is_interrupted:  # the second Ctrl-C
+            end_at_once()
+        self.is_interrupted = True
+        self.stop()
 
     def stop(self) -> None:
         """End the capture now. Frames that have been captured already are still yielded, or at least saved."""
-        self._deadline = min(self._deadline, time.monotonic())
-        self._set_end()
+        self._deadline.expire()
 
-    def _set_end(self) -> None:
-        """Convert the deadline to the clock of the frames, which an administrator or NTP may set."""
-        left = self._deadline - time.monotonic()
-        self._end = inf if left == inf else time.time_ns() + int(left * 10**9)
+    def reading_failed(self, error: CaptureError) -> None:
+        """Count the capture as failed, because the caller could not read the messages in its frames."""
+        self.failure = str(error)
 
-    def _is_late(self, now: int) -> bool:
-        return now >= self._end and time.monotonic() >= self._deadline
+    # --- frames and messages ---
 
-    # --- frames ---
+    def messages(
+        self, frames: Iterable[Frame | None], reading: ReadingSettings, counters: Counters, *, keep_frames: bool = False
+    ) -> Iterator[CapturedMessage]:
+        """Yield the messages in this source's ``frames``, as ``reading.messages`` does for files.
 
-    def frames(self) -> Iterator[Frame | None]:
-        """Yield the frames until the end of the capture, and None while none arrives. Each is saved first."""
+        Losses are reported while the capture runs, and messages that take too long to decode are only counted.
+        """
+        self._reader = DatagramReader(counters, drop_duplicates=reading.drop_duplicates, keep_frames=keep_frames)
+        datagrams = read_datagrams(filter(None, frames), self._reader, reading.message_filter())
+        return map(CapturedMessage, without_oversized(datagrams, counters), repeat(reading.limit))
+
+    def frames(self, on_tick: Callable[[int], None] | None = None) -> Iterator[Frame | None]:
+        """Yield the frames until the end of the capture, and None while none arrives. Each is saved first.
+
+        ``on_tick``: is called when no frame waits, and every few frames, with the time up to which all were yielded.
+        """
         until = inf
-        for frame in self._saved_frames():
+        for frame in self._saved_frames(on_tick):
             yield frame
             if self._is_over:
                 until = min(until, time.monotonic() + SHOW_AFTER_END)
                 if time.monotonic() >= until:
                     return
 
-    def _saved_frames(self) -> Iterator[Frame | None]:
-        backend, recording, countdown = self._backend, self._recording, _FRAMES_PER_TICK
+    def _saved_frames(self, on_tick: Callable[[int], None] | None = None) -> Iterator[Frame | None]:
+        backend, recording, deadline = self._backend, self._recording, self._deadline
+        countdown = _FRAMES_PER_TICK
         try:
             for frame in self._incoming:
                 if frame is None:
                     now = (self._own.skipped_at or time.time_ns()) - backend.delay
-                    if self._is_late(now) and (backend.is_drained or self._own.skipped_at):
+                    if deadline.is_late(now) and (backend.is_drained or self._own.skipped_at):
                         break
                 else:
-                    now = frame[1] if frame[2] == 9 else frame.nanoseconds
-                    if now >= self._end and self._is_late(now):
-                        if now >= self._end + backend.delay:
+                    now = frame.time if frame.decimals == _NANOSECOND_DECIMALS else frame.nanoseconds
+                    if now >= deadline.frame_time and deadline.has_passed:
+                        if now >= deadline.frame_time + backend.delay:
                             break
                         continue  # dumpcap mixes its interfaces in batches
                     if recording:
                         recording.frame(frame)
                     yield frame
-                if (frame or self._own.skipped_at) and (countdown := countdown - 1):
+                countdown -= 1
+                if countdown and (frame or self._own.skipped_at):
                     continue
                 countdown = _FRAMES_PER_TICK
-                if time.monotonic() >= self._next_chores:
+                if self._timer.start_if_due(time.monotonic()):
                     yield from self._chores(now)
-                self.on_tick(now)
+                if on_tick:
+                    on_tick(now)
                 if frame is None:
                     if recording:
                         recording.flush()
@@ -191,33 +169,35 @@ class LiveSource:
     def _chores(self, now: int) -> Iterator[Frame]:
         """Report links and losses, flush the file, and yield fragments that wait no longer."""
         clock = time.monotonic()
-        self._next_chores, self._is_over = clock + CHORES_EVERY, clock >= self._deadline
-        self._set_end()
+        self._is_over = self._deadline.has_passed
+        self._deadline.synchronize()
         for frame in self._own.overdue(now):
             if self._recording:
                 self._recording.frame(frame)
             yield frame
-        self.reader.give_up_before(now / 10**9 - FRAGMENTS_WAIT)
-        for line in (*self._backend.news(), *self._links.news(went_down=self._backend.went_down)):
-            self.say(line)
-        self._backend.went_down = False
+        self._reader.give_up_before(now / 10**9 - FRAGMENTS_WAIT)
+        self._check_links()
+        if self._timer.take_counts_request():
+            self._say(self._counts())
+        if self._loss_reports.is_due(clock) and not self._is_over:
+            self._report_losses(clock)
+        if self._recording:
+            self._recording.flush()
+
+    def _check_links(self) -> None:
+        went_down = isinstance(self._backend, PacketSocket) and self._backend.take_link_down()
+        for line in (*self._backend.news(), *self._links.news(went_down=went_down)):
+            self._say(line)
         if self._links.are_gone and not self.failure:
             self.failure = f"{', '.join(self.names)}: the interface was removed"
             self.stop()
-        if self._wants_counts:
-            self._wants_counts = False
-            self.say(self._counts())
-        if clock >= self._next_losses and not self._is_over:
-            self._tell_losses(clock)
-        if self._recording:
-            self._recording.flush()
 
     # --- losses ---
 
     @property
     def counters(self) -> Counters:
         """What was read and lost after the frames were yielded."""
-        return self.reader.counters
+        return self._reader.counters
 
     def dropped(self) -> int:
         """Return how many frames were dropped before they could be read."""
@@ -234,13 +214,10 @@ class LiveSource:
             lines.append(f"{counted(self.unread, 'frame')} {saved}not read: they came faster than they could be shown")
         return lines
 
-    def _tell_losses(self, clock: float) -> None:
+    def _report_losses(self, clock: float) -> None:
         lines = [*self.losses(), *notes(self.counters, duplicates=False)]
-        for line in lines:
-            if line not in self._told:
-                self._next_losses = clock + LOSSES_EVERY
-                self.say(f"so far, {line}")
-        self._told = set(lines)
+        for line in self._loss_reports.update(lines, clock):
+            self._say(f"so far, {line}")
         if self._recording:
             self._recording.note_dropped(self.dropped())
 
@@ -279,70 +256,14 @@ class LiveSource:
     def __exit__(self, *error: object) -> None:
         """Save the frames from before the end that were not yielded, and close everything."""
         with self._opened:
-            self.on_tick = lambda now: None
-            if time.monotonic() >= self._deadline:
+            if self._deadline.has_passed:
                 self.unread = sum(frame is not None for frame in self._saved_frames())
             self._backend.close()
             for line in self._backend.news():
-                self.say(line)
+                self._say(line)
             try:
                 if self._recording:
                     self._recording.note_dropped(self.dropped())
                     self._recording.close()
             except WriteError as failed:
                 self.failure = self.failure or str(failed)
-
-
-def _has_sockets(way: str) -> bool:
-    return way in ("auto", "socket") and hasattr(socket, "AF_PACKET")
-
-
-def _interface_name(word: str, way: str) -> str:
-    """Return the name of an interface, which may be given by its number in ``interface_list``."""
-    listed = dict(socket.if_nameindex()) if word.isdecimal() and _has_sockets(way) else {}
-    return word if word in listed.values() or not listed else listed.get(int(word), word)
-
-
-def _open(settings: LiveSettings, names: Sequence[str]) -> PacketSocket | CapturingProgram:
-    """Begin to capture in the first way that works. Raises CaptureError with the reasons, and with advice."""
-    how = {"tunnels": settings.tunnels, "promiscuous": settings.promiscuous}
-    reasons = []
-    if _has_sockets(settings.way):
-        with suppress(PermissionError):
-            return PacketSocket(names, settings.ports, **how)
-    elif settings.way == "socket":
-        raise CaptureError("only Linux has packet sockets: leave out --capture-with")
-    for name in (name for name in PROGRAMS if settings.way in ("auto", name)):
-        try:
-            *others, last = commands(name, names, settings.ports, **how)
-            for command in others:
-                with suppress(CaptureError):
-                    return CapturingProgram(name, command, names[0])
-            return CapturingProgram(name, last, names[0])
-        except CaptureError as error:
-            reasons.append(str(error).rstrip("."))
-    if _has_sockets(settings.way):
-        special = [reason for reason in reasons if not _is_about_rights(reason)]
-        raise CaptureError(
-            "; ".join([f"capturing needs root or CAP_NET_RAW: {privileges.how_to_get_the_right()}", *special])
-        )
-    is_forbidden = all(map(_is_about_rights, reasons)) and (settings.way == "auto" or "installed" not in reasons[0])
-    if is_forbidden:
-        reasons.append(privileges.how_to_get_the_right(on_any=ANY in names))
-    raise CaptureError("; ".join(reasons))
-
-
-def _is_about_rights(reason: str) -> bool:
-    return any(word in reason.lower() for word in ("permission", "permitted", "not installed", "npcap"))
-
-
-def interface_list(way: str) -> str:
-    """Return the interfaces that can be named, one per line and with its number. Raises CaptureError."""
-    if _has_sockets(way):
-        return "".join(f"{number}. {name}\n" for number, name in socket.if_nameindex()) + f"{ANY} (all of them)"
-    for path in filter(None, (find_program(name) for name in PROGRAMS if way in ("auto", name))):
-        listed = subprocess.run([path, "-D"], capture_output=True, encoding="utf-8", errors="replace", check=False)
-        if listed.returncode:
-            raise CaptureError(" ".join(listed.stderr.split()))
-        return listed.stdout.rstrip()
-    raise CaptureError("neither dumpcap nor tcpdump was found: install Wireshark")

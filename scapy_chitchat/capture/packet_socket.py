@@ -85,7 +85,7 @@ class PacketSocket:
         kinds = {_hardware(name) for name in names if name != ANY}
         named = [] if ANY in names else [socket.if_nametoindex(name) for name in names]
         self.linktype = ETHERNET if named and kinds <= {ETHERNET_HARDWARE, LOOPBACK_HARDWARE} else _COOKED
-        self.went_down = False
+        self._went_down = False
         """True if the kernel has reported that the only interface went down. The caller resets it."""
         self._numbers = {name: number for number, name in enumerate(names)}
         self._dropped = 0
@@ -144,7 +144,7 @@ class PacketSocket:
             except OSError as error:
                 if error.errno != errno.ENETDOWN:
                     raise CaptureError(f"{', '.join(self._numbers)}: {error.strerror}") from None
-                self.went_down = True  # the kernel goes on when the link is up again
+                self._went_down = True  # the kernel goes on when the link is up again
                 continue
             flags = at_once
             number += 1
@@ -153,8 +153,9 @@ class PacketSocket:
                     senders.clear()
                 senders[sender] = self._describe(*sender)
             header, start, interface, attributes = senders[sender]
-            seconds, rest = seconds_and_rest(notes[0][2])
-            status, ip_at, tag, tag_type = tag_of(notes[1][2])
+            (_, _, timestamp), (_, _, auxdata) = notes
+            seconds, rest = seconds_and_rest(timestamp)
+            status, ip_at, tag, tag_type = tag_of(auxdata)
             start = ip_at if start is None else start
             data = header + buffer[start:size]
             size += len(header) - start
@@ -176,6 +177,12 @@ class PacketSocket:
         if kind in (ETHERNET_HARDWARE, LOOPBACK_HARDWARE):  # with its own EtherType, which may be that of a VLAN tag
             return _Common(header[:-2], 12, number, attributes)
         return _Common(header, None, number, attributes)
+
+    def take_link_down(self) -> bool:
+        """Return True if a link has gone down since the last call."""
+        went_down = self._went_down
+        self._went_down = False
+        return went_down
 
     def dropped(self) -> int:
         """Return how many frames a full buffer has dropped since the start."""

@@ -69,8 +69,6 @@ class CapturingProgram:
     Raises CaptureError with the program's own words if it does not start, or if it ends by itself.
     """
 
-    went_down = False
-
     def __init__(self, name: str, command: Sequence[str], interface: str) -> None:
         """``interface``: the name for frames that come without one."""
         self.program = name

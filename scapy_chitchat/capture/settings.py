@@ -6,18 +6,13 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from itertools import repeat
-from typing import TYPE_CHECKING
 
 from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.datagrams import Datagram, DatagramReader
 from scapy_chitchat.capture.frame import Frame
 from scapy_chitchat.capture.messages import CapturedMessage, MessageFilter, Unwrap, read_datagrams
-from scapy_chitchat.capture.oversized import without_oversized
 from scapy_chitchat.net.arguments import check_number, port_set
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, STREAM_LIMIT
-
-if TYPE_CHECKING:
-    from scapy_chitchat.capture.live import LiveSource
 
 
 @dataclass(frozen=True)
@@ -40,25 +35,23 @@ class ReadingSettings:
         if self.unwrap and self.skip_bytes:
             raise ValueError("choose one of skip_bytes and unwrap")
 
+    def message_filter(self) -> MessageFilter:
+        """Return the filter that selects the datagrams with a message."""
+        return MessageFilter(self.ports, unwrap=self.unwrap, skip_bytes=self.skip_bytes)
+
     def messages(
-        self, frames: Iterable[Frame], counters: Counters, *, keep_frames: bool = False, live: LiveSource | None = None
+        self, frames: Iterable[Frame], counters: Counters, *, keep_frames: bool = False
     ) -> Iterator[CapturedMessage]:
         """Yield the messages in ``frames``, and add to ``counters`` what was read and lost.
 
-        ``keep_frames``: each message keeps its frames, to write them to a file. ``live``: the source of the frames, if
-        they are live. It then reports the losses, and messages that take too long to decode are only counted.
+        ``keep_frames``: each message keeps its frames, to write them to a file.
         """
-        datagrams = self.datagrams(frames, counters, keep_frames=keep_frames, live=live)
+        datagrams = self.datagrams(frames, counters, keep_frames=keep_frames)
         return map(CapturedMessage, datagrams, repeat(self.limit))
 
     def datagrams(
-        self, frames: Iterable[Frame], counters: Counters, *, keep_frames: bool = False, live: LiveSource | None = None
+        self, frames: Iterable[Frame], counters: Counters, *, keep_frames: bool = False
     ) -> Iterator[Datagram]:
         """Yield the datagrams in ``frames`` that have a message. The arguments are those of ``messages``."""
         reader = DatagramReader(counters, drop_duplicates=self.drop_duplicates, keep_frames=keep_frames)
-        wanted = MessageFilter(self.ports, unwrap=self.unwrap, skip_bytes=self.skip_bytes)
-        datagrams = read_datagrams(frames, reader, wanted)
-        if live is None:
-            return datagrams
-        live.reader = reader
-        return without_oversized(datagrams, counters)
+        return read_datagrams(frames, reader, self.message_filter())

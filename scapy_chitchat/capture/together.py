@@ -5,12 +5,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
+from functools import partial
 from os import PathLike, fspath
 
 from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.frame import Frame
 from scapy_chitchat.capture.frames import CaptureFile, in_time
-from scapy_chitchat.capture.rotated import is_being_written
+from scapy_chitchat.capture.rotated import is_being_written, within
 from scapy_chitchat.capture.sources import CaptureError, CutOff, Source, expand, is_pipe, name_of
 from scapy_chitchat.net.text import counted, one_line
 
@@ -35,7 +36,7 @@ class CaptureSet:
         self.arguments = [fspath(name) for name in names]
         self.files = expand(self.arguments)
         self._all_files = self.files
-        """All captures, even if a caller leaves some of ``files`` out."""
+        """All captures, also those that ``keep_period`` has left out."""
         self.counters = counters or Counters()
         self.as_given = as_given
         self.report = report
@@ -70,7 +71,7 @@ class CaptureSet:
             except CaptureError as error:
                 errors.append(error)
         for earlier in errors[:-1]:
-            self._fail(earlier)
+            self._fail(earlier, self.report)
         if errors:
             raise errors[-1]
 
@@ -81,19 +82,38 @@ class CaptureSet:
                 if not is_pipe(file):
                     CaptureFile(file).close()
 
-    def frames(self) -> Iterator[Frame]:
-        """Yield the frames of all captures, from the start at each call. An error is reported only the first time."""
-        self._ended.clear()
-        return in_time(self.files, self._frames, as_given=self.as_given)
+    def keep_period(self, start: float, end: float) -> None:
+        """Leave out the rotated files that have no frame between two times, in seconds since 1970."""
+        self.files = within(self.files, start, end)
 
-    def _frames(self, file: Source) -> Iterator[Frame]:
-        counters = self.counters
+    def frames(
+        self,
+        *,
+        counters: Counters | None = None,
+        report: Callable[[str], None] | None = None,
+        before_waiting: Callable[[], None] | None = None,
+    ) -> Iterator[Frame]:
+        """Yield the frames of all captures, from the start at each call. An error is reported only the first time.
+
+        The arguments take the place of the attributes with the same names, for this pass.
+        """
+        self._ended.clear()
+        read = partial(self._frames, counters or self.counters, report, before_waiting)
+        return in_time(self.files, read, as_given=self.as_given)
+
+    def _frames(
+        self,
+        counters: Counters,
+        report: Callable[[str], None] | None,
+        before_waiting: Callable[[], None] | None,
+        file: Source,
+    ) -> Iterator[Frame]:
         has_frames = is_readable = False
         try:
             if file in self._opened and is_pipe(file):
                 raise CaptureError(f"{name_of(file)}: a pipe cannot be read again: save the capture to a file")
             self._opened.add(file)
-            with CaptureFile(file, self.before_waiting) as frames:
+            with CaptureFile(file, before_waiting or self.before_waiting) as frames:
                 position = 0
                 for frame in frames:
                     unreadable = counters.unreadable
@@ -108,21 +128,24 @@ class CaptureSet:
         except CaptureError as error:
             was_named = file in self.arguments
             if not (isinstance(error, CutOff) and is_being_written(str(file), self._all_files, was_named=was_named)):
-                self._fail(error)
+                self._fail(error, report or self.report)
         self._ended.add(file)
         self.failed |= has_frames and not is_readable
 
-    def _fail(self, error: CaptureError) -> None:
+    def _fail(self, error: CaptureError, report: Callable[[str], None] | None) -> None:
         self.failed = True
-        if self.report is None:
+        if report is None:
             raise error
         if str(error) not in self._reported:
             self._reported.add(str(error))
-            self.report(str(error))
+            report(str(error))
 
-    def nothing_found(self, ports: Collection[int] = ()) -> str:
-        """Return the line to print if the captures have no message. ``ports`` are those of ``--port``."""
-        counters = self.counters
+    def nothing_found(self, ports: Collection[int] = (), counters: Counters | None = None) -> str:
+        """Return the line to print if the captures have no message. ``ports`` are those of ``--port``.
+
+        ``counters``: those of another process, if that has read the captures.
+        """
+        counters = counters or self.counters
         datagrams = counted(counters.datagrams, "UDP datagram")
         if ports and counters.datagrams:
             named = ", ".join(map(str, sorted(ports)))

@@ -48,10 +48,11 @@ COMMANDS = {name: sentence for section in SECTIONS.values() for name, sentence i
 
 def main() -> None:
     """Run the command that this process was started with, and exit with the command's exit code."""
-    from scapy_chitchat.cli import common, ending
+    from scapy_chitchat.cli import common
+    from scapy_chitchat.net.interrupts import install_handlers
 
     common.prepare_streams()
-    ending.end_like_ctrl_c()
+    install_handlers()
     try:
         if sys.argv[1:] == ["--version"]:
             print(f"scapy-chitchat {__version__}", flush=True)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The options that all commands with a live capture share, and the start and the end of that capture."""
+"""The options that all commands with a live capture share, and the start of that capture."""
 
 from __future__ import annotations
 
@@ -12,13 +12,14 @@ from dataclasses import dataclass
 from typing import Annotated, ClassVar
 
 from scapy_chitchat.capture import CaptureError
-from scapy_chitchat.capture.live import WAYS, LiveSettings, LiveSource, interface_list
+from scapy_chitchat.capture.backends import WAYS, LiveSettings, interface_list
+from scapy_chitchat.capture.live import LiveSource
 from scapy_chitchat.capture.packet_socket import interface_names
-from scapy_chitchat.cli import ending
-from scapy_chitchat.cli.common import MOST, CommandFailed, WrongUsage, complain, counted
+from scapy_chitchat.cli.common import MOST, CommandFailed, WrongUsage, complain
 from scapy_chitchat.cli.declaring import Option
 from scapy_chitchat.cli.options import ReadingOptions, Seconds, Write
 from scapy_chitchat.net import shell
+from scapy_chitchat.net.interrupts import set_deadline
 from scapy_chitchat.net.writing import is_stream
 from scapy_chitchat.wire.protocol import UDP_PORTS
 
@@ -175,25 +176,8 @@ class LiveOptions:
             round(self.file_size * 10**6),
             self.file_count,
         )
-        ending.set_deadline()
+        set_deadline()
         try:
             return LiveSource(settings, say)
         except CaptureError as error:
             raise CommandFailed(str(error)) from None
-
-
-def closing_lines(source: LiveSource) -> list[str]:
-    """Return why a live capture has failed, what it has lost, and a hint if it looked for tunnels in vain."""
-    lines = [*filter(None, [source.failure]), *source.losses()]
-    if source.settings.tunnels and not source.counters.tunnels:
-        lines.append(f"no tunnels on {source.place}: they pass the interface with the hosts' own addresses")
-    return lines
-
-
-def nothing_seen(source: LiveSource) -> str:
-    """Return the line to print if a live capture had no message. It names options that may help."""
-    line, ports = f"no chitchat messages on {source.place}", ", ".join(map(str, sorted(source.settings.ports)))
-    if not ports:
-        return f"{line}, in {counted(source.counters.datagrams, 'UDP datagram')}"
-    more = "" if source.settings.tunnels else ", --tunnels into tunnels"
-    return f"{line} from or to UDP port {ports}; --port names another, --any-port looks at all{more}"

@@ -48,6 +48,13 @@ class WrongUsage(Exception):
     """Options or arguments are wrong. The text is one line that says what is right."""
 
 
+def exit_code(*, interrupted: bool, failed: bool) -> int:
+    """Return the exit code of a command that has read captures."""
+    if interrupted:
+        return INTERRUPTED
+    return BAD_INPUT if failed else 0
+
+
 def want_extra(feature: str, extra: str, *modules: str) -> None:
     """Raise CommandFailed if ``feature``, such as "an export", lacks the ``modules`` that the ``extra`` installs."""
     if missing := [module for module in modules if find_spec(module) is None]:

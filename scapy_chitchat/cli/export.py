@@ -9,12 +9,15 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Annotated, ClassVar
 
+from scapy_chitchat.capture import notes
 from scapy_chitchat.capture.remote import is_remote
-from scapy_chitchat.cli.clusters import CommandReader, DetectorOptions
-from scapy_chitchat.cli.common import WrongUsage, complain, counted, want_extra, worker_errors
+from scapy_chitchat.cli.clusters import DetectorOptions
+from scapy_chitchat.cli.common import WrongUsage, complain, counted, exit_code, want_extra, worker_errors
 from scapy_chitchat.cli.declaring import Command, Option
+from scapy_chitchat.cli.inputs import FileInput
 from scapy_chitchat.cli.options import DEFAULT_JOBS, OUTPUT, FileOptions, Files, Jobs, check_names
 from scapy_chitchat.cli.tables import show_tables
+from scapy_chitchat.cluster import Cluster
 from scapy_chitchat.export.folders import clear
 from scapy_chitchat.export.tables import TABLES
 from scapy_chitchat.jobs import cores
@@ -102,7 +105,7 @@ def export(files: Files, options: ExportOptions) -> int:
 
 def _export_here(files: Sequence[str], options: ExportOptions, on_deleting: Callable[[], None]) -> int:
     """Export to a local folder, without Dask. ``on_deleting``: is called before earlier tables are deleted."""
-    reader = CommandReader(files, options, options.settings())
+    source = FileInput(files, options)
     os.makedirs(options.output, exist_ok=True)
     if not options.force and os.listdir(options.output):
         shown = one_line(options.output)
@@ -110,39 +113,43 @@ def _export_here(files: Sequence[str], options: ExportOptions, on_deleting: Call
     from scapy_chitchat.export.writing import Writer
 
     with worker_errors(), ExitStack() as opened, Writer(options.output, options.file_format) as writer:
-        exporter = _exporter(writer, reader, options, opened)
+        exporter = _exporter(writer, source.captures.files, options, opened)
 
         def take(message: CapturedMessage) -> None:
             if not exporter.messages:
                 clear(options.output, on_deleting)  # not earlier: without a message, the tables in the folder stay
             exporter.take(message)
 
-        try:
-            reader.pass_to(take)
+        with source.until_ctrl_c():
+            for _ in source.map(take):
+                pass
             exporter.finish()
-        except KeyboardInterrupt:
-            reader.interrupted = True
+        if source.interrupted:
             exporter.stop()
-    if reader.interrupted:
+    if source.interrupted:
         complain(f"interrupted: the tables have the first {counted(exporter.messages, 'message')}")
     show_tables(writer.files, writer.rows, options.output)
-    reader.corrections = exporter.corrections
-    return reader.finish()
+    code = exit_code(interrupted=source.interrupted, failed=source.captures.failed)
+    if code == 0 and not exporter.messages:
+        complain(source.why_empty())
+    for line in (*notes(source.captures.counters), *exporter.corrections):
+        complain(line)
+    return code
 
 
-def _exporter(writer: Writer, reader: CommandReader, options: ExportOptions, exit_stack: ExitStack) -> TableExporter:
+def _exporter(writer: Writer, files: Sequence[str], options: ExportOptions, exit_stack: ExitStack) -> TableExporter:
     """Return the exporter that writes tables with ``writer``. Closing ``exit_stack`` ends the worker processes."""
     from scapy_chitchat.export.exporting import TableExporter
     from scapy_chitchat.export.sharing import ExportTarget, SharingExporter
 
     tables = options.tables or tuple(TABLES)
-    jobs, sources = options.jobs, reader.sources
+    jobs = options.jobs
     if not jobs:
-        is_small = all(map(os.path.isfile, sources.files)) and sum(map(os.path.getsize, sources.files)) < WORKERS_FROM
+        is_small = all(map(os.path.isfile, files)) and sum(map(os.path.getsize, files)) < WORKERS_FROM
         jobs = 1 if is_small else min(2, cores())  # the rows of messages take about as long as the events
     if jobs == 1 or set(tables) == {"events"}:
-        return TableExporter(writer, tables, reader.cluster, sources.files)
-    target = ExportTarget(options.output, options.file_format, options.stream_bytes, tuple(sources.files))
+        return TableExporter(writer, tables, Cluster(options.settings()), files)
+    target = ExportTarget(options.output, options.file_format, options.stream_bytes, tuple(files))
     return exit_stack.enter_context(SharingExporter(writer, tables, jobs, target, options.settings()))
 
 

@@ -8,12 +8,15 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import Annotated, ClassVar
 
-from scapy_chitchat.cli.clusters import CommandReader, DetectorOptions, Times
+from scapy_chitchat.analysis.feed import EngineFeed
+from scapy_chitchat.analysis.reader import EngineReader
+from scapy_chitchat.cli.clusters import DetectorOptions, Times
 from scapy_chitchat.cli.common import complain, console, counted
 from scapy_chitchat.cli.declaring import Argument, Command, Option
 from scapy_chitchat.cli.fitting import PAGER, SHORTEST_TEXT, cut, terminal_width, wrapped
+from scapy_chitchat.cli.inputs import FileInput, finish
 from scapy_chitchat.cli.options import FILTERS, OUTPUT, ClusterId, FileOptions, Files, Json, Node
-from scapy_chitchat.cluster import Step
+from scapy_chitchat.cluster import Cluster, Step
 from scapy_chitchat.formatting.events import quoted
 from scapy_chitchat.formatting.moments import SECOND, Clock
 from scapy_chitchat.formatting.nodes import EARLIER, gaps, start_text
@@ -42,12 +45,10 @@ def follow(key: Key, files: Files, options: FollowOptions) -> int:
     """Read the files and print when each node had each version of the key. Return the exit code."""
     nodes = tuple(map(literal, options.node or ["*"]))
     settings = options.settings(follow=(literal(key), nodes), follow_limit=options.last + 1)
-    reader = CommandReader(files, options, settings)
-    try:
-        for _ in reader.events():
-            pass
-    except KeyboardInterrupt:
-        complain("interrupted: this is the state at the last message that was read")
+    source = FileInput(files, options)
+    reader = EngineReader(source, EngineFeed(Cluster(settings)))
+    with source.until_ctrl_c("interrupted: this is the state at the last message that was read"):
+        reader.read()
     steps = [step for step in reader.cluster.followed() if not options.cluster or step.cluster_id in options.cluster]
     is_shortened = False
     for step in steps[-options.last :]:
@@ -60,7 +61,7 @@ def follow(key: Key, files: Files, options: FollowOptions) -> int:
     sys.stdout.flush()
     if len(steps) > options.last:
         complain(f"only the last {counted(options.last, 'version')}; --last shows more")
-    code = reader.finish("" if steps else f"no match for key {key!r}", options.node)
+    code = finish(source, reader, "" if steps else f"no match for key {key!r}", options.node)
     for state in reader.states(options.cluster):
         for gap in gaps([node for node in state.nodes if matches(options.node or "*", node.node_id)]):
             complain(f"there may be later versions: {gap}")

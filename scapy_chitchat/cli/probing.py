@@ -39,14 +39,18 @@ class ProbeOptions:
     ] = ""
     allow_remote: AllowRemote = False
 
-    def start(self, say: Callable[[str], None], *, is_possible: bool, needs: str) -> StartProbe | None:
-        """Return the probe, if one is wanted. Raises WrongUsage unless it ``is_possible``, and the node is allowed."""
+    def check(self, *, is_possible: bool, needs: str) -> None:
+        """Raise WrongUsage if a probe is wanted but not possible. ``needs``: the option that makes it possible."""
         if self.allow_remote and not self.probe:
             raise WrongUsage("--allow-remote needs --probe")
+        if self.probe and not is_possible:
+            raise WrongUsage(f"--probe needs {needs}")
+
+    def start(self, say: Callable[[str], None], *, is_possible: bool = True, needs: str = "") -> StartProbe | None:
+        """Return the probe, if one is wanted. Raises WrongUsage as ``check`` does, and if the node is not allowed."""
+        self.check(is_possible=is_possible, needs=needs)
         if not self.probe:
             return None
-        if not is_possible:
-            raise WrongUsage(f"--probe needs {needs}")
         try:
             with suppress(NoSuchHostError):  # a Service has no address while no pod is ready: the capture must go on
                 addresses_of(self.probe, UDP_PORTS[0], allow_remote=self.allow_remote)

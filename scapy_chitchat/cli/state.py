@@ -10,14 +10,26 @@ from typing import Annotated, ClassVar, TypeVar
 
 from msgspec.structs import replace
 
-from scapy_chitchat.cli.clusters import CommandReader, DetectorOptions, Times
+from scapy_chitchat.analysis.feed import EngineFeed
+from scapy_chitchat.analysis.reader import EngineReader
+from scapy_chitchat.analysis.window import ReadingWindow
+from scapy_chitchat.cli.clusters import DetectorOptions, Times
 from scapy_chitchat.cli.common import complain, console, counted
 from scapy_chitchat.cli.declaring import Command, Option
 from scapy_chitchat.cli.fitting import Fit, Row
+from scapy_chitchat.cli.inputs import FileInput, finish
 from scapy_chitchat.cli.options import OUTPUT, FileOptions, Files, Json, Observer, Subjects, check_moment
 from scapy_chitchat.cli.problems import capture_words, print_worst
 from scapy_chitchat.cli.tables import KEYS_FIT, print_lines, print_table
-from scapy_chitchat.cluster import ClusterState, Estimates, KeyValueState, NodeState, ObserverState, ReplicaState
+from scapy_chitchat.cluster import (
+    Cluster,
+    ClusterState,
+    Estimates,
+    KeyValueState,
+    NodeState,
+    ObserverState,
+    ReplicaState,
+)
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.formatting.moments import Clock, TimeRange
 from scapy_chitchat.formatting.nodes import EARLIER, ViewsInWords, confidence, doubts, guesses, key_count, start_text
@@ -52,17 +64,15 @@ class StateOptions(FileOptions, Subjects, Times, DetectorOptions):
 
 def state(files: Files, options: StateOptions) -> int:
     """Print the state of the clusters in captures. Return the exit code."""
-    reader = CommandReader(files, options, options.settings())
+    source = FileInput(files, options)
     capture = capture_words(files, options)
-    diagnosis = Diagnosis(reader.cluster, capture)
-    reader.on_event = diagnosis.see
-    period = TimeRange(until=options.at, files=reader.sources.files, until_option="--at")
-    try:
-        for _ in reader.events(period):
-            pass
-    except KeyboardInterrupt:
-        reader.interrupted = True
-        complain("interrupted: this is the state at the last message that was read")
+    cluster = Cluster(options.settings())
+    diagnosis = Diagnosis(cluster, capture)
+    period = TimeRange(until=options.at, files=source.captures.files, until_option="--at")
+    window = ReadingWindow(period)
+    reader = EngineReader(source, EngineFeed(cluster, diagnosis), window)
+    with source.until_ctrl_c("interrupted: this is the state at the last message that was read"):
+        reader.read()
     states = [(part, whole) for whole in reader.states(options.cluster, period) if (part := narrowed(whole, options))]
     if options.json:
         for part, _ in states:
@@ -70,15 +80,15 @@ def state(files: Files, options: StateOptions) -> int:
     elif states:
         _print_clusters(states, reader, diagnosis, capture, options)
     sys.stdout.flush()
-    if reader.messages and period and not reader.stopped_early and not options.json:
+    if reader.messages and period and not window.has_later_messages and not options.json:
         last = reader.clock(options.zone).text(reader.last_time)
         complain(f"no messages after {last}: from then on, all nodes count as silent")
-    return reader.finish("" if states else _why_nothing(options), [*options.node, *options.observer])
+    return finish(source, reader, "" if states else _why_nothing(options), [*options.node, *options.observer])
 
 
 def _print_clusters(
     states: list[tuple[ClusterState, ClusterState]],
-    reader: CommandReader,
+    reader: EngineReader,
     diagnosis: Diagnosis,
     capture: str,
     options: StateOptions,
@@ -88,7 +98,8 @@ def _print_clusters(
     ``states``: a pair for each cluster, its state after the filters and its whole state. ``capture``: the arguments of
     the ``diagnose`` command that the output advises to run, such as ``--port 7281 a.pcap``.
     """
-    problems = diagnosis.problems(states[0][1].time)
+    _, first_cluster = states[0]
+    problems = diagnosis.problems(first_cluster.time)
     more = len(states) - _MOST_CLUSTERS
     if more > 0:
         troubled = {problem.cluster_id for problem in problems if problem.severity != "note"}

@@ -12,10 +12,14 @@ from typing import Annotated, ClassVar, get_args
 
 from msgspec import UNSET
 
-from scapy_chitchat.cli.clusters import CommandReader, DetectorOptions, Times
+from scapy_chitchat.analysis.feed import EngineFeed
+from scapy_chitchat.analysis.reader import EngineReader
+from scapy_chitchat.analysis.window import ReadingWindow
+from scapy_chitchat.cli.clusters import DetectorOptions, Times
 from scapy_chitchat.cli.common import WrongUsage, complain, console, counted
 from scapy_chitchat.cli.declaring import Command, Option
 from scapy_chitchat.cli.fitting import print_fitted, terminal_width, wrapped
+from scapy_chitchat.cli.inputs import FileInput, finish
 from scapy_chitchat.cli.options import (
     FILTERS,
     OUTPUT,
@@ -31,7 +35,7 @@ from scapy_chitchat.cli.options import (
     filter_option,
 )
 from scapy_chitchat.cli.tables import table
-from scapy_chitchat.cluster import Event
+from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.cluster.events import Kind
 from scapy_chitchat.formatting.events import NOT_READ, STYLES, sentence
 from scapy_chitchat.formatting.moments import TimeRange
@@ -95,7 +99,9 @@ class TimelineOptions(FileOptions, Subjects, Times, DetectorOptions, Period):
 
 def timeline(files: Files, options: TimelineOptions) -> int:
     """Print the events in the clusters of captures. Return the exit code."""
-    reader = CommandReader(files, options, options.settings(), silent=options.summary)
+    source = FileInput(files, options, silent=options.summary)
+    period = TimeRange(options.since, options.until, source.captures.files)
+    reader = EngineReader(source, EngineFeed(Cluster(options.settings())), ReadingWindow(period))
     printer: _EventPrinter
     if options.summary:
         printer = _CountPrinter()
@@ -103,19 +109,18 @@ def timeline(files: Files, options: TimelineOptions) -> int:
         printer = _EventPrinter()
     else:
         printer = _LinePrinter(options, reader)
-    period = TimeRange(options.since, options.until, reader.sources.files)
     has_events = False
-    try:
-        for event in reader.events(period):
+    with source.until_ctrl_c("interrupted"):
+        for event in reader.events():
             if event.time >= period.start and _is_selected(event, options):
                 printer.show(event)
                 has_events = True
-    except KeyboardInterrupt:
-        complain("interrupted")
     printer.finish()
     for line in lacks(reader.cluster.coverage(), options.cluster):
         complain(line)
-    return reader.finish("" if has_events else "no event that passes the filters", [*options.node, *options.observer])
+    return finish(
+        source, reader, "" if has_events else "no event that passes the filters", [*options.node, *options.observer]
+    )
 
 
 def _is_selected(event: Event, options: TimelineOptions) -> bool:
@@ -167,7 +172,7 @@ class _LinePrinter(_EventPrinter):
     first three and the last are printed, with the number of events left out.
     """
 
-    def __init__(self, options: TimelineOptions, reader: CommandReader) -> None:
+    def __init__(self, options: TimelineOptions, reader: EngineReader) -> None:
         self.options, self.reader = options, reader
         self.log = Log()
         self.hidden: dict[int, tuple[Entry, Event]] = {}

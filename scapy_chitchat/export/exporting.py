@@ -6,7 +6,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from scapy_chitchat.cluster import Cluster, Exchanges, Settings
+from scapy_chitchat.analysis.feed import EngineFeed
+from scapy_chitchat.cluster import Cluster, Event, Exchanges, Settings
 from scapy_chitchat.export.columns import Columns
 from scapy_chitchat.export.tables import TABLES
 from scapy_chitchat.export.writing import Writer
@@ -21,23 +22,17 @@ class EventFinder:
 
     def __init__(self, cluster: Cluster, capture_names: Sequence[str] = ()) -> None:
         """``cluster``: a new engine. ``capture_names``: the names of the captures, for the texts of ``corrections``."""
-        self._cluster = cluster
         self._sightings = Sightings(capture_names)
+        self._feed = EngineFeed(cluster)
 
-    def take(self, message: CapturedMessage, columns: Columns) -> None:
-        """Read the next captured message. Add the events that it reveals, also about earlier ones, to ``columns``."""
-        self._feed(self._sightings.take(message), columns)
+    def take(self, message: CapturedMessage) -> list[Event]:
+        """Read the next captured message. Return the events that it reveals, also about earlier ones."""
+        return self._feed.take_all(self._sightings.take(message))
 
-    def finish(self, columns: Columns) -> None:
-        """Add to ``columns`` the events that are only known at the end of the capture."""
-        self._feed(self._sightings.finish(), columns)
-        for event in self._cluster.finish():
-            columns.event(event)
-
-    def _feed(self, messages: Iterable[CapturedMessage], columns: Columns) -> None:
-        for message in messages:
-            for event in self._cluster.feed(message):
-                columns.event(event)
+    def finish(self) -> list[Event]:
+        """Return the events that are only known at the end of the capture."""
+        events = self._feed.take_all(self._sightings.finish())
+        return events + self._feed.finish()
 
     def corrections(self) -> list[str]:
         """Return what was corrected in the captures, such as a wrong clock: one line of text for each correction."""
@@ -70,7 +65,8 @@ class TableExporter:
         if self._has_message_tables:
             self._add(message, self._exchanges.cluster_of(message))
         if self._event_finder is not None:
-            self._event_finder.take(message, self._columns)
+            for event in self._event_finder.take(message):
+                self._columns.event(event)
         if self._columns.is_full:
             self._writer.take(self._columns)
 
@@ -80,7 +76,8 @@ class TableExporter:
     def finish(self) -> None:
         """Complete the export after the last message: write all rows, including events that are only known now."""
         if self._event_finder is not None:
-            self._event_finder.finish(self._columns)
+            for event in self._event_finder.finish():
+                self._columns.event(event)
         self.stop()
 
     def stop(self) -> None:

@@ -9,17 +9,18 @@ its pipe is closed, so none outlives this process.
 from __future__ import annotations
 
 import pickle
-import signal
 import sys
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import contextmanager
-from multiprocessing import get_context, resource_tracker
+from multiprocessing import get_context
 from multiprocessing.connection import Connection
 from queue import SimpleQueue
 from types import ModuleType, TracebackType
 from typing import Any, TypeVar
+
+from scapy_chitchat.net.interrupts import without_interrupts
 
 Result = TypeVar("Result")
 
@@ -69,28 +70,6 @@ def _how_it_ended(code: int | None) -> str:
     how = f"was killed by signal {-code}" if code is not None and code < 0 else f"ended with exit code {code}"
     hint = ", as the kernel does where memory runs out: try fewer --jobs" if code == -_KILLED else ""
     return f"a worker process {how}{hint}"
-
-
-@contextmanager
-def without_interrupts() -> Iterator[None]:
-    """Let processes that start in the ``with`` block ignore Ctrl-C, SIGTERM and SIGHUP: this process handles them."""
-    if sys.platform == "win32":
-        import ctypes
-
-        ignore_ctrl_c = ctypes.windll.kernel32.SetConsoleCtrlHandler  # a new process inherits what this sets
-        ignore_ctrl_c(None, True)
-        try:
-            yield
-        finally:
-            ignore_ctrl_c(None, False)
-        return
-    resource_tracker.ensure_running()  # its start would unblock the signals
-    # a new process inherits the blocked signals; for this one they are only delayed
-    before = signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGINT, signal.SIGTERM, signal.SIGHUP))
-    try:
-        yield
-    finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, before)
 
 
 @contextmanager

@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from scapy_chitchat.analysis.feed import EngineFeed
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.diagnosis import Diagnosis
@@ -105,8 +106,7 @@ class Tally:
     """The exporter's counters of messages and events. It passes messages to the engine, which finds the events."""
 
     def __init__(self) -> None:
-        self.cluster = Cluster()
-        self.diagnosis = Diagnosis(self.cluster)
+        self._start_engine()
         self.labels = ClusterLabels()
         self.traffic = {kind: TypeTraffic() for kind in (*MessageType.__members__, UNREADABLE)}
         """By type of message."""
@@ -129,6 +129,14 @@ class Tally:
         self._until_check = _MESSAGES_BETWEEN_CHECKS
         self._forgot = 0
 
+    def _start_engine(self) -> None:
+        self.cluster = Cluster()
+        self.diagnosis = Diagnosis(self.cluster)
+        self._feed = EngineFeed(self.cluster, self.diagnosis, self._poll)
+
+    def _poll(self, cluster: Cluster) -> list[Event]:
+        return self.poll(cluster) if self.poll else []  # users may assign poll at any time
+
     @property
     def last(self) -> int:
         """Return the time of the last message in nanoseconds since 1970; 0 if there was none."""
@@ -137,9 +145,7 @@ class Tally:
     def take(self, message: CapturedMessage) -> None:
         """Pass a message to the engine, and count the message and the events that follow from it."""
         cluster, refused = self.cluster, self.cluster.refused
-        for event in cluster.feed(message):
-            self._count_event(event)
-        for event in self.poll(cluster) if self.poll else ():
+        for event in self._feed.take(message):
             self._count_event(event)
         kind = type_of(message.data) if cluster.refused == refused else None  # message.error would decode it all
         traffic = self.traffic[UNREADABLE if kind is None else kind.name]
@@ -153,7 +159,6 @@ class Tally:
             self._limit_memory()
 
     def _count_event(self, event: Event) -> None:
-        self.diagnosis.see(event)
         kind, cluster = event.event, self.labels.of(event.cluster_id or "")
         if (name := EVENT_METRICS.get(kind)) is not None:
             self.events[name, cluster] += event.count if isinstance(event.count, int) else 1
@@ -172,9 +177,7 @@ class Tally:
         last = self.last
         if last - self._forgot > HOUR // 60:
             self._forgot = last
-            self.cluster.forget(last - HOUR)
-            self.diagnosis.forget(last - HOUR)
+            self._feed.forget(last - HOUR)
         if self.cluster.known() > MOST_KNOWN or self.cluster.held() > MOST_HELD:
-            self.cluster = Cluster()
-            self.diagnosis = Diagnosis(self.cluster)
+            self._start_engine()
             self.begun_anew += 1

@@ -8,18 +8,16 @@ messages before they are due, because encoding a message of 60 KB takes longer t
 from __future__ import annotations
 
 import gc
-import signal
 import time
 from collections import deque
 from collections.abc import Callable, Iterator
-from contextlib import suppress
 from math import inf
-from threading import current_thread, main_thread
 from typing import Protocol
 
 from scapy_chitchat.capture import (
     CaptureError,
 )
+from scapy_chitchat.net.interrupts import next_within
 from scapy_chitchat.replay.messages import Messages, Outgoing
 from scapy_chitchat.replay.tally import Tally
 
@@ -85,31 +83,16 @@ def play(
 _WATCH_EVERY = 16
 
 
-class _AlarmError(Exception):
-    """The time of a replay has run out while it was reading."""
-
-
 def _within(seconds: float, messages: Messages) -> Iterator[Outgoing]:
     """Yield the messages that are read and due within ``seconds``. On Unix, a silent pipe ends in time, too."""
     source, end = iter(messages), time.perf_counter() + seconds
-    has_alarm = messages.captures.has_pipes and hasattr(signal, "setitimer") and current_thread() is main_thread()
-
-    def ring(*_: object) -> None:
-        raise _AlarmError
-
-    with suppress(_AlarmError):
-        while (left := end - time.perf_counter()) > 0:
-            if has_alarm:  # only while reading, so that no message is counted without being sent
-                signal.signal(signal.SIGALRM, ring)
-                signal.setitimer(signal.ITIMER_REAL, left)
-            try:
-                message = next(source, None)
-            finally:
-                if has_alarm and signal.getsignal(signal.SIGALRM) is ring:  # SIGTERM sets an alarm of its own
-                    signal.setitimer(signal.ITIMER_REAL, 0)
-            if message is None or message.due >= seconds:
-                return
-            yield message
+    may_block = messages.captures.has_pipes
+    while (left := end - time.perf_counter()) > 0:
+        # only the reading is cut short, so that no message is counted without being sent
+        message = next_within(source, left) if may_block else next(source, None)
+        if message is None or message.due >= seconds:
+            return
+        yield message
 
 
 def _when_due(

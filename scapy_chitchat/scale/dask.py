@@ -13,7 +13,7 @@ from typing import Any
 from distributed import Client, LocalCluster
 from distributed.comm.core import CommClosedError
 
-from scapy_chitchat.jobs.workers import without_interrupts
+from scapy_chitchat.net.interrupts import without_interrupts
 
 LOCAL = "local"
 """The address that means: start a cluster on this machine, and end it with the export."""

@@ -118,12 +118,14 @@ def export_events(work: Work, number: int) -> None:
         )
         part, columns = CapturePart(work.captures, place_before(work, number)), Columns(("events",))
         for message in part:
-            finder.take(message, columns)
+            for event in finder.take(message):
+                columns.event(event)
             if columns.is_full:
                 writer.take(columns)
         _check(work, part, number)
         if part.place.is_end:
-            finder.finish(columns)
+            for event in finder.finish():
+                columns.event(event)
             store.write(f"{NOTES}/{CORRECTIONS}", msgspec.json.encode(finder.corrections()))
         else:
             store.write(f"{NOTES}/engine-{number + 1:06}", pickle.dumps(finder))

@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import asyncio
-import signal
 import time
 from pathlib import Path
 from typing import cast
@@ -21,7 +20,8 @@ from scapy_chitchat.net.text import one_line, printable, without_middle
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.watch.rows import EventRows
 from scapy_chitchat.watch.screens import Help, OneNode, Overview, PeerScreen, Problems, TableScreen
-from scapy_chitchat.watch.watcher import Snapshot, Watcher
+from scapy_chitchat.watch.snapshot import Snapshot
+from scapy_chitchat.watch.watcher import Watcher
 
 EVERY = 0.25
 """The seconds between two requests for a snapshot."""
@@ -74,15 +74,18 @@ class WatchApp(App[None]):
         self._next_drawing = 0.0
 
     def on_mount(self) -> None:
-        """Start the engine, the first screen and the timer for snapshots. Let SIGINT end the application."""
-        loop = asyncio.get_running_loop()
-        try:
-            loop.add_signal_handler(signal.SIGINT, self.exit)
-        except NotImplementedError:  # on Windows
-            signal.signal(signal.SIGINT, lambda *_: loop.call_soon_threadsafe(self.exit))
+        """Start the engine, the first screen and the timer for snapshots."""
         self.watcher.start()
         self.push_screen(Overview())
         self.set_interval(EVERY, self._request_snapshot)
+
+    def interrupt(self) -> None:
+        """End the application from a signal handler. Raises KeyboardInterrupt if it is not running."""
+        try:
+            loop = asyncio.get_running_loop()
+        except RuntimeError:
+            raise KeyboardInterrupt from None
+        loop.call_soon_threadsafe(self.exit)
 
     def on_unmount(self) -> None:
         """Stop the engine."""

@@ -19,8 +19,8 @@ from scapy_chitchat.net.text import printable
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.rows import Row
+from scapy_chitchat.watch.snapshot import Snapshot
 from scapy_chitchat.watch.table import RowView
-from scapy_chitchat.watch.watcher import Snapshot
 
 if TYPE_CHECKING:
     from scapy_chitchat.watch.app import WatchApp

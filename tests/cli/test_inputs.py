@@ -154,6 +154,9 @@ class Screen:
     def __init__(self, watcher, *_, **__) -> None:
         self.watcher = watcher
 
+    def interrupt(self) -> None:
+        raise KeyboardInterrupt
+
     def run(self) -> None:
         self.watcher.start()
         assert eventually(lambda: self.watcher.at_end)

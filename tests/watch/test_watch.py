@@ -11,7 +11,7 @@ import sys
 import threading
 import time
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from pathlib import Path
 
 import msgspec
@@ -21,7 +21,7 @@ from textual.pilot import Pilot
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CapturedMessage, CaptureFile, Counters, Frame
 from scapy_chitchat.capture.writing import CaptureWriter
-from scapy_chitchat.cli.watch import reader_of, settings_of
+from scapy_chitchat.cli.watch import settings_of
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.diagnosis import Diagnosis, Problem
 from scapy_chitchat.formatting.moments import Clock
@@ -31,6 +31,7 @@ from scapy_chitchat.records.codec import encode
 from scapy_chitchat.watch.app import WatchApp
 from scapy_chitchat.watch.rows import COLUMNS, first_lines, problems
 from scapy_chitchat.watch.screens import Help, OneNode, Overview, PeerMessages, PeerScreen
+from scapy_chitchat.watch.sources import WatchedSource
 from scapy_chitchat.watch.watcher import Watcher
 from tests.support import PCAPS
 from tests.trust.frames import later
@@ -392,20 +393,34 @@ def test_the_engine_never_waits_for_the_view() -> None:
     """The view hangs, and the engine comes to the end of the capture all the same."""
     watcher = watcher_of(STORY, speed=1e9)
     done = threading.Event()
-    read = watcher._read
+    read = watcher._source.messages
 
     def counted(frames: Iterator[Frame], counters: Counters) -> Iterator[CapturedMessage]:
         yield from read(frames, counters)
         done.set()
 
-    watcher._read = counted  # type: ignore[assignment]
+    watcher._source.messages = counted  # type: ignore[assignment]
     first = watcher.ask()
     watcher.start()
     assert done.wait(60), "nobody takes a snapshot, and the engine goes on"
     watcher.stop()
     watcher.join()
     assert first.messages == 0
-    assert watcher._messages == 6471
+    assert watcher._model.messages == 6471
+
+
+class Interface(WatchedSource):
+    """Stands for a live capture."""
+
+    def __init__(self, frames: Iterable[Frame | None], dropped: int = 0) -> None:
+        super().__init__(OPTIONS.reading_settings)
+        self._frames, self._dropped = frames, dropped
+
+    def frames(self, counters: Counters, report: object) -> Iterable[Frame | None]:
+        return self._frames
+
+    def dropped(self) -> int:
+        return self._dropped
 
 
 @pytest.mark.long
@@ -426,7 +441,7 @@ def test_live_space_holds_the_screen_and_not_the_engine() -> None:
             yield None
 
     async def run() -> None:
-        watcher = Watcher(interface, reader_of(OPTIONS), settings_of(OPTIONS), dropped=lambda: 17)
+        watcher = Watcher(Interface(interface(), dropped=17), settings_of(OPTIONS))
         app = WatchApp(watcher, OPTIONS.zone, "eth0", live=True)
         async with app.run_test(size=(200, 40)) as pilot:
             await until(pilot, lambda: app.snapshot.messages == 200)
@@ -451,7 +466,7 @@ def test_a_live_view_forgets_runs_that_are_long_gone() -> None:
 
     def names(hours: float) -> set[tuple[str | None, str]]:
         frames = [*first, *(later(frame, gap + hours * 3600) for frame in second)]
-        watcher = Watcher(lambda: frames, reader_of(OPTIONS), settings_of(OPTIONS))
+        watcher = Watcher(Interface(frames), settings_of(OPTIONS))
         watcher.start()
         while not (watcher.at_end and watcher.ask().ended):
             time.sleep(0.01)

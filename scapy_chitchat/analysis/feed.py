@@ -1,0 +1,72 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Feeds the cluster engine, for all commands.
+
+    captured messages -> Sightings -> EngineFeed -> events
+                                      (Cluster, then a probe's answer, then Diagnosis)
+
+``Sightings`` holds messages back to correct their order and to drop duplicates. It is a stage of its own, because
+callers count or select the corrected messages before the engine gets them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING
+
+from scapy_chitchat.capture import CapturedMessage
+from scapy_chitchat.cluster import Cluster, Event
+
+if TYPE_CHECKING:
+    from scapy_chitchat.diagnosis import Diagnosis
+
+Poll = Callable[[Cluster], list[Event]]
+"""A function that tells the engine what a probe has learned, if anything, and returns the events that follow."""
+
+
+class EngineFeed:
+    """Passes corrected messages to the engine. A ``diagnosis`` sees each event before the next message is passed."""
+
+    def __init__(self, cluster: Cluster, diagnosis: Diagnosis | None = None, poll: Poll | None = None) -> None:
+        self.cluster = cluster
+        self._diagnosis = diagnosis
+        self._poll = poll
+        self.messages = 0
+        """The number of messages that the engine has got."""
+        self.first_time = 0
+        """When the first of them was sent, in nanoseconds since 1970."""
+
+    def take(self, message: CapturedMessage) -> list[Event]:
+        """Pass the next message to the engine, and return the events that it reveals."""
+        self.messages += 1
+        if not self.first_time:
+            self.first_time = message.datagram.nanoseconds
+        events = self.cluster.feed(message)
+        if self._poll:
+            events += self._poll(self.cluster)
+        if events:
+            self._diagnose(events)
+        return events
+
+    def take_all(self, messages: Iterable[CapturedMessage]) -> list[Event]:
+        """Pass several messages to the engine, and return their events."""
+        events: list[Event] = []
+        for message in messages:
+            events += self.take(message)
+        return events
+
+    def finish(self) -> list[Event]:
+        """Return the events that are only known at the end of the capture."""
+        events = self.cluster.finish()
+        self._diagnose(events)
+        return events
+
+    def forget(self, before: int) -> None:
+        """Forget the generations and problems that ended before a time, so that a live command does not grow."""
+        self.cluster.forget(before)
+        if self._diagnosis:
+            self._diagnosis.forget(before)
+
+    def _diagnose(self, events: list[Event]) -> None:
+        if self._diagnosis:
+            for event in events:
+                self._diagnosis.see(event)

@@ -1,0 +1,52 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Where an analysis gets its messages from."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from typing import TypeVar
+
+from scapy_chitchat.capture import CapturedMessage, CaptureSet, Counters
+from scapy_chitchat.capture.settings import ReadingSettings
+from scapy_chitchat.formatting.moments import SECOND, TimeRange
+
+_Result = TypeVar("_Result")
+
+
+class MessageSource:
+    """The messages of some captures. The commands extend it with a progress bar, Ctrl-C and live capture."""
+
+    def __init__(self, captures: CaptureSet, reading: ReadingSettings) -> None:
+        self.captures = captures
+        self._reading = reading
+
+    def map(self, take: Callable[[CapturedMessage], _Result], *, keep_duplicates: bool = False) -> Iterator[_Result]:
+        """Yield what ``take`` returns for each message. ``keep_duplicates``: even if the settings drop them."""
+        reading = replace(self._reading, drop_duplicates=False) if keep_duplicates else self._reading
+        return self._map(take, reading)
+
+    def _map(self, take: Callable[[CapturedMessage], _Result], reading: ReadingSettings) -> Iterator[_Result]:
+        return map(take, reading.messages(self.captures.frames(), self.captures.counters))
+
+    def skip_far_files(self, period: TimeRange, margin: int) -> int:
+        """Leave out the rotated files that have no message in ``period``, or within ``margin`` nanoseconds of it.
+
+        Return the time of the first message of all files, which may not be read now; 0 if no file can be left out.
+        """
+        files = self.captures.files
+        if not period or len(files) < 2 or self.captures.as_given or not all(map(os.path.isfile, files)):
+            return 0
+        frames = CaptureSet(files, report=lambda _: None).frames()
+        first = next(self._reading.messages(frames, Counters()), None)
+        if first is None:
+            return 0
+        origin = first.datagram.nanoseconds
+        period.begin(origin)
+        self.captures.keep_period((period.start - margin) / SECOND, (period.end + margin) / SECOND)
+        return origin
+
+    def why_empty(self) -> str:
+        """Return the line to print if there was no message at all."""
+        return self.captures.nothing_found(self._reading.ports)

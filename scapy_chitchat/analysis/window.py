@@ -1,0 +1,68 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Decides by its time what becomes of a message, if the user has asked for a period."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Literal
+
+from scapy_chitchat.formatting.moments import TimeRange
+
+Use = Literal["counted", "context", "skipped"]
+"""A counted message belongs to the result, and so do its events. One that is context only goes to the engine."""
+
+
+class ReadingWindow:
+    """Counts all messages up to the end of a period, and skips the rest."""
+
+    def __init__(self, period: TimeRange) -> None:
+        self.period = period
+        self._is_unlimited = not period
+        self.has_later_messages = False
+        """True once a message after the period has come. All that follow count as later, whatever their time."""
+        self.is_closed = False
+        """True if no further message is needed."""
+
+    def use_of(self, time: int) -> Use:
+        """Return the use of the next message. Call this once for each message, in their order."""
+        if self._is_unlimited:
+            return "counted"
+        is_inside = self.period.holds(time)
+        if time > self.period.end:
+            self.has_later_messages = True
+        if not self.has_later_messages:
+            return "counted" if is_inside else self._use_of_earlier()
+        if self.is_closed or not self._needs_later(time):
+            self.is_closed = True
+            return "skipped"
+        return "context"
+
+    @property
+    def counts_final_events(self) -> bool:
+        """True if the events that the engine finds at its end belong to the result."""
+        return True
+
+    def _use_of_earlier(self) -> Use:
+        return "counted"
+
+    def _needs_later(self, time: int) -> bool:
+        return False
+
+
+class WindowWithContext(ReadingWindow):
+    """Counts only the messages in a period. Earlier ones are context, and later ones while ``reads_on(time)`` holds."""
+
+    def __init__(self, period: TimeRange, reads_on: Callable[[int], bool]) -> None:
+        super().__init__(period)
+        self._reads_on = reads_on
+
+    @property
+    def counts_final_events(self) -> bool:
+        """True if the capture ends within the period."""
+        return not self.has_later_messages
+
+    def _use_of_earlier(self) -> Use:
+        return "context"
+
+    def _needs_later(self, time: int) -> bool:
+        return self._reads_on(time)

@@ -1,0 +1,121 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""What the messages so far have shown. It has no thread and no clock."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Sequence
+from math import inf
+from typing import Generic, TypeVar
+
+from scapy_chitchat.analysis.feed import EngineFeed, Poll
+from scapy_chitchat.capture import CapturedMessage, Frame
+from scapy_chitchat.cluster import Cluster, Settings
+from scapy_chitchat.diagnosis import Diagnosis
+from scapy_chitchat.diagnosis.caveats import unknown_readiness
+from scapy_chitchat.sightings import Sightings
+from scapy_chitchat.watch.log import Log
+from scapy_chitchat.watch.snapshot import Snapshot
+
+RECENT_MESSAGES = 5000
+"""The number of the latest messages that a snapshot has."""
+RECENT_BYTES = 8 << 20
+"""The most bytes of these messages."""
+KEPT_BYTES = 64 << 20
+"""The memory for the latest frames, which the user can save."""
+FRAME_BYTES = 400
+"""The memory that a frame takes besides its data."""
+
+_Item = TypeVar("_Item")
+
+
+class RingBuffer(Generic[_Item]):
+    """Keeps the latest items, within limits for their bytes and their number."""
+
+    def __init__(self, most_bytes: int, most_items: float = inf) -> None:
+        self._most_bytes = most_bytes
+        self._most_items = most_items
+        self._items: deque[_Item] = deque()
+        self._sizes: deque[int] = deque()
+        self._bytes = 0
+
+    def add(self, item: _Item, size: int) -> None:
+        """Add an item of ``size`` bytes, and drop the oldest ones that have no room any more."""
+        self._items.append(item)
+        self._sizes.append(size)
+        self._bytes += size
+        while self._bytes > self._most_bytes or len(self._items) > self._most_items:
+            self._items.popleft()
+            self._bytes -= self._sizes.popleft()
+
+    def items(self) -> tuple[_Item, ...]:
+        """Return the items, the oldest first. Another thread may call this."""
+        return tuple(self._items.copy())
+
+
+class WatchModel:
+    """An engine and its diagnosis, with the latest events, messages and frames. Times are nanoseconds since 1970."""
+
+    def __init__(self, settings: Settings, capture_names: Sequence[str], poll: Poll | None = None) -> None:
+        # a single capture has no differences between clocks, so its first messages need not wait
+        self._sightings = Sightings(capture_names, live=len(capture_names) == 1)
+        cluster = Cluster(settings)
+        self._diagnosis = Diagnosis(cluster)
+        self._feed = EngineFeed(cluster, self._diagnosis, poll)
+        self._log = Log()
+        self._recent: RingBuffer[CapturedMessage] = RingBuffer(RECENT_BYTES, RECENT_MESSAGES)
+        self._frames: RingBuffer[tuple[Frame, ...]] = RingBuffer(KEPT_BYTES)
+
+    @property
+    def messages(self) -> int:
+        """The number of messages that the engine has got."""
+        return self._feed.messages
+
+    def message_captured(self, message: CapturedMessage) -> None:
+        """Take the next message, and keep its frames. The engine may get it a little later."""
+        self._pass_on(self._sightings.take(message))
+        frames = message.datagram.frames
+        self._frames.add(frames, sum(len(frame.data) + FRAME_BYTES for frame in frames))
+
+    def time_passed(self, now: int) -> None:
+        """Let the engine have the messages that have been held back long enough by ``now``."""
+        self._pass_on(self._sightings.release(now))
+
+    def capture_ended(self) -> None:
+        """Let the engine have all messages, and log its final events."""
+        self._pass_on(self._sightings.finish())
+        for event in self._feed.finish():
+            self._log.add(event)
+
+    def _pass_on(self, messages: Iterable[CapturedMessage]) -> None:
+        for message in messages:
+            for event in self._feed.take(message):
+                self._log.add(event)
+            self._recent.add(message, len(message.datagram.data))
+
+    def forget(self, before: int) -> None:
+        """Forget the generations and problems that ended before a time."""
+        self._feed.forget(before)
+
+    def frames(self) -> list[Frame]:
+        """Return the latest frames, as many as fit into KEPT_BYTES."""
+        return [frame for frames in self._frames.items() for frame in frames]
+
+    def snapshot(self, now: int, states_at: int | None = None, *, with_steps: bool = False) -> Snapshot:
+        """Return what is known at ``now``, without the fields about the source and the playback.
+
+        ``states_at``: the time at which the nodes are judged; by default that of the engine's last message.
+        """
+        cluster = self._feed.cluster
+        return Snapshot(
+            states=tuple(cluster.states(states_at)),
+            problems=tuple(self._diagnosis.problems(now)),
+            lacking={coverage.cluster_id: coverage.text for coverage in cluster.coverage()},
+            caveats={name: unknown_readiness([each]) for name, each in cluster.facts().items()},
+            events=self._log.entries(),
+            recent=self._recent.items(),
+            steps=tuple(cluster.followed()) if with_steps else (),
+            messages=self.messages,
+            now=now,
+            losses=tuple(self._sightings.corrections()),
+        )

@@ -1,0 +1,89 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The position in a capture: playing, pausing and seeking. Nothing here waits or reads a clock."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+
+class _Anchor(NamedTuple):
+    """A time of the monotonic clock, and the position that was played then."""
+
+    clock: float
+    position: int
+
+
+class Playback:
+    """Decides when a frame is due. Times of the capture are nanoseconds since 1970."""
+
+    def __init__(self, speed: float | None, *, can_rewind: bool = True) -> None:
+        """``speed``: 2 plays files at double speed; None is for live traffic, whose frames are always due."""
+        self.speed = speed
+        self._can_rewind = can_rewind
+        self.first = 0
+        """The time of the first frame."""
+        self.position = 0
+        """The time up to which the capture has been played."""
+        self.is_playing = True
+        self.must_rewind = False
+        """True if the files are to be read again from the start."""
+        self._goal: int | None = None
+        self._anchor: _Anchor | None = None
+
+    @property
+    def is_seeking(self) -> bool:
+        """True until the time that the user chose is reached."""
+        return self._goal is not None
+
+    # --- called by the view's thread ---
+
+    def play(self, playing: bool) -> None:
+        """Continue from the present position, or pause."""
+        self.is_playing = playing
+        self._anchor = None
+
+    def seek(self, time: int) -> None:
+        """Go to a time without pauses, or as near to it as the source allows."""
+        earliest = self.first if self._can_rewind else self.position
+        goal = max(time, earliest)
+        self._goal = goal
+        if goal < self.position:
+            self.must_rewind = True
+
+    # --- called by the engine's thread ---
+
+    def advance_towards(self, frame_time: int, clock: float) -> bool:
+        """Return True if the next frame is due. Otherwise move on as far as the monotonic ``clock`` allows."""
+        self.first = self.first or frame_time
+        if self.speed is None:
+            return True
+        if self._goal is not None:
+            if frame_time <= self._goal:
+                return True
+            self.reached(self._goal)
+            self._goal = self._anchor = None
+        if not self.is_playing:
+            self._anchor = None
+            return False
+        anchor = self._anchor or _Anchor(clock, self.position or frame_time)
+        self._anchor = anchor
+        played_until = anchor.position + int((clock - anchor.clock) * self.speed * 1e9)
+        if played_until >= frame_time:
+            return True
+        self.reached(played_until)
+        return False
+
+    def reached(self, time: int) -> None:
+        """Move the position to a time, but never back: captures may be out of order."""
+        if time > self.position:
+            self.position = time
+
+    def capture_ended(self) -> None:
+        """Give up a goal that lies beyond the end."""
+        self._goal = None
+
+    def rewound(self) -> None:
+        """Begin again at the start of the files. The goal stays."""
+        self.first = self.position = 0
+        self._anchor = None
+        self.must_rewind = False

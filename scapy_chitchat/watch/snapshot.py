@@ -1,0 +1,83 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""What the engine's thread hands to the view, and how often.
+
+Snapshots take a tenth of the thread's time: the larger the cluster, the fewer there are, but at least one per second.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping
+from types import MappingProxyType
+from typing import NamedTuple
+
+from scapy_chitchat.capture import CapturedMessage
+from scapy_chitchat.cluster import ClusterState, Step
+from scapy_chitchat.diagnosis import Problem
+from scapy_chitchat.watch.log import Entry
+
+PAUSE_FACTOR = 9
+"""The time from one snapshot to the next, as a multiple of the time that the first one took."""
+LONGEST_PAUSE = 1.0
+"""The longest time from one snapshot to the next, in seconds."""
+
+
+class Snapshot(NamedTuple):
+    """The state of all clusters at one moment. Times are nanoseconds since 1970."""
+
+    states: tuple[ClusterState, ...] = ()
+    problems: tuple[Problem, ...] = ()
+    """Also past ones, the worst first."""
+    lacking: Mapping[str | None, str] = MappingProxyType({})
+    """The parts of the traffic that the capture lacks, by cluster_id."""
+    caveats: Mapping[str | None, str] = MappingProxyType({})
+    """What an all-clear leaves open, by cluster_id."""
+    events: tuple[Entry, ...] = ()
+    """The latest ones, the oldest first."""
+    recent: tuple[CapturedMessage, ...] = ()
+    """The latest messages, the oldest first."""
+    steps: tuple[Step, ...] = ()
+    """The latest versions of keys, each with the times at which observers received it, if the view asked for that."""
+    messages: int = 0
+    first: int = 0
+    """The time of the first message."""
+    now: int = 0
+    """The time that the snapshot shows."""
+    losses: tuple[str, ...] = ()
+    """Losses and corrections before the engine got the messages, a line each."""
+    dropped: int = 0
+    """The number of frames that the kernel dropped."""
+    playing: bool = True
+    seeking: bool = False
+    """True while the engine reads on to the time that the user chose."""
+    ended: bool = False
+    """True at the end of the files."""
+    failure: str = ""
+    """The errors of captures that could not be read to their end, if any."""
+
+
+class SnapshotRequests:
+    """The view's request for a snapshot, which is served after a pause."""
+
+    def __init__(self) -> None:
+        self._is_pending = False
+        self._not_before = 0.0
+        """The end of the pause, by the monotonic clock."""
+        self.with_steps = False
+        """True if the latest request wants ``Snapshot.steps``."""
+
+    def asked(self, *, with_steps: bool) -> None:
+        """Note a request. It replaces one that is still pending."""
+        self.with_steps = with_steps
+        self._is_pending = True
+
+    def take(self) -> bool:
+        """Return True, once for each request, if a snapshot is to be made now."""
+        if not self._is_pending or time.monotonic() < self._not_before:
+            return False
+        self._is_pending = False
+        return True
+
+    def served(self, cpu_seconds: float) -> None:
+        """Begin the pause after a snapshot that took this long to make."""
+        self._not_before = time.monotonic() + min(PAUSE_FACTOR * cpu_seconds, LONGEST_PAUSE)
