@@ -17,7 +17,7 @@ from typing import TypeGuard
 
 import pytest
 
-from scapy_chitchat.cli import COMMANDS, fuzz, wireshark
+from scapy_chitchat.cli import COMMANDS, COMMANDS_PACKAGE, fuzz, wireshark
 from tests.support import ROOT
 
 PACKAGE = ROOT / "scapy_chitchat"
@@ -94,6 +94,7 @@ OF_EVERYBODY = {"__version__", "deprecated"}
 
 NAMES_OF_USERS = "gives or runs what users write after `from scapy_chitchat import *`, so it takes the very names"
 EXPECTED = {
+    ("analysis/start_probe.py", "node"): "--probe is the one case in which an analysis sends a message",
     ("integration/contrib.py", ""): NAMES_OF_USERS,
     (
         "wire/refusals.py",
@@ -275,7 +276,7 @@ def test_a_class_name_has_one_meaning() -> None:
 
 
 def test_nobody_imports_the_module_of_a_command() -> None:
-    commands = {f"scapy_chitchat.cli.{name}" for name in COMMANDS}
+    commands = {f"{COMMANDS_PACKAGE}.{name}" for name in COMMANDS}
     commands -= {fuzz.__name__, wireshark.__name__}  # packages, of which the shared modules are imported
     commands |= {f"{package.__name__}.{name}" for package in (fuzz, wireshark) for name in package.GROUP.commands}
     assert commands <= {name_of(path) for path in modules()}

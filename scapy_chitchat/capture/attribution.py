@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Iterator
+from typing import NamedTuple
 
 from scapy_chitchat.capture.datagrams import Datagram
 from scapy_chitchat.capture.messages import CapturedMessage
@@ -17,31 +18,38 @@ MOST_SENDERS = 100_000
 """How many addresses are remembered. Beyond that, all are forgotten and learned again."""
 
 
+class _NamedCluster(NamedTuple):
+    cluster_id: str
+    syn_ending: bytes
+    """The last bytes of each Syn that names it."""
+
+
 def with_clusters(datagrams: Iterable[Datagram]) -> Iterator[tuple[Datagram, str | None]]:
     """Yield each message with its cluster_id, or with None if neither of its ends sent a Syn around that time.
 
     A capture often begins in the middle of an exchange. Its first messages then wait for a later Syn.
     """
-    named: dict[tuple[str, int], tuple[str, bytes]] = {}  # by address: its cluster_id, and how its Syns end
+    named: dict[tuple[str, int], _NamedCluster] = {}  # by address
     waiting: deque[tuple[Datagram, str | None]] = deque()
 
     def cluster_of(datagram: Datagram) -> str | None:
         kind = type_of(datagram.data)
-        first, second = datagram[3:5], datagram[5:7]
+        first = datagram.source, datagram.source_port
+        second = datagram.destination, datagram.destination_port
         if kind is MessageType.Syn:
-            if first not in named or not datagram.data.endswith(named[first][1]):
+            if first not in named or not datagram.data.endswith(named[first].syn_ending):
                 learn(first, getattr(CapturedMessage(datagram).message, "cluster_id", None))
         elif kind is not MessageType.Ack:  # an answer to the Syn of its receiver
             first, second = second, first
         found = named.get(first) or named.get(second)
-        return found[0] if found else None
+        return found.cluster_id if found else None
 
     def learn(sender: tuple[str, int], cluster_id: str | None) -> None:
         if len(named) >= MOST_SENDERS:
             named.clear()
         if cluster_id is not None:
             encoded = cluster_id.encode()
-            named[sender] = cluster_id, len(encoded).to_bytes(2, "little") + encoded
+            named[sender] = _NamedCluster(cluster_id, len(encoded).to_bytes(2, "little") + encoded)
 
     def oldest() -> tuple[Datagram, str | None]:
         datagram, cluster_id = waiting[0]
@@ -53,9 +61,12 @@ def with_clusters(datagrams: Iterable[Datagram]) -> Iterator[tuple[Datagram, str
             yield datagram, cluster_id
             continue
         waiting.append((datagram, cluster_id))
-        while waiting and ((ready := oldest())[1] is not None or len(waiting) > LOOK_AHEAD):
+        while waiting:
+            ready, cluster_id = oldest()
+            if cluster_id is None and len(waiting) <= LOOK_AHEAD:
+                break
             waiting.popleft()
-            yield ready
+            yield ready, cluster_id
     while waiting:
         yield oldest()
         waiting.popleft()

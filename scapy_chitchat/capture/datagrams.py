@@ -18,7 +18,7 @@ from scapy_chitchat.capture.duplicates import Duplicates, Sight
 from scapy_chitchat.capture.frame import Frame
 from scapy_chitchat.capture.joined import joined_size
 from scapy_chitchat.capture.links import LINKS, USUAL_HEADERS
-from scapy_chitchat.capture.reassembly import Reassembler
+from scapy_chitchat.capture.reassembly import Piece, Reassembler
 from scapy_chitchat.capture.steps import MOST_STEPS, Opener, ip, unknown
 from scapy_chitchat.capture.tunnels import OVER_IPV4, OVER_IPV6, PORTS, VXLAN_START, vxlan_on_any_port
 from scapy_chitchat.net.addresses import address_text
@@ -338,8 +338,10 @@ class DatagramReader:
         now, before = frame.time / 10**frame.decimals, self._before
         # one frame that is far ahead proves nothing
         sure = before.time / 10**before.decimals if before.number else now
-        piece = ((place & 0x1FFF) * 8, place & 0x2000 != 0, length if length > 0 else 0, payload, self._parts)
-        whole = self._reassembler.add(packet, now, sure if sure < now else now, piece)
+        offset = (place & 0x1FFF) * 8
+        more = place & 0x2000 != 0
+        piece = Piece(offset, more, length if length > 0 else 0, payload, self._parts, now)
+        whole = self._reassembler.add(packet, piece, sure if sure < now else now)
         if whole is None:
             return None
         self._parts = whole.frames

@@ -6,6 +6,7 @@ from __future__ import annotations
 import struct
 from collections import OrderedDict, deque
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from typing import NamedTuple
 
 from scapy_chitchat.capture.frame import Frame
 from scapy_chitchat.capture.links import USUAL_HEADERS, ip_offset
@@ -23,6 +24,12 @@ _UNFRAGMENTED = (b"\0\0", b"\x40\0")
 """The flags and offset of an IPv4 packet that is whole."""
 
 
+class _HeldFragment(NamedTuple):
+    key: bytes
+    """The addresses and the identification."""
+    frame: Frame
+
+
 class OwnPackets:
     """Selects the frames with UDP datagrams from or to ``ports``, and their fragments. ``tunnels``: and all tunnels."""
 
@@ -33,7 +40,7 @@ class OwnPackets:
         """By addresses and identification: whether the datagram is wanted, and when its first fragment came."""
         self._hosts: set[bytes] = set()
         """The pairs of addresses between which wanted datagrams came in fragments."""
-        self._held: deque[tuple[bytes, Frame]] = deque()
+        self._held: deque[_HeldFragment] = deque()
         self.skipped_at = 0
         """If the last None stands for a foreign frame, its time in nanoseconds since 1970. Otherwise 0."""
 
@@ -41,8 +48,8 @@ class OwnPackets:
         """Yield the wanted frames, and each None. The frames must have passed the filter of bpf.py."""
         for frame in frames:
             if frame is not None:
-                data = frame[4]
-                type_at, at = USUAL_HEADERS.get(frame[3], (0, 0))
+                data = frame.data
+                type_at, at = USUAL_HEADERS.get(frame.linktype, (0, 0))
                 if not at or data[type_at : type_at + 2] != b"\x08\0" or data[at + 6 : at + 8] not in _UNFRAGMENTED:
                     if wanted := self._sort(frame):
                         yield from wanted
@@ -56,7 +63,7 @@ class OwnPackets:
     def overdue(self, now: int) -> list[Frame]:
         """Return the fragments whose first one is still missing at ``now``, if their hosts have sent wanted ones."""
         found = []
-        while self._held and (len(self._held) > MOST_HELD or abs(now - self._held[0][1].nanoseconds) > HOLD):
+        while self._held and (len(self._held) > MOST_HELD or abs(now - self._held[0].frame.nanoseconds) > HOLD):
             key, frame = self._held.popleft()
             if key[:-4] in self._hosts:
                 found.append(frame)
@@ -79,7 +86,7 @@ class OwnPackets:
             is_wanted, since = self._verdicts.get(key, (False, 0))
             if abs(now - since) <= HOLD:
                 return [frame] if is_wanted else []
-            self._held.append((key, frame))
+            self._held.append(_HeldFragment(key, frame))
             return self.overdue(now)
         self._verdicts.pop(key, None)
         self._verdicts[key] = is_wanted, now
@@ -89,7 +96,7 @@ class OwnPackets:
             self._hosts.add(key[:-4])
         earlier = [held for its, held in self._held if its == key]
         if earlier:
-            self._held = deque(each for each in self._held if each[0] != key)
+            self._held = deque(each for each in self._held if each.key != key)
         return [*earlier, frame] if is_wanted else []
 
     def _is_wanted(self, protocol: int, payload: bytes) -> bool:

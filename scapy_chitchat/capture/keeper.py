@@ -2,7 +2,7 @@
 """A script that runs a capturing program until its own standard input ends: ``python keeper.py PROGRAM ARGUMENT...``.
 
 scapy-chitchat cannot stop the program itself after it has dropped privileges, or if it is killed. Each line of input
-asks tcpdump for its counts.
+asks tcpdump for its counts. The script runs without this package on its path, so it has a signal handler of its own.
 """
 
 import os

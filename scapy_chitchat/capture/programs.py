@@ -11,10 +11,10 @@ import time
 from collections import deque
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
-from pathlib import Path
 from threading import Thread
 from typing import IO, cast
 
+from scapy_chitchat.capture import keeper
 from scapy_chitchat.capture.bpf import udp_expression
 from scapy_chitchat.capture.frame import Frame, Processes, RemarkedFrame, Remarks
 from scapy_chitchat.capture.frames import CaptureFile
@@ -84,7 +84,7 @@ class CapturingProgram:
         self.taken: list[str] = []
         """What dumpcap calls the interfaces that it has taken."""
         self._process = subprocess.Popen(
-            [sys.executable, "-I", "-S", Path(__file__).with_name("keeper.py"), *command],
+            [sys.executable, "-I", "-S", keeper.__file__, *command],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,

@@ -13,8 +13,10 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Hashable, Iterator
 from itertools import takewhile
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 from zlib import crc32
+
+from msgspec import Struct, structs
 
 from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.frame import Frame
@@ -44,9 +46,20 @@ class Whole(NamedTuple):
     """The frames of its fragments, in the order of its bytes, if they were given."""
 
 
-Piece: TypeAlias = "tuple[int, bool, int, bytes, tuple[Frame, ...]]"
-"""One fragment: its offset, whether more come behind it, its bytes on the wire, those captured, and the frames that it
-came in if they are to be kept. A plain tuple: of nothing else are so many made in a flood."""
+class Piece(Struct, gc=False):
+    """One fragment. A Struct is made faster than a NamedTuple, and of nothing else are so many made in a flood."""
+
+    offset: int
+    more: bool
+    """True if more fragments come behind it."""
+    length: int
+    """The number of its bytes on the wire."""
+    data: bytes
+    """Those that were captured."""
+    frames: tuple[Frame, ...]
+    """The frames that it came in, if they are to be kept."""
+    time: float
+    """When it arrived last, in seconds since 1970."""
 
 
 class _Waiting:
@@ -54,22 +67,22 @@ class _Waiting:
 
     __slots__ = ("cost", "covered", "full", "is_repeat", "overlaps", "pieces", "since", "size")
 
-    def __init__(self, since: float, is_repeat: bool) -> None:
+    def __init__(self, since: float, is_repeat: bool, overlaps: bool = False) -> None:
         self.since = since
         self.is_repeat = is_repeat
         """True if all fragments so far are copies from a complete packet."""
-        self.overlaps = False
+        self.overlaps = overlaps
         """True if fragments overlapped: the rest of the packet is dropped as well."""
-        self.pieces: dict[int, tuple[float, Piece]] = {}
-        """The fragments by offset, with the time at which each arrived last."""
+        self.pieces: dict[int, Piece] = {}
+        """The fragments by offset."""
         self.cost = PACKET_COST
         self.covered = 0  # a bit for every eight bytes
         self.full = -1  # what covers the whole, once the last fragment is there
         self.size = -1  # of the whole, once the last fragment is there
 
-    def add(self, piece: Piece, now: float) -> bool:
+    def add(self, piece: Piece) -> bool:
         """Add a fragment, or ignore it if all its bytes are known. Return False if it contradicts the others."""
-        offset, more, length, data, frames = piece
+        offset, more, length = piece.offset, piece.more, piece.length
         end = offset + length
         units = length >> 3 if more else length + 7 >> 3
         place = (1 << units) - 1 << (offset >> 3)
@@ -78,32 +91,39 @@ class _Waiting:
             return False
         if common == place:
             if offset in self.pieces:
-                self.pieces[offset] = now, self.pieces[offset][1]
+                self.pieces[offset] = structs.replace(self.pieces[offset], time=piece.time)
             return True
         if common or not (more or self.covered >> (end + 7 >> 3) == 0):
             return False
         if not more:
             self.size, self.full = end, (1 << (end + 7 >> 3)) - 1
         self.covered |= place
-        self.pieces[offset] = now, piece
-        self.cost += len(data) + PIECE_COST
-        if frames:
-            self.cost += sum(len(frame.data) + FRAME_COST for frame in frames)
+        self.pieces[offset] = piece
+        self.cost += len(piece.data) + PIECE_COST
+        if piece.frames:
+            self.cost += sum(len(frame.data) + FRAME_COST for frame in piece.frames)
         return True
 
     def contradicts(self, piece: Piece) -> bool:
         """Return True if the packet has other bytes at the offset of the fragment."""
-        known = self.pieces.get(piece[0])
-        return known is not None and known[1][3] != piece[3]
+        known = self.pieces.get(piece.offset)
+        return known is not None and known.data != piece.data
+
+    def take_recent(self, now: float) -> list[Piece]:
+        """Remove and return the fragments that have not timed out. The packet must be given up afterwards."""
+        recent = [piece for piece in self.pieces.values() if now - piece.time <= FRAGMENT_TIMEOUT]
+        for piece in recent:
+            del self.pieces[piece.offset]
+        return recent
 
     def whole(self) -> Whole:
         """Return the payload of the complete packet."""
         out, frames = bytearray(), list[Frame]()
         for offset in sorted(self.pieces):
-            _, more, length, data, came_in = self.pieces[offset][1]
-            frames += came_in
+            piece = self.pieces[offset]
+            frames += piece.frames
             if len(out) == offset:  # otherwise the capture lacks the end of an earlier fragment
-                out += data[: length & ~7] if more else data
+                out += piece.data[: piece.length & ~7] if piece.more else piece.data
         return Whole(bytes(out), self.size, tuple(frames))
 
 
@@ -122,13 +142,14 @@ class Reassembler:
         self._done: OrderedDict[Hashable, _Done] = OrderedDict()
         self._cost = 0
 
-    def add(self, key: Hashable, now: float, sure: float, piece: Piece) -> Whole | None:
+    def add(self, key: Hashable, piece: Piece, sure: float) -> Whole | None:
         """Add a fragment. Return the payload of its packet if the packet is complete now, otherwise None.
 
-        ``key``: what the fragments of one packet have in common. ``now``: the time of this frame, which may be wrong.
-        ``sure``: the time of the frame before, or ``now`` if that is earlier. If even ``sure`` is more than
+        ``key``: what the fragments of one packet have in common. The time of the ``piece`` may be wrong.
+        ``sure``: the time of the frame before, or the piece's if that is earlier. If even ``sure`` is more than
         FRAGMENT_TIMEOUT after the packet's first fragment, the packet is given up, and a new one begins.
         """
+        now = piece.time
         self.counters.fragments += 1
         packet = self._waiting.get(key)
         if packet is None or packet.is_repeat:
@@ -140,13 +161,13 @@ class Reassembler:
         if packet.overlaps:
             return None
         before = packet.cost
-        fits = packet.add(piece, now)
+        fits = packet.add(piece)
         self._cost += packet.cost - before
         if (not fits or packet.covered == packet.full) and now - packet.since > FRAGMENT_TIMEOUT:
             # no later frame shows that the time of this one is wrong: it belongs to another packet
             packet = self._renew(key, now)
             before = packet.cost
-            fits = packet.add(piece, now)
+            fits = packet.add(piece)
             self._cost += packet.cost - before
         if not fits:
             self._drop(key, now)
@@ -176,15 +197,11 @@ class Reassembler:
     def _renew(self, packet_id: Hashable, now: float) -> _Waiting:
         """Give up a packet that began too long ago. Return a new one with the recent fragments of the old one."""
         old = self._waiting[packet_id]
-        recent = {
-            offset: (time, piece) for offset, (time, piece) in old.pieces.items() if now - time <= FRAGMENT_TIMEOUT
-        }
-        for offset in recent:
-            del old.pieces[offset]
+        recent = old.take_recent(now)
         self._give_up(packet_id)
-        packet = self._waiting[packet_id] = _Waiting(min((time for time, _ in recent.values()), default=now), False)
-        for time, piece in recent.values():
-            packet.add(piece, time)
+        packet = self._waiting[packet_id] = _Waiting(min((piece.time for piece in recent), default=now), False)
+        for piece in recent:
+            packet.add(piece)
         self._cost += packet.cost
         return packet
 
@@ -192,8 +209,7 @@ class Reassembler:
         """Drop a packet because its fragments overlap. Later fragments of it are dropped, too (RFC 5722)."""
         self._forget(packet_id)
         self.counters.overlapping += 1
-        packet = self._waiting[packet_id] = _Waiting(now, False)
-        packet.overlaps = True
+        packet = self._waiting[packet_id] = _Waiting(now, is_repeat=False, overlaps=True)
         self._cost += packet.cost
 
     def _repeats_complete_packet(self, packet_id: Hashable, now: float, piece: Piece) -> bool:
@@ -201,14 +217,13 @@ class Reassembler:
         done = self._done.get(packet_id)
         if done is None or now - done.time > FRAGMENT_TIMEOUT:
             return False
-        offset, _, _, data, _ = piece
-        return done.pieces.get(offset) == crc32(data)
+        return done.pieces.get(piece.offset) == crc32(piece.data)
 
     def _remember(self, packet_id: Hashable, now: float, packet: _Waiting) -> None:
         if len(packet.pieces) > MOST_REMEMBERED_PIECES:
             return
         self._done.pop(packet_id, None)
-        self._done[packet_id] = _Done(now, {offset: crc32(piece[3]) for offset, (_, piece) in packet.pieces.items()})
+        self._done[packet_id] = _Done(now, {offset: crc32(piece.data) for offset, piece in packet.pieces.items()})
         if len(self._done) > MOST_REMEMBERED:
             self._done.popitem(last=False)
 
@@ -232,7 +247,7 @@ class Reassembler:
         """Yield the data of first fragments from before a time, in seconds since 1970, to which no other has come."""
         for packet in takewhile(lambda packet: packet.since < before, self._waiting.values()):
             if list(packet.pieces) == [0] and not packet.is_repeat:
-                yield packet.pieces[0][1][3]
+                yield packet.pieces[0].data
 
     def finish(self) -> None:
         """Give up all IP packets that lack fragments, at the end of the capture."""

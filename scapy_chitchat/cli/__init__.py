@@ -45,6 +45,9 @@ SECTIONS = {
 COMMANDS = {name: sentence for section in SECTIONS.values() for name, sentence in section.items()}
 """All commands, with the first sentence of their help."""
 
+COMMANDS_PACKAGE = __name__
+"""The package that has a module for each command."""
+
 
 def main() -> None:
     """Run the command that this process was started with, and exit with the command's exit code."""

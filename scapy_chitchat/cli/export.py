@@ -16,11 +16,11 @@ from scapy_chitchat.cli.common import WrongUsage, complain, counted, exit_code, 
 from scapy_chitchat.cli.declaring import Command, Option
 from scapy_chitchat.cli.inputs import FileInput
 from scapy_chitchat.cli.options import DEFAULT_JOBS, OUTPUT, FileOptions, Files, Jobs, check_names
-from scapy_chitchat.cli.tables import show_tables
+from scapy_chitchat.cli.summary import show_tables
 from scapy_chitchat.cluster import Cluster
 from scapy_chitchat.export.folders import clear
 from scapy_chitchat.export.tables import TABLES
-from scapy_chitchat.jobs import cores
+from scapy_chitchat.jobs.cpus import cores
 from scapy_chitchat.net.text import one_line
 
 if TYPE_CHECKING:

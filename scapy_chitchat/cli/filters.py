@@ -3,19 +3,39 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.capture.ends import End, names_a_node
-from scapy_chitchat.cli.options import MessageOptions, MessageSubjects, Period
 from scapy_chitchat.formatting.moments import TimeRange
 from scapy_chitchat.net.addresses import as_in_packets
 from scapy_chitchat.net.text import Patterns, matches
 from scapy_chitchat.records.base import JsonObject
 from scapy_chitchat.records.classes import KeyValueOp, NodeOp, Syn
 from scapy_chitchat.records.sections import delta_of, digest_of
+
+
+@dataclass(frozen=True, kw_only=True)
+class Criteria:
+    """What a message must have to pass. An empty field selects all. The fields are named as those of the options."""
+
+    since: str = ""
+    until: str = ""
+    cluster: Sequence[str] = ()
+    sender: Sequence[str] = ()
+    receiver: Sequence[str] = ()
+    types: Sequence[str] = ()
+    node: Sequence[str] = ()
+    key: Sequence[str] = ()
+    statuses: Sequence[str] = ()
+    findings: bool = False
+
+    @property
+    def selects_key_values(self) -> bool:
+        """True if single key-values of a message are selected."""
+        return bool(self.key or self.statuses)
 
 
 @dataclass
@@ -33,11 +53,11 @@ class Learned:
 
 
 class Selection:
-    """Decides which messages pass the filters that the options ask for."""
+    """Decides which messages pass the filters that the criteria ask for."""
 
     def __init__(
         self,
-        options: MessageOptions,
+        criteria: Criteria,
         learned: Learned | None = None,
         cluster_of: Callable[[CapturedMessage], str | None] | None = None,
         period: TimeRange | None = None,
@@ -45,17 +65,16 @@ class Selection:
         """Prepare the filters. ``learned``: facts from earlier messages, if there were any.
 
         ``cluster_of``: returns the cluster_id of a message; by default, the function from ``cluster_finder``.
-        ``period``: the times that pass; by default, those of the options, as for a pipe.
+        ``period``: the times that pass; by default, those of the criteria, as for a pipe.
         """
-        self.options = options
-        times = options if isinstance(options, Period) else Period()
-        self.period = period or TimeRange(times.since, times.until)
+        self.criteria = criteria
+        self.period = period or TimeRange(criteria.since, criteria.until)
         self.learned = learned = learned or Learned()
-        self.sender, self.receiver = End(options.sender, learned.senders), End(options.receiver, learned.receivers)
-        self.learns = bool(options.sender or options.receiver)
+        self.sender, self.receiver = End(criteria.sender, learned.senders), End(criteria.receiver, learned.receivers)
+        self.learns = bool(criteria.sender or criteria.receiver)
         """True if the digest of a message can decide whether later messages pass."""
-        self._cluster_of = cluster_of or (cluster_finder() if options.cluster else None)
-        self.filters = filters_of(options)
+        self._cluster_of = cluster_of or (cluster_finder() if criteria.cluster else None)
+        self.filters = filters_of(criteria)
         self.cluster_id: str | None = None
         """The cluster of the message that ``keeps`` is testing; only known with ``--cluster``."""
         self._values: JsonObject | None = None
@@ -88,29 +107,29 @@ class Selection:
 
 
 class Filter(NamedTuple):
-    """A filter: its options, its test, and what the hint lists if no message passes."""
+    """A filter: its criteria, its test, and what the hint lists if no message passes."""
 
     fields: tuple[str, ...]
-    """The fields of the options. The filter applies if one of them is given."""
+    """The fields of the criteria. The filter applies if one of them is given."""
     passes: Callable[[Selection, CapturedMessage], bool]
     noun: str
     """The hint's word for the ``values``."""
-    values: Callable[[MessageOptions, CapturedMessage], Iterable[object]]
-    """Returns what a message has that the options could select, such as its keys."""
+    values: Callable[[Criteria, CapturedMessage], Iterable[object]]
+    """Returns what a message has that the criteria could select, such as its keys."""
 
 
 def _has_node(selection: Selection, captured: CapturedMessage) -> bool:
-    options, values = selection.options, selection.values(captured)
-    if matches(options.node, values.get("node_id")):  # a type of message may be about one node
+    criteria, values = selection.criteria, selection.values(captured)
+    if matches(criteria.node, values.get("node_id")):  # a type of message may be about one node
         return True
-    return any(True for name in ("digest", "delta") for _ in selected_entries(options, name, values))
+    return any(True for name in ("digest", "delta") for _ in selected_entries(criteria, name, values))
 
 
 def _has_key_value(selection: Selection, captured: CapturedMessage) -> bool:
-    return any(True for _ in selected_key_values(selection.options, selection.values(captured)))
+    return any(True for _ in selected_key_values(selection.criteria, selection.values(captured)))
 
 
-def _node_ids(_: MessageOptions, captured: CapturedMessage) -> Iterator[str]:
+def _node_ids(_: Criteria, captured: CapturedMessage) -> Iterator[str]:
     yield from (entry.node_id for entry in digest_of(captured.message))
     yield from (op.node_id for op in delta_of(captured.message) if isinstance(op, NodeOp))
 
@@ -140,7 +159,7 @@ FILTERS = (
     PERIOD,  # must be first, to see every message: +10 counts from the first one
     Filter(
         ("cluster",),
-        lambda selection, _: selection.cluster_id in selection.options.cluster,
+        lambda selection, _: selection.cluster_id in selection.criteria.cluster,
         "cluster_ids",
         lambda _, captured: [captured.message.cluster_id] if isinstance(captured.message, Syn) else [],
     ),
@@ -148,17 +167,17 @@ FILTERS = (
         ("sender",),
         lambda selection, captured: selection.sender.is_at(captured.datagram.source, captured.source),
         "senders",
-        lambda options, captured: _names_or_address(options.sender, captured, captured.source),
+        lambda criteria, captured: _names_or_address(criteria.sender, captured, captured.source),
     ),
     Filter(
         ("receiver",),
         lambda selection, captured: selection.receiver.is_at(captured.datagram.destination, captured.destination),
         "receivers",
-        lambda options, captured: _names_or_address(options.receiver, captured, captured.destination),
+        lambda criteria, captured: _names_or_address(criteria.receiver, captured, captured.destination),
     ),
     Filter(
         ("types",),
-        lambda selection, captured: selection.values(captured).get("type") in selection.options.types,
+        lambda selection, captured: selection.values(captured).get("type") in selection.criteria.types,
         "types",
         lambda _, captured: [captured.message.type] if captured.message else [],
     ),
@@ -167,7 +186,7 @@ FILTERS = (
         ("key",),
         _has_key_value,
         "keys",
-        lambda options, captured: (op.key for op in _key_values(captured, options.node)),
+        lambda criteria, captured: (op.key for op in _key_values(captured, criteria.node)),
     ),
     Filter(("statuses",), _has_key_value, "statuses", lambda _, captured: (op.status for op in _key_values(captured))),
     Filter(
@@ -180,9 +199,9 @@ FILTERS = (
 """All filters, in the order in which they are tested: those that need not decode the message come first."""
 
 
-def filters_of(options: MessageOptions) -> list[Filter]:
-    """Return the filters that the options ask for. ``sniff`` lacks the fields of PERIOD."""
-    return [each for each in FILTERS if any(getattr(options, name, None) for name in each.fields)]
+def filters_of(criteria: Criteria) -> list[Filter]:
+    """Return the filters that the criteria ask for."""
+    return [each for each in FILTERS if any(getattr(criteria, name) for name in each.fields)]
 
 
 def cluster_finder() -> Callable[[CapturedMessage], str | None]:
@@ -195,26 +214,26 @@ def cluster_finder() -> Callable[[CapturedMessage], str | None]:
     return Exchanges().cluster_of
 
 
-def selected_entries(options: MessageSubjects, name: str, values: JsonObject) -> Iterator[JsonObject]:
-    """Yield the entries of one list of a message, but only those that match the options.
+def selected_entries(criteria: Criteria, name: str, values: JsonObject) -> Iterator[JsonObject]:
+    """Yield the entries of one list of a message, but only those that match the criteria.
 
     ``name``: the list, such as "digest" or "delta". ``values``: the message as JSON.
     """
-    if name == "delta" and options.selects_key_values:
-        return selected_key_values(options, values)
+    if name == "delta" and criteria.selects_key_values:
+        return selected_key_values(criteria, values)
     entries: Iterator[JsonObject] = iter(values.get(name, ()))
-    if name not in ("digest", "delta") or not options.node:
+    if name not in ("digest", "delta") or not criteria.node:
         return entries
-    return (entry for entry in entries if matches(options.node, entry.get("node_id")))
+    return (entry for entry in entries if matches(criteria.node, entry.get("node_id")))
 
 
-def selected_key_values(options: MessageSubjects, values: JsonObject) -> Iterator[JsonObject]:
-    """Yield the key-values that the options select. ``values`` is a message as JSON."""
+def selected_key_values(criteria: Criteria, values: JsonObject) -> Iterator[JsonObject]:
+    """Yield the key-values that the criteria select. ``values`` is a message as JSON."""
     return (
         entry
         for entry in values.get("delta", ())
         if "key" in entry
-        and (not options.key or matches(options.key, entry["key"]))
-        and (not options.statuses or entry.get("status") in options.statuses)
-        and (not options.node or matches(options.node, entry.get("node_id")))
+        and (not criteria.key or matches(criteria.key, entry["key"]))
+        and (not criteria.statuses or entry.get("status") in criteria.statuses)
+        and (not criteria.node or matches(criteria.node, entry.get("node_id")))
     )

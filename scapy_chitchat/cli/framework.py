@@ -13,7 +13,7 @@ import typer
 from typer.core import TyperCommand, TyperGroup
 
 from scapy_chitchat import __version__
-from scapy_chitchat.cli import COMMANDS, PROGRAM, SECTIONS
+from scapy_chitchat.cli import COMMANDS, COMMANDS_PACKAGE, PROGRAM, SECTIONS
 from scapy_chitchat.cli.common import WrongUsage
 from scapy_chitchat.cli.declaring import Argument, Group, Option, Parameter, arguments_of, parameters_of
 from scapy_chitchat.net import shell
@@ -68,7 +68,7 @@ def application(words: Collection[str] | None = None) -> typer.Typer:
             raise typer.Exit
 
     for heading, commands in SECTIONS.items():
-        _add_commands(app, "scapy_chitchat.cli", commands, words, heading)
+        _add_commands(app, COMMANDS_PACKAGE, commands, words, heading)
     return app
 
 

@@ -18,7 +18,7 @@ from scapy_chitchat.cli.filters import Selection
 from scapy_chitchat.cli.fitting import PIPE
 from scapy_chitchat.cli.options import MessageOptions
 from scapy_chitchat.cli.printers import Printer, printer_for
-from scapy_chitchat.cli.tables import Summary, print_stats
+from scapy_chitchat.cli.summary import Summary, print_stats
 from scapy_chitchat.cli.unmatched import Met, Unmatched
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import json
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from datetime import datetime, timezone
 from functools import lru_cache
 from typing import TYPE_CHECKING
@@ -14,6 +14,7 @@ from msgspec import UNSET, structs, to_builtins
 
 from scapy_chitchat.capture.decode_cache import MOST_RECENT
 from scapy_chitchat.cli.common import is_coloured
+from scapy_chitchat.cli.fields import COMMON_FIELDS
 from scapy_chitchat.cli.filters import selected_entries, selected_key_values
 from scapy_chitchat.cli.fitting import terminal_width, wrapped
 from scapy_chitchat.net.addresses import join_address
@@ -71,47 +72,6 @@ class JsonPrinter(Printer):
         self._write(captured.as_json() + b"\n")
 
 
-def columns(names: str) -> tuple[str, ...]:
-    """Split ``names``, the value of ``--fields``, at its commas. Raises ValueError for an unknown field."""
-    from scapy_chitchat.records.checks import Finding
-    from scapy_chitchat.records.classes import json_names
-
-    known = {**{name: set() for name in _COMMON_FIELDS}, **json_names(), "findings": set(Finding._fields)}
-    columns = tuple(name.strip() for name in names.split(",") if name.strip())
-    for name in columns:
-        first, dot, rest = name.partition(".")
-        if first not in known and (ours := _in_place_of_filter(name, known)):
-            raise ValueError(f"{name!r} is a name of Wireshark; here it is {ours}")
-        if first not in known:
-            raise ValueError(f"there is no {name!r}; there are {', '.join(known)}")
-        if dot and rest not in known[first]:
-            below = ", ".join(f"{first}.{field}" for field in sorted(known[first]))
-            raise ValueError(f"there is no {name!r}; there are {below or first}")
-    return columns
-
-
-def _in_place_of_filter(name: str, known: dict[str, set[str]]) -> str:
-    """Return the field for a filter name such as ``chitchat.key_value_op.key``; empty if there is none."""
-    item, _, value = name.removeprefix("chitchat.").rpartition(".")
-    if not item:
-        return value if value in known else ""
-    within = "digest" if item == "node_digest" else "delta" if item.endswith("_op") else ""
-    return f"{within}.{value}" if value in known.get(within, ()) else ""
-
-
-_COMMON_FIELDS: dict[str, Callable[[CapturedMessage], object]] = {
-    "frame": lambda captured: captured.frame,
-    "time": lambda captured: captured.time_text,
-    "source": lambda captured: captured.source,
-    "destination": lambda captured: captured.destination,
-    "length": lambda captured: len(captured.data),
-    "wire_length": lambda captured: captured.wire_length,
-    "tunnel": lambda captured: ", ".join(captured.tunnel),
-    "error": lambda captured: captured.error.code if captured.error else "",
-}
-"""The fields that messages of every type have, and the functions that return their values."""
-
-
 class ColumnPrinter(Printer):
     """Prints the fields of ``--fields``, separated by tabs: a row for each message.
 
@@ -120,7 +80,7 @@ class ColumnPrinter(Printer):
     """
 
     def __init__(self, options: MessageOptions) -> None:
-        self.options = options
+        self._criteria = options.criteria()
         self.list = next(iter(options.lists)) if options.rows else ""
         """The list whose entries are the rows; empty if each message is a row."""
         self.paths = [name.partition(".")[::2] for name in options.fields.split(",")]
@@ -135,7 +95,7 @@ class ColumnPrinter(Printer):
         if not self.list:
             print("\t".join(self._column(values, *path) for path in self.paths))
             return
-        for entry in selected_entries(self.options, self.list, values):
+        for entry in selected_entries(self._criteria, self.list, values):
             if not self.fields[self.list].isdisjoint(entry):
                 print("\t".join(_cell(entry.get(rest) if rest else values.get(first)) for first, rest in self.paths))
 
@@ -145,8 +105,8 @@ class ColumnPrinter(Printer):
         message = captured.message
         record = structs.asdict(message) if message else captured.values()
         for name in self.fields:
-            if name in _COMMON_FIELDS:
-                values[name] = _COMMON_FIELDS[name](captured)
+            if name in COMMON_FIELDS:
+                values[name] = COMMON_FIELDS[name](captured)
             elif name == "findings":
                 values[name] = [finding.as_dict() for finding in captured.findings]
             elif record.get(name, UNSET) is not UNSET:  # UNSET: only other protocol versions have the field
@@ -180,7 +140,8 @@ class LinePrinter(Printer):
     def __init__(self, options: MessageOptions, *, may_hide: bool = False) -> None:
         """Prepare the printer. ``may_hide``: leave out parts in a narrow terminal; the caller reports ``hidden``."""
         self.options = options
-        self._selects_key_values = options.selects_key_values
+        self._criteria = options.criteria()
+        self._selects_key_values = self._criteria.selects_key_values
         self.colour = is_coloured(sys.stdout)
         self.width = terminal_width()
         if self.width and may_hide:
@@ -199,7 +160,7 @@ class LinePrinter(Printer):
         line = self.line(captured)
         self._write(f"{wrapped(line, self.width, 8) if self.width else line}\n")
         if self._selects_key_values:
-            for key_value in selected_key_values(self.options, captured.values()):
+            for key_value in selected_key_values(self._criteria, captured.values()):
                 self._print_detail(_key_value_line(key_value))
         if self.options.findings:
             for finding in captured.findings:

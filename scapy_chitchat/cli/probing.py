@@ -4,28 +4,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass
-from threading import Thread
-from typing import TYPE_CHECKING, Annotated, ClassVar
+from typing import Annotated, ClassVar
 
-from scapy_chitchat.cli.common import WrongUsage, counted
+from scapy_chitchat.analysis.start_probe import StartProbe
+from scapy_chitchat.cli.common import WrongUsage
 from scapy_chitchat.cli.declaring import Option
 from scapy_chitchat.cli.options import AllowRemote
-from scapy_chitchat.cluster.contents import ReadSection
 from scapy_chitchat.net.targets import NoSuchHostError, TargetError, addresses_of
-from scapy_chitchat.net.text import printable
-from scapy_chitchat.node.members import Member
-from scapy_chitchat.node.probe import Answer, BadClusterError, ProbeError, probe
-from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.wire.protocol import UDP_PORTS
-
-if TYPE_CHECKING:
-    from scapy_chitchat.cluster import Cluster, Event
-
-_MOST_CLUSTERS = 16
-"""The number of cluster_ids that are tried."""
 
 
 @dataclass(frozen=True)
@@ -56,60 +44,4 @@ class ProbeOptions:
                 addresses_of(self.probe, UDP_PORTS[0], allow_remote=self.allow_remote)
         except TargetError as error:
             raise WrongUsage(str(error)) from None
-        return StartProbe(self, say)
-
-
-class StartProbe:
-    """Asks a node in a thread, so that the capture goes on. ``say`` gets a line about the result.
-
-    A Syn must name the node's cluster. So the probe waits for the first captured Syn, and tries the cluster_ids in the
-    order in which the capture shows them.
-    """
-
-    def __init__(self, options: ProbeOptions, say: Callable[[str], None]) -> None:
-        self._options, self._say = options, say
-        self._tried: list[str] = []
-        self._asking: Future[Answer] | None = None
-        self._is_over = False
-        self.has_answer = False
-
-    def poll(self, cluster: Cluster) -> list[Event]:
-        """Go on without waiting. Pass the answer to the engine when it is there, and return the events that follow."""
-        if self._is_over:
-            return []
-        if self._asking is None:
-            untried = [name for name in cluster.runs() if name not in self._tried]
-            if untried:
-                self._tried.append(untried[0])
-                self._asking = Future()
-                Thread(target=self._ask, args=(untried[0], self._asking), name="probe", daemon=True).start()
-        if self._asking is None or not self._asking.done():
-            return []
-        asked, self._asking = self._asking, None
-        try:
-            answer = asked.result()
-        except (ProbeError, TargetError) as error:
-            self._is_over = not isinstance(error, BadClusterError) or len(self._tried) == _MOST_CLUSTERS
-            why = f"{error}; older keys stay unknown"
-            if not self._is_over:
-                why = f"not in cluster {self._tried[-1]}; it is asked again if the capture shows another cluster"
-            self._say(printable(f"--probe {self._options.probe}: {why}"))
-            return []
-        self._is_over = self.has_answer = True
-        whole = [member for member in answer.members if member.complete]
-        some = f"{len(whole):,} of " if len(whole) < len(answer.members) else ""
-        self._say(f"{answer.address} told the keys of {some}{counted(len(answer.members), 'node')}")
-        return cluster.learn(self._tried[-1], (_section(member) for member in whole if member.max_version))
-
-    def _ask(self, cluster_id: str, result: Future[Answer]) -> None:
-        try:
-            result.set_result(probe(self._options.probe, cluster_id, allow_remote=self._options.allow_remote))
-        except Exception as error:  # raised again in the thread of the engine
-            result.set_exception(error)
-
-
-def _section(member: Member) -> ReadSection:
-    """Return all keys of a member as the section of a delta."""
-    keys = sorted(member.keys, key=lambda each: each.version)
-    operations = [KeyValueOp(each.key, each.value, each.version, each.status) for each in keys]
-    return ReadSection(member.chitchat_id, member.last_gc_version, 0, operations, member.max_version)
+        return StartProbe(self.probe, say, allow_remote=self.allow_remote)

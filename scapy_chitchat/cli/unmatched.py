@@ -39,14 +39,15 @@ class Unmatched:
 
     def __init__(self, options: MessageOptions) -> None:
         self._options = options
-        self._filters = filters_of(options)
+        self._criteria = options.criteria()
+        self._filters = filters_of(self._criteria)
         self.met = Met()
 
     def add(self, captured: CapturedMessage) -> None:
         """Collect the node_ids, keys, time and the like of a message that did not pass."""
         if not self.met.passed:
             for each in self._filters:
-                self._add(each, each.values(self._options, captured))
+                self._add(each, each.values(self._criteria, captured))
 
     def join(self, later: Met) -> None:
         """Add what another process has collected from later messages."""

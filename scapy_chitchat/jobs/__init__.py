@@ -1,11 +1,2 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Spreads work over processes, and returns the results in order."""
-
-from __future__ import annotations
-
-import os
-
-
-def cores() -> int:
-    """Return the number of processors that this process may use."""
-    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1

@@ -14,8 +14,9 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait
 from contextlib import suppress
 from hashlib import sha256
+from importlib import resources
 from pathlib import Path
-from typing import NamedTuple, TypeAlias
+from typing import Any, NamedTuple, TypeAlias
 
 import msgspec
 
@@ -56,8 +57,12 @@ _FIRST_KEPT = 2
 
 
 def source_hash() -> str:
-    """Return a hash of this package's source. An export that was begun with another hash is not continued in full."""
-    files = sorted(Path(__file__).parents[1].rglob("*.py"))
+    """Return a hash of this package's source. An export that was begun with another hash is not continued in full.
+
+    Its pickles are deleted unread, so pickled classes may move and change. Only ``repr(Work)`` must stay the same.
+    """
+    package = Path(str(resources.files("scapy_chitchat")))
+    files = sorted(package.rglob("*.py"))
     return sha256(b"".join(path.read_bytes() for path in files)).hexdigest()
 
 
@@ -75,6 +80,16 @@ class ExportOutcome(NamedTuple):
     """The numbers of files and of rows, by table."""
     corrections: list[str]
     """What was corrected in the captures to find events, such as a wrong clock, a line each."""
+
+
+class InlineExecutor(Executor):
+    """Does each step in this thread, so that Ctrl-C ends it."""
+
+    def submit(self, step: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
+        """Do a step now, and return a future that has its result."""
+        done: Future[Any] = Future()
+        done.set_result(step(*args, **kwargs))
+        return done
 
 
 class ExportPlan:

@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import NamedTuple
 
 import pytest
@@ -15,8 +14,9 @@ from scapy_chitchat import ChitchatSession, read_messages
 from scapy_chitchat.capture import CaptureError, CaptureFile, Counters, DatagramReader, notes
 from scapy_chitchat.integration.captures import CaptureSocket
 from scapy_chitchat.net.addresses import join_address
+from tests.support import ROOT
 
-FOLDER = Path(__file__).parent / "faults"
+FOLDER = ROOT / "tests" / "capture" / "faults"
 PODS, PODS_6 = ("10.244.1.5:7280", "10.244.2.7:7280"), ("[fd00::1]:7280", "[fd00::2]:7280")
 CARRIED = "192.168.1.10 > 192.168.1.11"
 

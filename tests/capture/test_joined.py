@@ -24,8 +24,9 @@ from scapy_chitchat.integration.session import BytesSession
 from scapy_chitchat.net.packets import PROTOCOL_UDP
 from tests.capture.test_losses import ACK, SYN, capture
 from tests.cli.test_choosing import run
+from tests.support import ROOT
 
-FOLDER = Path(__file__).parent / "faults"
+FOLDER = ROOT / "tests" / "capture" / "faults"
 CAPTURES = ["gro-list.pcap", "gro-list-checksums.pcap", "gro-forwarding.pcap"]
 TYPES = ["Syn", "Syn", "Ack"] * 2
 

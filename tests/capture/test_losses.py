@@ -26,7 +26,7 @@ from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, ChitchatSynAck, N
 from scapy_chitchat.capture import CaptureError, CaptureFile, Counters, expand, notes
 from scapy_chitchat.capture.frame import Frame
 from scapy_chitchat.capture.frames import Source, in_time
-from scapy_chitchat.capture.reassembly import MOST_REMEMBERED, MOST_WAITING_BYTES, Reassembler
+from scapy_chitchat.capture.reassembly import MOST_REMEMBERED, MOST_WAITING_BYTES, Piece, Reassembler
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.addresses import address_text
 from tests.support import PCAPS
@@ -155,7 +155,7 @@ def test_what_waits_is_bounded_with_what_it_costs() -> None:
     try:
         for key in range(600):
             for offset in range(0, 8 * 500, 8):
-                waiting.add((key,), 0.0, 0.0, (offset, True, 8, bytes(8), ()))
+                waiting.add((key,), Piece(offset, True, 8, bytes(8), (), 0.0), 0.0)
         _, most = tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()
@@ -421,11 +421,11 @@ def test_addresses_are_spelt_as_nodes_do(raw: str, text: str) -> None:
 def test_so_many_packets_are_known_when_their_fragments_come_again(others: int) -> None:
     counters = Counters()
     waiting = Reassembler(counters)
-    halves = ((0, True, 8, b"one half", ()), (8, False, 9, b"the other", ()))
+    halves = (Piece(0, True, 8, b"one half", (), 0.0), Piece(8, False, 9, b"the other", (), 0.0))
     for key in range(others + 1):
         for piece in halves:
-            waiting.add(key, 0.0, 0.0, piece)
+            waiting.add(key, piece, 0.0)
     assert counters.reassembled == others + 1
-    waiting.add(0, 0.0, 0.0, halves[1])
+    waiting.add(0, halves[1], 0.0)
     waiting.finish()
     assert counters.incomplete == (others == MOST_REMEMBERED)

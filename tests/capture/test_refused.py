@@ -18,9 +18,9 @@ import pytest
 import zstandard
 
 from scapy_chitchat.capture import CaptureError, CaptureFile, Frame
-from tests.support import PCAPS
+from tests.support import PCAPS, ROOT
 
-FAULTS = Path(__file__).parent / "faults"
+FAULTS = ROOT / "tests" / "capture" / "faults"
 SOUND = [*sorted(PCAPS.glob("*.pcap")), *sorted(FAULTS.glob("*-le*.pcapng")), FAULTS / "vlan.pcap"]
 
 

@@ -19,11 +19,11 @@ from scapy.packet import Raw
 from scapy.utils import wrpcap
 
 from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, KeyValueOp, NodeDigest, NodeOp
-from tests.support import PCAPS
+from tests.support import PCAPS, ROOT
 from tests.support.commands import run
 from tests.support.systems import needs_unix, unix_module
 
-FAULTS = Path(__file__).parents[1] / "capture" / "faults"
+FAULTS = ROOT / "tests" / "capture" / "faults"
 THREE = PCAPS / "v0-three-nodes.pcap"
 COMMAND = [sys.executable, "-c", "from scapy_chitchat.cli import main; main()"]
 

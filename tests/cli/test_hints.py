@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from scapy_chitchat.cli.printers import columns
+from scapy_chitchat.cli.fields import columns
 from scapy_chitchat.net import shell
 
 

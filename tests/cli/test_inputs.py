@@ -23,7 +23,7 @@ import pytest
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import messages as capture_messages
 from scapy_chitchat.capture.writing import CaptureWriter
-from scapy_chitchat.cli import COMMANDS
+from scapy_chitchat.cli import COMMANDS, COMMANDS_PACKAGE
 from scapy_chitchat.cli.declaring import Option, parameters_of
 from scapy_chitchat.net.packets import Endpoints, ip_packets
 from tests.replay.targets import mock_node
@@ -31,7 +31,7 @@ from tests.support import PCAPS, commands
 from tests.support.peers import eventually
 
 
-def reading_commands(package="scapy_chitchat.cli", names=COMMANDS, before=()) -> Iterator[tuple[str, str]]:
+def reading_commands(package=COMMANDS_PACKAGE, names=COMMANDS, before=()) -> Iterator[tuple[str, str]]:
     """Each command that reads captures, with the option that names one; empty for a positional argument."""
     for name in names:
         module = import_module(f"{package}.{name}")

@@ -17,7 +17,7 @@ import pytest
 from scapy_chitchat.cli import parallel
 from scapy_chitchat.jobs.workers import Worker, WorkerDied, Workers
 from tests.cli.test_choosing import run
-from tests.support import PCAPS
+from tests.support import PCAPS, ROOT
 from tests.support.rotated import rotated
 
 pytestmark = pytest.mark.long
@@ -25,7 +25,7 @@ pytestmark = pytest.mark.long
 STORY = PCAPS / "story.pcap.gz"
 MIXED = PCAPS / "v0-v1-mixed-fragmented.pcap.gz"
 THREE = PCAPS / "v0-three-nodes.pcap"
-FAULTS = Path(__file__).parents[1] / "capture" / "faults"
+FAULTS = ROOT / "tests" / "capture" / "faults"
 
 OPTIONS = [
     ["--json"],

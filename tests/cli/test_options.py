@@ -24,7 +24,7 @@ from rich.console import detect_legacy_windows
 from typer.main import get_command
 from typer.testing import CliRunner
 
-from scapy_chitchat.cli import COMMANDS, options
+from scapy_chitchat.cli import COMMANDS, COMMANDS_PACKAGE, options
 from scapy_chitchat.cli.common import counted
 from scapy_chitchat.cli.declaring import Argument, Option
 from scapy_chitchat.cli.framework import application, flattened
@@ -175,7 +175,7 @@ def test_a_former_name_works_and_is_hidden(
     command = _command_of(line.split())
     shown = re.findall(r"(?<![\w-])--?[a-z][a-z-]*", help_of(*command))
     assert (name in shown, former in shown) == (True, False)
-    module = import_module(".".join(("scapy_chitchat.cli", *command)))
+    module = import_module(".".join((COMMANDS_PACKAGE, *command)))
     calls: list[dict[str, object]] = []
     record = wraps(module.COMMAND.run)(lambda **arguments: calls.append(arguments))  # nothing is run or sent
     monkeypatch.setattr(module, "COMMAND", replace(module.COMMAND, run=record))

@@ -11,7 +11,8 @@ import pytest
 from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, NodeDigest, NodeOp, read_messages
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.cli.common import console
-from scapy_chitchat.cli.tables import MOST_ROWS, WIDEST, Summary, print_table
+from scapy_chitchat.cli.summary import MOST_ROWS, Summary
+from scapy_chitchat.cli.tables import WIDEST, print_table
 from scapy_chitchat.net.packets import Endpoints
 
 

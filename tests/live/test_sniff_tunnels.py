@@ -8,7 +8,6 @@ import signal
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -18,12 +17,13 @@ from scapy.packet import Raw
 from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.capture.bpf import udp_filter
 from tests.live.sniffed import SYN, lines_of
+from tests.support import ROOT
 from tests.support.namespaces import linked, put_on_wire
 from tests.support.peers import PATIENCE
 from tests.support.wrapped import inner4, mac, tunnels
 from tools.live import sniffing
 
-FAULTS = Path(__file__).parents[1] / "capture" / "faults"
+FAULTS = ROOT / "tests" / "capture" / "faults"
 
 
 @contextmanager

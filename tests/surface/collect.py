@@ -10,8 +10,8 @@ from typing import Any, get_args
 
 from typer.main import get_command
 
+from scapy_chitchat.cli.fields import columns
 from scapy_chitchat.cli.framework import application
-from scapy_chitchat.cli.printers import columns
 from scapy_chitchat.cluster.events import Kind
 from scapy_chitchat.export.arrays import SCHEMAS
 from scapy_chitchat.metrics.table import TABLE

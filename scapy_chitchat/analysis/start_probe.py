@@ -1,0 +1,80 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Asks one node, once, for the keys that were set before a live capture began, and tells the engine."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from concurrent.futures import Future
+from threading import Thread
+from typing import TYPE_CHECKING
+
+from scapy_chitchat.cluster.contents import ReadSection
+from scapy_chitchat.net.targets import TargetError
+from scapy_chitchat.net.text import counted, printable
+from scapy_chitchat.node.members import Member
+from scapy_chitchat.node.probe import Answer, BadClusterError, ProbeError, probe
+from scapy_chitchat.records.classes import KeyValueOp
+
+if TYPE_CHECKING:
+    from scapy_chitchat.cluster import Cluster, Event
+
+_MOST_CLUSTERS = 16
+"""The number of cluster_ids that are tried."""
+
+
+class StartProbe:
+    """Asks a node in a thread, so that the capture goes on. ``say`` gets a line about the result.
+
+    A Syn must name the node's cluster. So the probe waits for the first captured Syn, and tries the cluster_ids in the
+    order in which the capture shows them.
+    """
+
+    def __init__(self, target: str, say: Callable[[str], None], *, allow_remote: bool = False) -> None:
+        self._target = target
+        self._say = say
+        self._allow_remote = allow_remote
+        self._tried: list[str] = []
+        self._asking: Future[Answer] | None = None
+        self._is_over = False
+        self.has_answer = False
+
+    def poll(self, cluster: Cluster) -> list[Event]:
+        """Go on without waiting. Pass the answer to the engine when it is there, and return the events that follow."""
+        if self._is_over:
+            return []
+        if self._asking is None:
+            untried = [name for name in cluster.runs() if name not in self._tried]
+            if untried:
+                self._tried.append(untried[0])
+                self._asking = Future()
+                Thread(target=self._ask, args=(untried[0], self._asking), name="probe", daemon=True).start()
+        if self._asking is None or not self._asking.done():
+            return []
+        asked, self._asking = self._asking, None
+        try:
+            answer = asked.result()
+        except (ProbeError, TargetError) as error:
+            self._is_over = not isinstance(error, BadClusterError) or len(self._tried) == _MOST_CLUSTERS
+            why = f"{error}; older keys stay unknown"
+            if not self._is_over:
+                why = f"not in cluster {self._tried[-1]}; it is asked again if the capture shows another cluster"
+            self._say(printable(f"--probe {self._target}: {why}"))
+            return []
+        self._is_over = self.has_answer = True
+        whole = [member for member in answer.members if member.complete]
+        some = f"{len(whole):,} of " if len(whole) < len(answer.members) else ""
+        self._say(f"{answer.address} told the keys of {some}{counted(len(answer.members), 'node')}")
+        return cluster.learn(self._tried[-1], (_section(member) for member in whole if member.max_version))
+
+    def _ask(self, cluster_id: str, result: Future[Answer]) -> None:
+        try:
+            result.set_result(probe(self._target, cluster_id, allow_remote=self._allow_remote))
+        except Exception as error:  # raised again in the thread of the engine
+            result.set_exception(error)
+
+
+def _section(member: Member) -> ReadSection:
+    """Return all keys of a member as the section of a delta."""
+    keys = sorted(member.keys, key=lambda each: each.version)
+    operations = [KeyValueOp(each.key, each.value, each.version, each.status) for each in keys]
+    return ReadSection(member.chitchat_id, member.last_gc_version, 0, operations, member.max_version)

@@ -1,0 +1,48 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The names that ``--fields`` accepts."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from scapy_chitchat.capture import CapturedMessage
+
+COMMON_FIELDS: dict[str, Callable[[CapturedMessage], object]] = {
+    "frame": lambda captured: captured.frame,
+    "time": lambda captured: captured.time_text,
+    "source": lambda captured: captured.source,
+    "destination": lambda captured: captured.destination,
+    "length": lambda captured: len(captured.data),
+    "wire_length": lambda captured: captured.wire_length,
+    "tunnel": lambda captured: ", ".join(captured.tunnel),
+    "error": lambda captured: captured.error.code if captured.error else "",
+}
+"""The fields that messages of every type have, and the functions that return their values."""
+
+
+def columns(names: str) -> tuple[str, ...]:
+    """Split ``names``, the value of ``--fields``, at its commas. Raises ValueError for an unknown field."""
+    from scapy_chitchat.records.checks import Finding
+    from scapy_chitchat.records.classes import json_names
+
+    known = {**{name: set() for name in COMMON_FIELDS}, **json_names(), "findings": set(Finding._fields)}
+    columns = tuple(name.strip() for name in names.split(",") if name.strip())
+    for name in columns:
+        first, dot, rest = name.partition(".")
+        if first not in known and (ours := _in_place_of_filter(name, known)):
+            raise ValueError(f"{name!r} is a name of Wireshark; here it is {ours}")
+        if first not in known:
+            raise ValueError(f"there is no {name!r}; there are {', '.join(known)}")
+        if dot and rest not in known[first]:
+            below = ", ".join(f"{first}.{field}" for field in sorted(known[first]))
+            raise ValueError(f"there is no {name!r}; there are {below or first}")
+    return columns
+
+
+def _in_place_of_filter(name: str, known: dict[str, set[str]]) -> str:
+    """Return the field for a filter name such as ``chitchat.key_value_op.key``; empty if there is none."""
+    item, _, value = name.removeprefix("chitchat.").rpartition(".")
+    if not item:
+        return value if value in known else ""
+    within = "digest" if item == "node_digest" else "delta" if item.endswith("_op") else ""
+    return f"{within}.{value}" if value in known.get(within, ()) else ""

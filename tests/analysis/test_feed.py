@@ -1,0 +1,33 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Which messages the engine gets, and who sees its events."""
+
+from unittest.mock import Mock
+
+from scapy_chitchat import read_messages
+from scapy_chitchat.analysis.feed import EngineFeed
+from scapy_chitchat.analysis.window import ReadingWindow, WindowWithContext
+from scapy_chitchat.cluster import Cluster
+from scapy_chitchat.formatting.moments import SECOND, TimeRange
+from tests.support import PCAPS
+
+
+def uses(window: ReadingWindow) -> list[str]:
+    return [window.use_of(second * SECOND) for second in (100, 115, 125, 135, 116)]
+
+
+def test_a_window_closes_at_the_first_later_message() -> None:
+    assert uses(ReadingWindow(TimeRange("+10", "+20"))) == ["counted", "counted", "skipped", "skipped", "skipped"]
+
+
+def test_context_is_read_for_as_long_as_it_is_needed() -> None:
+    window = WindowWithContext(TimeRange("+10", "+20"), reads_on=lambda time: time < 130 * SECOND)
+    assert uses(window) == ["context", "counted", "context", "skipped", "skipped"]
+    assert not window.counts_final_events
+
+
+def test_the_diagnosis_sees_the_events_of_the_engine_and_of_a_probe() -> None:
+    diagnosis, learned = Mock(), Mock()
+    feed = EngineFeed(Cluster(), diagnosis, poll=lambda cluster: [learned])
+    events = feed.take_all(read_messages(PCAPS / "v0-three-nodes.pcap")) + feed.finish()
+    assert len(events) > events.count(learned) == feed.messages
+    assert [call.args[0] for call in diagnosis.see.call_args_list] == events

@@ -1,0 +1,69 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The parts of the watcher, each without a thread or a terminal."""
+
+from scapy_chitchat import read_messages
+from scapy_chitchat.cluster import Settings
+from scapy_chitchat.formatting.moments import SECOND
+from scapy_chitchat.watch.model import RingBuffer, WatchModel
+from scapy_chitchat.watch.playback import Playback
+from scapy_chitchat.watch.snapshot import SnapshotRequests
+from tests.support import PCAPS
+
+
+def played_to_second_14(*, can_rewind: bool = True) -> Playback:
+    playback = Playback(speed=2, can_rewind=can_rewind)
+    assert playback.advance_towards(10 * SECOND, clock=0)
+    assert not playback.advance_towards(20 * SECOND, clock=2)
+    assert playback.position == 14 * SECOND
+    return playback
+
+
+def test_a_pause_does_not_count_as_played_time() -> None:
+    playback = played_to_second_14()
+    playback.play(False)
+    assert not playback.advance_towards(20 * SECOND, clock=50)
+    playback.play(True)
+    assert not playback.advance_towards(20 * SECOND, clock=100)
+    assert playback.advance_towards(20 * SECOND, clock=103)
+
+
+def test_going_back_plays_from_the_start_without_waiting() -> None:
+    playback = played_to_second_14()
+    playback.seek(12 * SECOND)
+    assert playback.must_rewind
+    playback.rewound()
+    assert playback.advance_towards(11 * SECOND, clock=2)
+    assert not playback.advance_towards(13 * SECOND, clock=2)
+    assert (playback.position, playback.is_seeking) == (12 * SECOND, False)
+
+
+def test_a_pipe_is_not_rewound() -> None:
+    playback = played_to_second_14(can_rewind=False)
+    playback.seek(12 * SECOND)
+    assert not playback.must_rewind
+
+
+def test_a_ring_buffer_keeps_both_limits() -> None:
+    ring: RingBuffer[str] = RingBuffer(most_bytes=10, most_items=2)
+    for item in "abc":
+        ring.add(item, 1)
+    assert ring.items() == ("b", "c")
+    ring.add("d", 10)
+    assert ring.items() == ("d",)
+
+
+def test_a_request_is_served_once() -> None:
+    requests = SnapshotRequests()
+    requests.asked(with_steps=False)
+    assert [requests.take(), requests.take()] == [True, False]
+
+
+def test_the_model_has_all_messages_at_the_end() -> None:
+    messages = list(read_messages(PCAPS / "v0-three-nodes.pcap"))
+    model = WatchModel(Settings(), ["capture"])
+    for message in messages:
+        model.message_captured(message)
+    model.capture_ended()
+    snapshot = model.snapshot(messages[-1].datagram.nanoseconds)
+    assert snapshot.messages == len(snapshot.recent) == len(messages)
+    assert snapshot.events
