@@ -59,7 +59,9 @@ class Use(NamedTuple):
         return " ".join([self.command, *(self.option or [str(self.parameter.declared.metavar)])])
 
 
-def uses(package: str = cli.__name__, commands: Collection[str] = cli.COMMANDS, before: str = "") -> Iterator[Use]:
+def uses(
+    package: str = cli.COMMANDS_PACKAGE, commands: Collection[str] = cli.COMMANDS, before: str = ""
+) -> Iterator[Use]:
     """Yield all options and arguments of all commands."""
     for name in commands:
         module = import_module(f"{package}.{name}")
