@@ -9,7 +9,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from scapy_chitchat.fuzz.target import Target, _learn_cluster_id
+from scapy_chitchat.fuzz.prober import learn_cluster_id
+from scapy_chitchat.fuzz.target import Target
 from scapy_chitchat.net.udp import udp_socket
 from scapy_chitchat.records.classes import Syn
 from scapy_chitchat.records.codec import encode
@@ -76,4 +77,4 @@ def test_fuzzer_and_replay_go_on_after_a_closed_port(monkeypatch: pytest.MonkeyP
 
         fail_once("sendto", 1)
         fail_once("recv", encode(Syn(0, cluster_id="c", digest=())))
-        assert _learn_cluster_id(address, address) == "c"
+        assert learn_cluster_id(address, address) == "c"
