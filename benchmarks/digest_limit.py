@@ -30,7 +30,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from scapy_chitchat.net.udp import Line
-from scapy_chitchat.node.asking import ask, send, syn, telling_nothing
+from scapy_chitchat.node.requests import ask, send, syn, telling_nothing
 from scapy_chitchat.records.classes import Message, NodeDigest, Syn, SynAck
 from scapy_chitchat.records.codec import decode
 from scapy_chitchat.wire.headers import HEADER_SIZE

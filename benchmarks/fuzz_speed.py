@@ -19,11 +19,11 @@ from contextlib import closing
 from pathlib import Path
 
 from scapy_chitchat.fuzz import STRATEGIES
-from scapy_chitchat.fuzz.batches import BatchMaker
-from scapy_chitchat.fuzz.campaign import Campaign, Plan
-from scapy_chitchat.fuzz.draw import Context
-from scapy_chitchat.fuzz.known import Known
+from scapy_chitchat.fuzz.findings.known import Known
 from scapy_chitchat.fuzz.oracles import watched_target
+from scapy_chitchat.fuzz.search.batches import BatchMaker
+from scapy_chitchat.fuzz.strategies.draw import Context
+from scapy_chitchat.fuzz.workflows.campaign import Campaign, Plan
 from scapy_chitchat.net.queues import queue_at
 from tests.support.peers import free_port, peer_program
 

@@ -18,10 +18,10 @@ from pathlib import Path
 
 from benchmarks.gossip import FANOUT, Gossip, write_capture
 from scapy_chitchat.cluster import Settings
-from scapy_chitchat.export.tables import TABLES
-from scapy_chitchat.scale.parts import Captures
-from scapy_chitchat.scale.plan import ACTIONS
-from scapy_chitchat.scale.steps import NOTES, Work, place_before
+from scapy_chitchat.export.distributed.capture_parts import Captures
+from scapy_chitchat.export.distributed.plan import ACTIONS
+from scapy_chitchat.export.distributed.tasks import NOTES, Work, place_before
+from scapy_chitchat.export.schema import TABLES
 from scapy_chitchat.wire.protocol import STREAM_LIMIT
 
 DAY = 24 * 3600

@@ -32,8 +32,8 @@ import scapy.layers
 from scapy.config import conf
 from scapy.packet import Packet, fuzz
 
-from scapy_chitchat.wireshark.stock.dissector import Ports, StockDissector
-from scapy_chitchat.wireshark.stock.recording import UnreadableError
+from scapy_chitchat.wireshark.translator.dissector import Ports, StockDissector
+from scapy_chitchat.wireshark.translator.tracing import UnreadableError
 from tests.support.readings import Shown, differences, forms_of, scapy_readings, shown
 from tests.support.tsharks import write_capture
 

@@ -19,7 +19,7 @@ from itertools import islice
 from pathlib import Path
 
 from benchmarks.gossip import Gossip, write_capture
-from scapy_chitchat.wireshark.c.compiled import CannotBuildError, built_for
+from scapy_chitchat.wireshark.c.plugin import CannotBuildError, built_for
 from tests.support import PCAPS
 from tests.support.tsharks import DISSECTOR, Tshark
 

@@ -3,6 +3,8 @@
 
 ``from scapy_chitchat import *`` imports the Scapy layers and the functions for plain records. Any import of the package
 binds the layers, before or after that of Scapy. Names such as ``read_messages`` and ``decode`` do not load Scapy.
+
+Read wire/layers.py first: it defines the protocol. docs/contributing.md has a map of the packages.
 """
 
 from __future__ import annotations
@@ -21,7 +23,7 @@ if TYPE_CHECKING:
     from scapy_chitchat.capture import CaptureError, read_messages
     from scapy_chitchat.cluster import Cluster
     from scapy_chitchat.integration.session import ChitchatSession
-    from scapy_chitchat.node.answering import ChitchatNode_am, GossipSocket
+    from scapy_chitchat.node.answering_machine import ChitchatNode_am, GossipSocket
     from scapy_chitchat.node.members import Member, Membership
     from scapy_chitchat.node.probe import ProbeError, probe
     from scapy_chitchat.records.checks import Finding, findings
@@ -64,7 +66,7 @@ _HOMES = {
     "wire.conditions": ("ABSENT",),
     "wire.errors": ("UnbuildableError",),
     "wire.packet": ("Malformed", "NotDissected"),
-    "node.answering": ("ChitchatNode_am", "GossipSocket"),
+    "node.answering_machine": ("ChitchatNode_am", "GossipSocket"),
     "integration.session": ("ChitchatSession",),
     "node.members": ("Member", "Membership"),
     "node.probe": ("ProbeError", "probe"),
@@ -87,7 +89,7 @@ _HOMES = {
     "wire.binding": ("bind",),
     "wire.layers": ("Block", "Chitchat", "NodeDigest", *LAYER_NAMES),
 }
-_WITH_SCAPY = ("wire.", "integration.", "node.answering")
+_WITH_SCAPY = ("wire.", "integration.", "node.answering_machine")
 """The homes that need Scapy. Loading it takes longer than reading most captures."""
 
 __all__ = [

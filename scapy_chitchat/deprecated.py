@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from scapy_chitchat.diagnosis.problem import Problem
-    from scapy_chitchat.node.answers import ToldMember
     from scapy_chitchat.node.members import Membership
+    from scapy_chitchat.node.probe_answers import ToldMember
     from scapy_chitchat.records.identity import ChitchatId, Identified
 
 
@@ -91,7 +91,7 @@ class ProblemsInFigures:
 
 
 class FormerReachFields:
-    """The base class that gives the result of ``Cluster.reach`` the fields that cluster/deprecated.py calculates."""
+    """The base class that gives the result of ``Cluster.reach`` the fields of cluster/results/deprecated.py."""
 
     _former_fields: dict[str, Any] = {}
     _SUCCESSORS = {

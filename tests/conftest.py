@@ -78,7 +78,7 @@ def verdicts() -> list[dict[str, Any]]:
 def _quick_timers(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     """The real nodes of the tests have no slow timers, so the fuzzer need not wait for any."""
     if "peer" in request.fixturenames:
-        monkeypatch.setattr("scapy_chitchat.fuzz.waiting.SLOWEST", 1.0)
+        monkeypatch.setattr("scapy_chitchat.fuzz.oracles.delayed_failures.SLOWEST", 1.0)
 
 
 @pytest.fixture(scope="session")

@@ -11,9 +11,9 @@ import pytest
 
 from scapy_chitchat import Cluster, Member, Membership, read_messages
 from scapy_chitchat.fuzz import STRATEGIES, Strategy, Target
-from scapy_chitchat.fuzz.traps import TRAPS
-from scapy_chitchat.node.answers import ToldMember
+from scapy_chitchat.fuzz.strategies.traps import TRAPS
 from scapy_chitchat.node.probe import Answer
+from scapy_chitchat.node.probe_answers import ToldMember
 from scapy_chitchat.records.identity import ChitchatId
 from tests.support import PCAPS
 

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 from typer.main import get_command
 
-from scapy_chitchat.cli.framework import application
+from scapy_chitchat.cli.typer_app import application
 from tests.support import ROOT
 
 PACKAGES = sorted(path.parent.name for path in (ROOT / "scapy_chitchat").glob("*/__init__.py"))

@@ -12,79 +12,46 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from functools import cache
+from graphlib import TopologicalSorter
 from pathlib import Path
 from typing import TypeGuard
 
 import pytest
 
-from scapy_chitchat.cli import COMMANDS, COMMANDS_PACKAGE, fuzz, wireshark
+from scapy_chitchat.cli import COMMANDS, COMMANDS_PACKAGE
+from scapy_chitchat.cli.commands import fuzz, wireshark
 from tests.support import ROOT
 
 PACKAGE = ROOT / "scapy_chitchat"
 
-BELOW = {
-    "net": set(),
-    "jobs": {"net"},
+DIRECTLY_BELOW = {
+    "util": set(),
+    "net": {"util"},
     "wire": {"net"},
-    "records": {"wire", "net"},
-    "capture": {"records", "wire", "net"},
-    "node": {"integration", "capture", "records", "wire", "net"},
-    "sightings": {"capture", "records", "wire", "net"},
-    "cluster": {"sightings", "capture", "records", "wire", "net"},
-    "diagnosis": {"cluster", "sightings", "capture", "records", "wire", "net"},
-    "formatting": {"diagnosis", "cluster", "sightings", "capture", "records", "wire", "net"},
-    "analysis": {"formatting", "diagnosis", "cluster", "sightings", "capture", "records", "wire", "net"},
-    "metrics": {"analysis", "diagnosis", "cluster", "sightings", "capture", "records", "wire", "net"},
-    "report": {"formatting", "diagnosis", "cluster", "sightings", "capture", "records", "wire", "net"},
-    "export": {"analysis", "jobs", "cluster", "sightings", "capture", "records", "wire", "net"},
-    "watch": {"analysis", "formatting", "diagnosis", "cluster", "sightings", "capture", "records", "wire", "net"},
-    "replay": {"node", "capture", "records", "wire", "net"},
-    "integration": {"capture", "records", "wire", "net"},
-    "wireshark": {"records", "wire", "net"},
-    "fuzz": {"replay", "jobs", "capture", "node", "records", "wire", "net"},
-    "scale": {"export", "jobs", "cluster", "sightings", "capture", "records", "wire", "net"},
-    "testing": {"fuzz", "replay", "net"},
-    "cli": {
-        "analysis",
-        "scale",
-        "jobs",
-        "fuzz",
-        "wireshark",
-        "replay",
-        "report",
-        "export",
-        "metrics",
-        "watch",
-        "formatting",
-        "diagnosis",
-        "cluster",
-        "sightings",
-        "capture",
-        "node",
-        "records",
-        "wire",
-        "net",
-    },
+    "records": {"wire"},
+    "capture": {"records"},
+    "integration": {"capture"},
+    "wireshark": {"records"},
+    "node": {"integration"},
+    "replay": {"node"},
+    "fuzz": {"replay"},
+    "testing": {"fuzz"},
+    "sightings": {"capture"},
+    "cluster": {"sightings"},
+    "diagnosis": {"cluster"},
+    "analysis": {"diagnosis"},
+    "metrics": {"analysis"},
+    "report": {"analysis"},
+    "watch": {"analysis"},
+    "export": {"analysis"},
+    "cli": {"wireshark", "fuzz", "metrics", "report", "watch", "export"},
 }
-"""Each package with the packages that it may import from."""
+"""The diagram in docs/contributing.md. A package may import these packages, and whatever they may import."""
 
-PARTS = {
-    "protocol": {"net", "wire", "records", "capture", "integration", "wireshark"},
-    "tools that send": {"node", "replay", "fuzz", "testing"},
-    "cluster": {
-        "sightings",
-        "cluster",
-        "diagnosis",
-        "formatting",
-        "analysis",
-        "metrics",
-        "report",
-        "export",
-        "scale",
-        "watch",
-    },
-}
-"""The parts of docs/contributing.md. Besides them there are ``jobs``, which knows nothing of chitchat, and ``cli``."""
+
+def below(package: str) -> set[str]:
+    return DIRECTLY_BELOW[package].union(*map(below, DIRECTLY_BELOW[package]))
+
 
 FACADES = {"__init__", "__main__", "deprecated", "layers"}
 """Modules of no package: names that users import. They may import from every package."""
@@ -129,7 +96,7 @@ def upward(path: Path, source: str) -> set[tuple[str, str]]:
         return set()
     package = place.parts[0]
     dotted = ".".join(("scapy_chitchat", *place.parts[:-1]))
-    allowed = BELOW[package] | {package} | OF_EVERYBODY
+    allowed = below(package) | {package} | OF_EVERYBODY
     return {(place.as_posix(), target) for target, _ in imports_in(source, dotted) if target not in allowed}
 
 
@@ -138,23 +105,42 @@ def modules() -> list[Path]:
 
 
 def test_every_folder_is_a_package_of_the_table() -> None:
-    assert {path.parent.name for path in PACKAGE.glob("*/__init__.py")} <= set(BELOW)
+    assert {path.parent.name for path in PACKAGE.glob("*/__init__.py")} == set(DIRECTLY_BELOW)
     assert {path.stem for path in PACKAGE.glob("*.py")} == FACADES
 
 
-def test_every_package_is_in_one_part_that_needs_the_protocol_alone() -> None:
-    assert sorted([*(package for part in PARTS.values() for package in part), "jobs", "cli"]) == sorted(BELOW)
-    for name, packages in PARTS.items():
-        allowed = packages | PARTS["protocol"] | (set() if name == "protocol" else {"jobs"})
-        assert set().union(*(BELOW[package] for package in packages)) <= allowed, name
+def test_imports_between_the_folders_of_a_package_run_one_way() -> None:
+    folders = {name_of(path): path.parent for path in modules()}
+    needs: dict[Path, set[Path]] = {folder: set() for folder in folders.values()}
+    for path in modules():
+        if path.name == "__init__.py":
+            continue  # it offers the names of its subfolders
+        package = path.relative_to(PACKAGE).parts[0]
+        for module in imported_modules(path):
+            if module.split(".")[:2] == ["scapy_chitchat", package]:
+                needs[path.parent] |= {folders[module]} - {path.parent}
+    assert PACKAGE / "cluster" / "nodes" in needs[PACKAGE / "cluster" / "inference"]
+    TopologicalSorter(needs).prepare()  # raises CycleError, with the folders
 
 
-def test_the_table_has_no_circle() -> None:
-    done: set[str] = set()
-    while len(done) < len(BELOW):
-        free = {package for package, below in BELOW.items() if package not in done and below <= done}
-        assert free, f"a circle among {set(BELOW) - done}"
-        done |= free
+def imported_modules(path: Path) -> Iterator[str]:
+    """The modules that a file imports anywhere."""
+    for node in ast.walk(ast.parse(path.read_text("utf-8"))):
+        if isinstance(node, ast.Import):
+            yield from (each.name for each in node.names)
+        elif isinstance(node, ast.ImportFrom) and node.module:
+            for each in node.names:
+                place = ROOT.joinpath(*node.module.split("."), each.name)
+                is_module = each.name.islower() and (place.is_dir() or place.with_suffix(".py").exists())
+                yield f"{node.module}.{each.name}" if is_module else node.module
+
+
+def test_each_package_says_which_file_to_read_first() -> None:
+    for path in PACKAGE.rglob("__init__.py"):
+        text = " ".join(ast.get_docstring(ast.parse(path.read_text("utf-8"))).split())
+        assert re.search(r"[Rr]ead .+? first", text), path
+        for name in re.findall(r"[\w/]+\.(?:py|lua|c)\b", text):
+            assert any((folder / name).exists() for folder in path.parents[:3]), (path, name)
 
 
 def test_no_package_imports_what_is_not_below_it() -> None:
@@ -243,7 +229,7 @@ def reached_from(start: str) -> set[str]:
 
 
 def test_the_wireshark_commands_import_nothing_that_windows_lacks() -> None:
-    reached = reached_from("scapy_chitchat.cli.wireshark.")
+    reached = reached_from("scapy_chitchat.cli.commands.wireshark.")
     assert {"subprocess", "scapy_chitchat.wireshark.install"} <= reached
     assert not reached & {"fcntl", "grp", "pty", "pwd", "resource", "termios", "tty"}
 
@@ -283,18 +269,17 @@ def test_nobody_imports_the_module_of_a_command() -> None:
     assert not commands & {name for path in modules() for name in _imported_at_start(path)}
 
 
-def test_net_imports_no_scapy() -> None:
-    names = [f"scapy_chitchat.net.{path.stem}" for path in (PACKAGE / "net").glob("*.py") if path.stem != "__init__"]
+def test_net_and_util_import_no_scapy() -> None:
+    names = [name_of(path) for path in modules() if path.parent.name in ("net", "util")]
     assert len(names) >= 5
-    for name in names:
-        assert not _scapy_after(name), name
+    assert not _scapy_after(", ".join(names))
     assert _scapy_after("scapy_chitchat.wire.layers"), "the test sees Scapy where it is"
 
 
 def test_the_first_steps_of_a_command_import_no_scapy() -> None:
     assert not _scapy_after("scapy_chitchat.cli.application")
-    assert not _scapy_after("scapy_chitchat.cli.options")
-    assert not _scapy_after("scapy_chitchat.cli.read")
+    assert not _scapy_after("scapy_chitchat.cli.options.shared")
+    assert not _scapy_after("scapy_chitchat.cli.commands.read")
 
 
 def test_the_names_for_records_import_no_scapy() -> None:
@@ -303,7 +288,7 @@ def test_the_names_for_records_import_no_scapy() -> None:
 
 
 def test_reading_messages_imports_no_scapy_protocols() -> None:
-    assert not _scapy_after("scapy_chitchat.cli.output", "scapy.layers.inet")
+    assert not _scapy_after("scapy_chitchat.cli.printing.message_output", "scapy.layers.inet")
     assert _scapy_after("scapy_chitchat.layers", "scapy.layers.inet"), "the test sees them where they are"
 
 

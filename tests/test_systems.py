@@ -14,11 +14,11 @@ from unittest.mock import Mock
 import pytest
 
 from scapy_chitchat import GossipSocket
-from scapy_chitchat.capture import privileges, programs
+from scapy_chitchat.capture.sniffing import dumpcap_tcpdump, privileges
 from scapy_chitchat.fuzz.process import Process
-from scapy_chitchat.net import shell
 from scapy_chitchat.net.udp import BUFFER_SIZE, Line
-from scapy_chitchat.net.writing import write_whole
+from scapy_chitchat.util import shell
+from scapy_chitchat.util.output_files import write_whole
 from tests.support import ROOT
 from tests.support.systems import needs_unix
 
@@ -88,11 +88,14 @@ def test_the_example_cluster_says_how_to_add_addresses_and_leaves_no_node(tmp_pa
     assert not any(path.is_fifo() for path in (tmp_path / "build" / "cluster").iterdir())
 
 
-@pytest.mark.parametrize("program", programs.PROGRAMS)
+@pytest.mark.parametrize("program", dumpcap_tcpdump.PROGRAMS)
 def test_promiscuous_mode_is_not_asked_for_on_any(program, monkeypatch):
     """libpcap 1.10.5, pcap_activate_linux in pcap-linux.c: it warns of that."""
-    monkeypatch.setattr(programs, "find_program", lambda name: name)
-    on = {name: programs.commands(program, [name], [], tunnels=False, promiscuous=True)[0] for name in ("any", "en0")}
+    monkeypatch.setattr(dumpcap_tcpdump, "find_program", lambda name: name)
+    on = {
+        name: dumpcap_tcpdump.commands(program, [name], [], tunnels=False, promiscuous=True)[0]
+        for name in ("any", "en0")
+    }
     assert ("-p" in on["any"], "-p" in on["en0"]) == (True, False)
 
 

@@ -28,7 +28,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
-from scapy_chitchat.capture.sources import is_capture
+from scapy_chitchat.capture.files.sources import is_capture
 from tests.support import PCAPS
 from tools.checkouts import checkout, environment
 

@@ -13,7 +13,7 @@ import io
 from rich.console import Console
 from rich.text import Text
 
-from tests.cli.test_clusters_shown import on_terminal
+from tests.cli.commands.test_clusters_shown import on_terminal
 from tests.support import PCAPS, ROOT
 
 PICTURE = ROOT / "docs" / "pictures" / "diagnose.svg"

@@ -18,11 +18,11 @@ from pathlib import Path
 from textual.pilot import Pilot
 
 from scapy_chitchat.capture import CaptureSet
-from scapy_chitchat.cli.watch import WatchOptions, settings_of
+from scapy_chitchat.cli.commands.watch import WatchOptions, settings_of
 from scapy_chitchat.watch.app import WatchApp
 from scapy_chitchat.watch.screens import TableScreen
 from scapy_chitchat.watch.sources import WatchedFiles
-from scapy_chitchat.watch.table import RowView
+from scapy_chitchat.watch.table_widget import RowView
 from scapy_chitchat.watch.watcher import Watcher
 from tests.support import ROOT
 

@@ -7,17 +7,17 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from scapy_chitchat.analysis.part import Part
+from scapy_chitchat.analysis.formatting.nodes import lacks
+from scapy_chitchat.analysis.formatting.times import SECOND, TimeRange, parse_moment
 from scapy_chitchat.analysis.reader import EngineReader
 from scapy_chitchat.analysis.source import MessageSource
+from scapy_chitchat.analysis.verdict import Part
 from scapy_chitchat.capture import CaptureSet, Unwrap
 from scapy_chitchat.capture.settings import ReadingSettings
 from scapy_chitchat.cluster import Cluster, ClusterState, Settings
 from scapy_chitchat.diagnosis import Problem
-from scapy_chitchat.formatting.moments import SECOND, TimeRange, parse_moment
-from scapy_chitchat.formatting.nodes import lacks
-from scapy_chitchat.net import shell
-from scapy_chitchat.net.arguments import Paths, check_type, path_list
+from scapy_chitchat.util import shell
+from scapy_chitchat.util.arguments import Paths, check_type, path_list
 
 _LEAST_NANOSECONDS = 10**10
 """A smaller number is surely meant as seconds."""

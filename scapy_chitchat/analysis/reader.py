@@ -6,13 +6,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from scapy_chitchat.analysis.feed import EngineFeed
+from scapy_chitchat.analysis.formatting.times import Clock, TimeRange, Zone, date_text
 from scapy_chitchat.analysis.source import MessageSource
 from scapy_chitchat.analysis.window import ReadingWindow
 from scapy_chitchat.capture import CapturedMessage, notes
 from scapy_chitchat.cluster import ClusterState, Event
-from scapy_chitchat.formatting.moments import Clock, TimeRange, Zone, date_text
-from scapy_chitchat.net.text import counted
 from scapy_chitchat.sightings import Sightings
+from scapy_chitchat.util.text import counted
 
 
 class EngineReader:

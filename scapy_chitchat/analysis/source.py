@@ -8,9 +8,9 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import TypeVar
 
+from scapy_chitchat.analysis.formatting.times import SECOND, TimeRange
 from scapy_chitchat.capture import CapturedMessage, CaptureSet, Counters
 from scapy_chitchat.capture.settings import ReadingSettings
-from scapy_chitchat.formatting.moments import SECOND, TimeRange
 
 _Result = TypeVar("_Result")
 

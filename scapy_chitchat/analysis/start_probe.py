@@ -8,12 +8,12 @@ from concurrent.futures import Future
 from threading import Thread
 from typing import TYPE_CHECKING
 
-from scapy_chitchat.cluster.contents import ReadSection
+from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.net.targets import TargetError
-from scapy_chitchat.net.text import counted, printable
 from scapy_chitchat.node.members import Member
 from scapy_chitchat.node.probe import Answer, BadClusterError, ProbeError, probe
 from scapy_chitchat.records.classes import KeyValueOp
+from scapy_chitchat.util.text import counted, printable
 
 if TYPE_CHECKING:
     from scapy_chitchat.cluster import Cluster, Event

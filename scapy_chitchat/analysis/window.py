@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Literal
 
-from scapy_chitchat.formatting.moments import TimeRange
+from scapy_chitchat.analysis.formatting.times import TimeRange
 
 Use = Literal["counted", "context", "skipped"]
 """A counted message belongs to the result, and so do its events. One that is context only goes to the engine."""

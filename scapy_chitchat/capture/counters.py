@@ -6,9 +6,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from scapy_chitchat.capture.joined import TURN_OFF
-from scapy_chitchat.capture.links import link_name
-from scapy_chitchat.net.text import counted
+from scapy_chitchat.capture.gro import TURN_OFF
+from scapy_chitchat.capture.headers.link_types import link_name
+from scapy_chitchat.util.text import counted
 
 
 @dataclass
@@ -56,7 +56,7 @@ class Counters:
     several_messages: int = 0
     """Datagrams that hold several messages, though the capture does not show whether Linux joined them."""
     oversized: int = 0
-    """Live messages that were not read, because the budget for decompressed data was used up (oversized.py)."""
+    """Live messages that were not read, because the budget for decompressed data was used up."""
     oversized_from: str = ""
     """The sender of the last one."""
 

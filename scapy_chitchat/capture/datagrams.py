@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Extracts UDP datagrams from frames: through link layers, VLANs, tunnels, IP and its fragments.
 
-Most frames have a usual layout and are read in one step. The headers of all others are opened one by one (steps.py).
-Checksums are not verified, because packets do not have them yet when they are captured on the machine that sends them.
+Most frames have a usual layout and are read in one step. The headers of all others are opened one by one
+(headers/ethertypes.py). Checksums are not verified, because packets do not have them yet when they are captured on the
+machine that sends them.
 """
 
 from __future__ import annotations
@@ -15,12 +16,12 @@ from typing import Any, NamedTuple, TypeAlias
 
 from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.duplicates import Duplicates, Sight
-from scapy_chitchat.capture.frame import Frame
-from scapy_chitchat.capture.joined import joined_size
-from scapy_chitchat.capture.links import LINKS, USUAL_HEADERS
+from scapy_chitchat.capture.files.frame import Frame
+from scapy_chitchat.capture.gro import joined_size
+from scapy_chitchat.capture.headers.ethertypes import MOST_STEPS, Opener, ip, unknown
+from scapy_chitchat.capture.headers.link_types import LINKS, USUAL_HEADERS
+from scapy_chitchat.capture.headers.tunnels import OVER_IPV4, OVER_IPV6, PORTS, VXLAN_START, vxlan_on_any_port
 from scapy_chitchat.capture.reassembly import Piece, Reassembler
-from scapy_chitchat.capture.steps import MOST_STEPS, Opener, ip, unknown
-from scapy_chitchat.capture.tunnels import OVER_IPV4, OVER_IPV6, PORTS, VXLAN_START, vxlan_on_any_port
 from scapy_chitchat.net.addresses import address_text
 from scapy_chitchat.net.packets import PROTOCOL_UDP, UDP_HEADER_SIZE
 from scapy_chitchat.wire.protocol import MAGIC

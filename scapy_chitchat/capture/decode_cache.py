@@ -10,11 +10,11 @@ from typing import Any
 
 import msgspec
 
-from scapy_chitchat.net.text import harmless_json
 from scapy_chitchat.records.base import JsonObject
 from scapy_chitchat.records.checks import Finding, remarks
 from scapy_chitchat.records.classes import Message
 from scapy_chitchat.records.codec import Decoded, DecodeError, decode_whole
+from scapy_chitchat.util.text import harmless_json
 
 
 class Contents(msgspec.Struct, eq=False):

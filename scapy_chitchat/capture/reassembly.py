@@ -19,7 +19,7 @@ from zlib import crc32
 from msgspec import Struct, structs
 
 from scapy_chitchat.capture.counters import Counters
-from scapy_chitchat.capture.frame import Frame
+from scapy_chitchat.capture.files.frame import Frame
 
 FRAGMENT_TIMEOUT = 30
 """Seconds of capture time after which a fragment belongs to another packet (Linux: net.ipv4.ipfrag_time)."""

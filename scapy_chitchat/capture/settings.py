@@ -9,9 +9,9 @@ from itertools import repeat
 
 from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.datagrams import Datagram, DatagramReader
-from scapy_chitchat.capture.frame import Frame
+from scapy_chitchat.capture.files.frame import Frame
 from scapy_chitchat.capture.messages import CapturedMessage, MessageFilter, Unwrap, read_datagrams
-from scapy_chitchat.net.arguments import check_number, port_set
+from scapy_chitchat.util.arguments import check_number, port_set
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, STREAM_LIMIT
 
 

@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterable
 from types import TracebackType
 from typing import BinaryIO
 
-from scapy_chitchat.capture.frame import RAW_IP, Frame, Processes, RemarkedFrame, Remarks
+from scapy_chitchat.capture.files.frame import RAW_IP, Frame, Processes, RemarkedFrame, Remarks
 from scapy_chitchat.net.packets import Endpoints, ip_packets
-from scapy_chitchat.net.writing import FilePath, is_same, is_stream, open_output
+from scapy_chitchat.util.output_files import FilePath, is_same, is_stream, open_output
 
 _RESOLUTION = struct.Struct("<HHBxxx")
 _NANOSECONDS = 9

@@ -1,9 +1,15 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The command line, with one module per command. Only ``__main__`` imports this package.
+"""The command line. It parses options, calls the library, and prints the results. Only ``__main__`` imports it.
 
-The module of a command declares its options and does its work. It is imported only if the command line names that
-command, so that ``scapy-chitchat -h`` does not wait for Scapy, and ``--version`` not even for typer. options.py has the
-options that several commands share, declaring.py the classes that declare a command.
+Read commands/follow.py first, as a short example. Each folder imports only from those below it in this list:
+
+    commands/   a module for each command
+    reading/    opens a command's input, and reports how reading it ended
+    printing/   messages, problems and tables
+    options/    the options that several commands share
+
+``main`` calls application.py, which lets typer_app.py turn the commands' declarations (declarations.py) into a parser.
+common.py has the exit codes, the errors and the console.
 """
 
 from __future__ import annotations
@@ -45,14 +51,14 @@ SECTIONS = {
 COMMANDS = {name: sentence for section in SECTIONS.values() for name, sentence in section.items()}
 """All commands, with the first sentence of their help."""
 
-COMMANDS_PACKAGE = __name__
+COMMANDS_PACKAGE = f"{__name__}.commands"
 """The package that has a module for each command."""
 
 
 def main() -> None:
     """Run the command that this process was started with, and exit with the command's exit code."""
     from scapy_chitchat.cli import common
-    from scapy_chitchat.net.interrupts import install_handlers
+    from scapy_chitchat.util.signals import install_handlers
 
     common.prepare_streams()
     install_handlers()

@@ -8,7 +8,7 @@ import os
 
 from scapy_chitchat.cli import PROGRAM
 from scapy_chitchat.cli.common import WRONG_USAGE, complain, hush_scapy
-from scapy_chitchat.cli.framework import application
+from scapy_chitchat.cli.typer_app import application
 
 _COLLECT_AFTER = 50_000
 """How many new objects Python waits for before it looks for garbage again. With its own 700, the cluster engine, which

@@ -12,9 +12,9 @@ from contextlib import contextmanager, suppress
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Literal, TextIO
 
-from scapy_chitchat.net import shell
-from scapy_chitchat.net.text import counted as counted
-from scapy_chitchat.net.text import one_line, printable
+from scapy_chitchat.util import shell
+from scapy_chitchat.util.text import counted as counted
+from scapy_chitchat.util.text import one_line, printable
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -67,7 +67,7 @@ def want_extra(feature: str, extra: str, *modules: str) -> None:
 @contextmanager
 def worker_errors() -> Iterator[None]:
     """Raise CommandFailed if a worker process dies during the ``with`` block."""
-    from scapy_chitchat.jobs.workers import WorkerDied
+    from scapy_chitchat.util.workers import WorkerDied
 
     try:
         yield
@@ -97,7 +97,7 @@ def prepare_streams() -> None:
 
 def _prepare_redirected(name: str) -> None:
     """On Windows, let a redirected "stdout" or "stderr" write UTF-8 and LF, and notice a closed pipe."""
-    from scapy_chitchat.net.writing import open_duplicate
+    from scapy_chitchat.util.output_files import open_duplicate
 
     stream = getattr(sys, name)
     if not stream.isatty():

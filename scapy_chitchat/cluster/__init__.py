@@ -8,11 +8,19 @@
     for state in cluster.at():
         print(state.as_json().decode())
 
+Read engine.py first, and then inference/tracker.py. Each folder imports only those above it in this list:
+
+- base/ has the settings, the clock and the events.
+- traffic/ knows messages and addresses: who sent what, what waits to be read, and what was answered.
+- nodes/ models each node: its life, its replicas and its failure detector.
+- inference/ draws conclusions about a cluster, such as losses, verdicts and partitions.
+- results/ answers queries, such as the state at some time.
+
 The words of the engine, in the order in which they build on each other:
 
 - *tracker*: follows one cluster. The class ``Cluster`` has all clusters of a capture.
 - *generation*: a node from its start to its end, named by one ChitchatId. In the code, it is a small number. A
-  *life* (life.py) is what is known about it. ``Cluster.runs`` and ``NodeState.run`` call it a "run".
+  *life* (nodes/life.py) is what is known about it. ``Cluster.runs`` and ``NodeState.run`` call it a "run".
 - *subject*: a generation that others keep a copy of; *replica*: the copy; *observer*: the generation that keeps it.
 - *digest*: the part of a Syn or SynAck that states the numbers of all replicas of its sender: heartbeat,
   last_gc_version and max_version.
@@ -32,19 +40,21 @@ parameter ``interval`` is the gossip interval of the cluster.
 
 Theory of operation:
 
-1. **Who sends** (peers.py): the entry of the digest that has the packet's source address.
-2. **What the sender has read** (inbox.py). A node's heartbeat rises by one for each message that it reads and for each
-   round. So the difference between two of its digests counts the messages that it has read in between. An answer also
-   names its request (exchanges.py). These messages change the sender's replicas (prediction.py, rules.py).
-3. **What the sender has** (prediction.py). Its digest corrects these predictions, and shows how good they were. The
-   sections add to the histories (history.py).
-4. **Who considers whom alive** (verdicts.py): each observer's failure detector is calculated from the heartbeats that
-   the observer has read. An observer that sends nothing any more judges nobody.
-5. **Who is alive** (life.py). Every digest repeats the heartbeats of all nodes. A generation is alive if its
+1. **Who sends** (traffic/peers.py): the entry of the digest that has the packet's source address.
+2. **What the sender has read** (traffic/inbox.py). A node's heartbeat rises by one for each message that it reads and
+   for each round. So the difference between two of its digests counts the messages that it has read in between. An
+   answer also names its request (traffic/pairs.py). These messages change the sender's replicas
+   (nodes/replica_model.py, nodes/delta_rules.py).
+3. **What the sender has** (nodes/replica_model.py). Its digest corrects these predictions, and shows how good they
+   were. The sections add to the histories (nodes/key_history.py).
+4. **Who considers whom alive** (inference/verdicts.py): each observer's failure detector is calculated from the
+   heartbeats that the observer has read. An observer that sends nothing any more judges nobody.
+5. **Who is alive** (nodes/life.py). Every digest repeats the heartbeats of all nodes. A generation is alive if its
    heartbeat rises in any digest. If two claim the same node_id or address, it belongs to the live one
-   (lifetimes.py). When an output calls a node dead is in liveness_rules.py.
-6. **Who reaches whom** (splits.py, exchanges.py, reachability.py). A node does not hear another one if the other's
-   heartbeat stops in its digests and rises elsewhere. And each request was answered, was lost, or that is unknown.
+   (nodes/owners.py). When an output calls a node dead is in nodes/liveness_rules.py.
+6. **Who reaches whom** (inference/partitions.py, traffic/pairs.py, results/reachability.py). A node does not hear
+   another one if the other's heartbeat stops in its digests and rises elsewhere. And each request was answered, was
+   lost, or that is unknown.
 
 An event that something did not happen needs a proof, because a capture rarely has all messages:
 
@@ -56,8 +66,8 @@ An event that something did not happen needs a proof, because a capture rarely h
 - ``same-name``: the heartbeats of both generations rise for several rounds.
 - ``contradiction``: no order of delayed datagrams explains it.
 
-Point 2 shows whether the capture has all that a node reads: loss_accounting.py has the rules. coverage.py says in
-one sentence what is missing.
+Point 2 shows whether the capture has all that a node reads: inference/loss_accounting.py has the rules.
+results/coverage.py says in one sentence what is missing.
 
 Limits:
 
@@ -65,19 +75,19 @@ Limits:
   that it has may count as read instead.
 - If the capture lacks a node's traffic, a node that stalls looks like one that is cut off.
 - A node that restarts with the same generation_id within ten seconds looks like late datagrams for a second.
-- No message has the settings of the failure detector. They are estimated (timing.py), or those of the crate.
+- No message has the settings of the failure detector. They are estimated (inference/timing.py), or those of the crate.
 - Two nodes with the same ChitchatId, including generation_id and address, are one generation here.
 """
 
-from scapy_chitchat.cluster.cluster_ids import Exchanges
-from scapy_chitchat.cluster.coverage import Coverage, PairCoverage
+from scapy_chitchat.cluster.base.events import Event
+from scapy_chitchat.cluster.base.settings import Settings
 from scapy_chitchat.cluster.engine import Cluster
-from scapy_chitchat.cluster.estimates import Estimate, Estimates
-from scapy_chitchat.cluster.events import Event
-from scapy_chitchat.cluster.figures import ClusterFigures, Glance, Judged, NodeFigures
-from scapy_chitchat.cluster.propagation import Rung, Step
-from scapy_chitchat.cluster.settings import Settings
-from scapy_chitchat.cluster.state import ClusterState, KeyValueState, NodeState, ObserverState, ReplicaState
+from scapy_chitchat.cluster.inference.propagation import Rung, Step
+from scapy_chitchat.cluster.results.coverage import Coverage, PairCoverage
+from scapy_chitchat.cluster.results.estimates import Estimate, Estimates
+from scapy_chitchat.cluster.results.state import ClusterState, KeyValueState, NodeState, ObserverState, ReplicaState
+from scapy_chitchat.cluster.results.summaries import ClusterFigures, Glance, Judged, NodeFigures
+from scapy_chitchat.cluster.traffic.cluster_ids import Exchanges
 
 __all__ = [
     "Cluster",

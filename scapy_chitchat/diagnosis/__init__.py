@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Find out what is wrong with a cluster, and what was: many events become a few episodes.
 
+Read the class ``Diagnosis`` below first, and then finders.py. A diagnosis takes four steps:
+
 1. facts.py keeps the facts of a cluster.
 2. Rules find episodes (episode.py) in the facts.
    - outages.py reads the history of the nodes once, when a result is wanted: who was gone, and who took its place.
@@ -20,7 +22,7 @@ from datetime import datetime, timezone
 from math import inf
 
 from scapy_chitchat.cluster import Cluster, Event
-from scapy_chitchat.cluster.units import SECOND
+from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.deprecated import ProblemsInFigures
 from scapy_chitchat.diagnosis.entries import Incident, entries_of
 from scapy_chitchat.diagnosis.episode import Episode

@@ -7,11 +7,11 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from math import inf
 
-from scapy_chitchat.cluster.liveness_rules import longest_pause
-from scapy_chitchat.cluster.loss_accounting import MOST_COUNTED
-from scapy_chitchat.cluster.reachability import Reach
+from scapy_chitchat.cluster.inference.loss_accounting import MOST_COUNTED
+from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
+from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis.problem import duration, names, short
-from scapy_chitchat.net.text import counted
+from scapy_chitchat.util.text import counted
 
 _SOME_LOSSES = 5
 """The number of lost requests that is worth a word. A healthy network loses none of thousands."""

@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from scapy_chitchat.cluster.units import SECOND
+from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.diagnosis.episode import LAG, LONG, Episode, Span, goes_on, length_of, union
 from scapy_chitchat.diagnosis.problem import SEVERITIES, ProblemKind, Severity
 

@@ -11,7 +11,7 @@ from typing import Literal, NamedTuple
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from scapy_chitchat.cluster.units import SECOND
+from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.diagnosis.problem import SEVERITIES, ProblemKind, Severity
 
 LONG = 30 * SECOND

@@ -9,8 +9,8 @@ from typing import NamedTuple
 import msgspec
 
 from scapy_chitchat.cluster import Event
-from scapy_chitchat.cluster.exchanges import RECENT
-from scapy_chitchat.cluster.reachability import Reach
+from scapy_chitchat.cluster.results.reachability import Reach
+from scapy_chitchat.cluster.traffic.pairs import RECENT
 
 Generation = tuple[str, int]
 """A node_id and a generation_id."""

@@ -15,9 +15,9 @@ from msgspec.structs import replace
 
 import scapy_chitchat.diagnosis.wording as wording
 from scapy_chitchat.cluster import Event
-from scapy_chitchat.cluster.exchanges import RECENT
-from scapy_chitchat.cluster.reachability import Isolated
-from scapy_chitchat.cluster.units import SECOND
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.results.reachability import Isolated
+from scapy_chitchat.cluster.traffic.pairs import RECENT
 from scapy_chitchat.diagnosis.episode import OFTEN, Episode
 from scapy_chitchat.diagnosis.facts import ClusterFacts, EventSeries
 from scapy_chitchat.diagnosis.links import failing_links

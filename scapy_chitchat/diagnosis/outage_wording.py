@@ -6,12 +6,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Literal, NamedTuple
 
-from scapy_chitchat.cluster.past import Lifetime
-from scapy_chitchat.cluster.units import SECOND
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.diagnosis.episode import Episode, Words
 from scapy_chitchat.diagnosis.problem import duration, names, short
 from scapy_chitchat.diagnosis.wording import only, read_from, timeline, verb
-from scapy_chitchat.net.text import counted
+from scapy_chitchat.util.text import counted
 
 CRASH_LOOP = 4
 """The number of restarts in a series that is a crash loop."""

@@ -18,9 +18,9 @@ from operator import attrgetter
 from msgspec.structs import replace
 
 import scapy_chitchat.diagnosis.outage_wording as wording
-from scapy_chitchat.cluster.liveness_rules import longest_pause
-from scapy_chitchat.cluster.past import Lifetime
-from scapy_chitchat.cluster.units import SECOND
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
+from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.diagnosis.episode import AGAIN_WITHIN, LAG, LONG, OFTEN, Episode, Words, goes_on
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.outage_wording import CRASH_LOOP, Cause, Outage

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec.structs import replace
 
 import scapy_chitchat.diagnosis.wording as wording
-from scapy_chitchat.cluster.units import SECOND
+from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.diagnosis.entries import OUTAGES
 from scapy_chitchat.diagnosis.episode import LONG, Episode, worst
 from scapy_chitchat.diagnosis.facts import ClusterFacts

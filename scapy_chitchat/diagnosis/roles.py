@@ -12,8 +12,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from operator import itemgetter
 
-from scapy_chitchat.cluster.life import Absence
-from scapy_chitchat.cluster.past import Lifetime
+from scapy_chitchat.cluster.nodes.life import Absence
+from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.diagnosis.episode import Span, length_of, union
 from scapy_chitchat.diagnosis.successors import Successors
 

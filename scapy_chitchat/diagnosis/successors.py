@@ -12,10 +12,10 @@ from itertools import islice, pairwise, takewhile
 from math import inf
 from typing import TypeVar
 
-from scapy_chitchat.cluster.liveness_rules import longest_pause
-from scapy_chitchat.cluster.past import Lifetime
-from scapy_chitchat.cluster.reachability import Reach
-from scapy_chitchat.cluster.units import SECOND
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
+from scapy_chitchat.cluster.results.member_history import Lifetime
+from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis.episode import AGAIN_WITHIN, LONG
 
 _RANDOM = "[bcdfghjklmnpqrstvwxz2456789]"

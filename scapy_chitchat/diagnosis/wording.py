@@ -10,15 +10,15 @@ from collections.abc import Sequence
 from typing import Literal
 
 from scapy_chitchat.cluster import Event
-from scapy_chitchat.cluster.exchanges import LATE_AFTER
-from scapy_chitchat.cluster.reachability import Isolated, Misaddressed
-from scapy_chitchat.cluster.splits import Split
-from scapy_chitchat.cluster.units import MILLISECOND, SECOND
+from scapy_chitchat.cluster.base.units import MILLISECOND, SECOND
+from scapy_chitchat.cluster.inference.partitions import Split
+from scapy_chitchat.cluster.results.reachability import Isolated, Misaddressed
+from scapy_chitchat.cluster.traffic.pairs import LATE_AFTER
 from scapy_chitchat.diagnosis.entries import OUTAGES, Incident
 from scapy_chitchat.diagnosis.episode import Episode, Words, length_of
 from scapy_chitchat.diagnosis.problem import ProblemKind, duration, listed, names, short, side
-from scapy_chitchat.net import shell
-from scapy_chitchat.net.text import counted
+from scapy_chitchat.util import shell
+from scapy_chitchat.util.text import counted
 from scapy_chitchat.wire.protocol import DIGEST_PANICS_ABOVE
 
 CHECKS: dict[ProblemKind, str] = {

@@ -9,7 +9,7 @@ from collections.abc import Hashable, Sequence
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from scapy_chitchat.export.tables import TABLES, VERSION, Kind
+from scapy_chitchat.export.schema import TABLES, VERSION, Kind
 
 _TYPES: dict[Kind, pa.DataType] = {
     "u64": pa.uint64(),

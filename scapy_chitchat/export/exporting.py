@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 from scapy_chitchat.analysis.feed import EngineFeed
 from scapy_chitchat.cluster import Cluster, Event, Exchanges, Settings
 from scapy_chitchat.export.columns import Columns
-from scapy_chitchat.export.tables import TABLES
-from scapy_chitchat.export.writing import Writer
+from scapy_chitchat.export.schema import TABLES
+from scapy_chitchat.export.writer import Writer
 from scapy_chitchat.sightings import Sightings
 
 if TYPE_CHECKING:

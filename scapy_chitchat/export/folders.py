@@ -14,8 +14,8 @@ from datetime import datetime, timedelta, timezone
 from pathlib import Path
 from urllib.parse import quote
 
-from scapy_chitchat.export.tables import TABLES
-from scapy_chitchat.net.writing import UNFINISHED
+from scapy_chitchat.export.schema import TABLES
+from scapy_chitchat.util.output_files import UNFINISHED
 
 NULL = "__HIVE_DEFAULT_PARTITION__"
 """Stands for null in the name of a folder. Every reader of such folders knows it."""

@@ -12,7 +12,7 @@ import pyarrow.compute as pc
 import pyarrow.csv
 import pyarrow.parquet
 
-from scapy_chitchat.net.text import harmless_json
+from scapy_chitchat.util.text import harmless_json
 
 
 class TableFile(Protocol):

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from scapy_chitchat.fuzz.log import NodeLog, last_words
-from scapy_chitchat.net.text import printable
+from scapy_chitchat.util.text import printable
 
 
 class TargetDownError(Exception):

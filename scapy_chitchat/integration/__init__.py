@@ -1,2 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The parts that Scapy itself uses: the session for sniff, the reader of captures, the extension."""
+"""Connects this package to Scapy's own functions, such as ``sniff()``, ``sr()`` and ``load_contrib()``.
+
+Read session.py first.
+"""

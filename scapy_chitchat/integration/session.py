@@ -27,8 +27,8 @@ from scapy.supersocket import SuperSocket
 from scapy.utils import RawPcapReader
 
 from scapy_chitchat.capture import Counters, Datagram, DatagramReader, Frame, MessageFilter, Unwrap
-from scapy_chitchat.capture.frame import RAW_IP
-from scapy_chitchat.capture.links import LINKS
+from scapy_chitchat.capture.files.frame import RAW_IP
+from scapy_chitchat.capture.headers.link_types import LINKS
 from scapy_chitchat.integration import buffers
 from scapy_chitchat.net.interfaces import LOOPBACK_HARDWARE
 from scapy_chitchat.net.packets import PROTOCOL_UDP

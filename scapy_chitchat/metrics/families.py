@@ -21,11 +21,11 @@ from prometheus_client.registry import Collector
 from scapy_chitchat import __version__
 from scapy_chitchat.capture import Counters
 from scapy_chitchat.cluster import ClusterFigures, Coverage, NodeFigures
-from scapy_chitchat.cluster.liveness_rules import Votes, is_dead_in_metrics
-from scapy_chitchat.cluster.replicas import FOREVER
-from scapy_chitchat.cluster.units import SECOND
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.nodes.liveness_rules import Votes, is_dead_in_metrics
+from scapy_chitchat.cluster.traffic.digests import FOREVER
 from scapy_chitchat.diagnosis import KINDS, Problem
-from scapy_chitchat.metrics.table import BUCKETS, TABLE, TROUBLES
+from scapy_chitchat.metrics.definitions import BUCKETS, TABLE, TROUBLES
 from scapy_chitchat.metrics.tally import EVENT_METRICS, DurationHistogram, Tally, label
 from scapy_chitchat.records.checks import CODES, ONLY_CRAFTED
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MessageType

@@ -17,8 +17,8 @@ from scapy_chitchat.analysis.feed import EngineFeed
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.diagnosis import Diagnosis
-from scapy_chitchat.metrics.table import BUCKETS, TROUBLES
-from scapy_chitchat.net.text import printable
+from scapy_chitchat.metrics.definitions import BUCKETS, TROUBLES
+from scapy_chitchat.util.text import printable
 from scapy_chitchat.wire.headers import type_of
 from scapy_chitchat.wire.protocol import MessageType
 

@@ -1,2 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Addresses, IP packets, UDP sockets, targets, printable text, and the formats of files that users keep. No Scapy."""
+"""Addresses, IP packets, UDP sockets and network interfaces, without Scapy.
+
+Read addresses.py first. targets.py resolves the node that a user names, and udp.py opens a socket to it.
+"""

@@ -1,2 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Asks a node what it knows about its cluster, and answers like a node."""
+"""Asks a running node what it knows about its cluster, and answers like a node.
+
+Read probe.py first for asking, and answering_machine.py for answering. Both use the classes in members.py.
+"""

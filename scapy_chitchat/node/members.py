@@ -19,7 +19,6 @@ from typing import cast
 import msgspec
 
 from scapy_chitchat.deprecated import MemberIdentity
-from scapy_chitchat.net.files import Format
 from scapy_chitchat.records.addresses import sort_key
 from scapy_chitchat.records.classes import (
     BadCluster,
@@ -33,6 +32,7 @@ from scapy_chitchat.records.classes import (
 )
 from scapy_chitchat.records.codec import encode, item_bytes
 from scapy_chitchat.records.identity import ChitchatId, id_of
+from scapy_chitchat.util.file_formats import Format
 from scapy_chitchat.wire.protocol import BLOCK_SIZE, MAX_DATAGRAM, ProtocolVersion
 
 FORMAT = Format("scapy-chitchat.cluster", 1)

@@ -3,7 +3,7 @@
 
 A node answers a Syn without a digest with its own digest and as many key-values as fit into a datagram. The next
 questions have a digest that claims to know those, until nothing is missing. The probe never names itself: it becomes no
-member of the cluster (answers.py explains why nothing else changes on the node).
+member of the cluster (probe_answers.py explains why nothing else changes on the node).
 
 Some nodes that know a lot answer no Syn, but other questions. Nodes of 0.13 that are set to V1 calculate with the space
 of a V1 message, and do not answer a Syn of V0, but one of V1. Nodes of 0.9 calculate with the digest in the question,
@@ -20,14 +20,14 @@ from typing import TypeAlias, cast
 
 from scapy_chitchat.deprecated import AnswerUntold
 from scapy_chitchat.net.addresses import join_address
-from scapy_chitchat.net.arguments import check_type
 from scapy_chitchat.net.targets import NoSuchHostError, addresses_of
 from scapy_chitchat.net.udp import Address, Line
-from scapy_chitchat.node.answers import CollectedAnswers, ToldMember
-from scapy_chitchat.node.asking import VERSIONS, ask, syn, telling_nothing
 from scapy_chitchat.node.members import Member, Membership
+from scapy_chitchat.node.probe_answers import CollectedAnswers, ToldMember
+from scapy_chitchat.node.requests import VERSIONS, ask, syn, telling_nothing
 from scapy_chitchat.records.classes import Ack, BadCluster, SynAck
 from scapy_chitchat.records.codec import DecodeError, decode
+from scapy_chitchat.util.arguments import check_type
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, UDP_PORTS, ProtocolVersion
 
 MOST_ANSWERS = 4096

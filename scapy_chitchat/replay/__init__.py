@@ -17,7 +17,7 @@ from scapy_chitchat.replay.channels import ToFile, ToInterface, ToNode
 from scapy_chitchat.replay.messages import Messages, Outgoing
 from scapy_chitchat.replay.pace import Pace
 from scapy_chitchat.replay.player import play
-from scapy_chitchat.replay.reach import names_elsewhere
+from scapy_chitchat.replay.remote_addresses import names_elsewhere
 from scapy_chitchat.replay.rewrite import LoopbackAddresses, RewriteError, Rewriting
 from scapy_chitchat.replay.runs import ReplayResult
 from scapy_chitchat.replay.selection import Choice

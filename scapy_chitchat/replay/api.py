@@ -11,7 +11,6 @@ from math import inf
 
 from scapy_chitchat.capture import CaptureSet, Unwrap
 from scapy_chitchat.capture.settings import ReadingSettings
-from scapy_chitchat.net.arguments import Paths, check_number, check_type, path_list
 from scapy_chitchat.net.targets import NoSuchHostError, TargetError, address_of
 from scapy_chitchat.net.udp import Address
 from scapy_chitchat.records.classes import Syn
@@ -22,6 +21,7 @@ from scapy_chitchat.replay.rewrite import UNCHANGED, Rewriting, canonical_addres
 from scapy_chitchat.replay.runs import NodeReplay, ReplayPlan, ReplayResult
 from scapy_chitchat.replay.selection import Choice
 from scapy_chitchat.replay.tally import REFUSED
+from scapy_chitchat.util.arguments import Paths, check_number, check_type, path_list
 from scapy_chitchat.wire.protocol import UDP_PORTS, MessageType, ProtocolVersion
 
 _SLOWEST = 0.001

@@ -16,8 +16,8 @@ from scapy_chitchat.net.packets import Endpoints, ip_packets
 from scapy_chitchat.net.queues import Queue, queue_at
 from scapy_chitchat.net.targets import is_here
 from scapy_chitchat.net.udp import Address, connected_to
-from scapy_chitchat.node import asking
-from scapy_chitchat.node.belonging import ClusterGuard
+from scapy_chitchat.node import requests
+from scapy_chitchat.node.cluster_guard import ClusterGuard
 from scapy_chitchat.replay.messages import Outgoing
 from scapy_chitchat.replay.rewrite import UNCHANGED, Rewriting
 from scapy_chitchat.replay.tally import Tally
@@ -86,7 +86,7 @@ class ToNode:
             self._wait_for_room(SMALL + 2 * len(message.data))
         for _ in range(2):
             try:
-                asking.send(self.socket, message.data)
+                requests.send(self.socket, message.data)
                 break
             except ConnectionRefusedError:  # the error belongs to an earlier datagram, and this one was not sent
                 self.tally.nobody += 1

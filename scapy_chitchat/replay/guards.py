@@ -9,12 +9,12 @@ from itertools import repeat
 from scapy_chitchat.capture import (
     Datagram,
 )
-from scapy_chitchat.capture.attribution import with_clusters
+from scapy_chitchat.capture.cluster_ids import with_clusters
 from scapy_chitchat.capture.decode_cache import RECENT
 from scapy_chitchat.net.hosts import has_other_host
 from scapy_chitchat.records.classes import KeyValueOp, Message
 from scapy_chitchat.records.sections import delta_of
-from scapy_chitchat.replay.reach import any_elsewhere, named_nodes, node_may_read_on, tells_elsewhere
+from scapy_chitchat.replay.remote_addresses import any_elsewhere, named_nodes, node_may_read_on, tells_elsewhere
 from scapy_chitchat.replay.rewrite import Rewriter
 from scapy_chitchat.replay.selection import Selected, SkipError
 from scapy_chitchat.wire.protocol import STREAM_LIMIT

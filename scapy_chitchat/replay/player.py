@@ -17,9 +17,9 @@ from typing import Protocol
 from scapy_chitchat.capture import (
     CaptureError,
 )
-from scapy_chitchat.net.interrupts import next_within
 from scapy_chitchat.replay.messages import Messages, Outgoing
 from scapy_chitchat.replay.tally import Tally
+from scapy_chitchat.util.signals import next_within
 
 READY_SECONDS, READY_MESSAGES, READY_BYTES = 0.02, 2048, 16 * 1024 * 1024
 """Messages are prepared ahead, up to this number and size, as long as the next one is not due within these seconds."""

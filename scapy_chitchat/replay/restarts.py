@@ -4,8 +4,8 @@
 from __future__ import annotations
 
 from scapy_chitchat.net.udp import Address
-from scapy_chitchat.node.asking import risen
-from scapy_chitchat.node.belonging import answer_to
+from scapy_chitchat.node.cluster_guard import answer_to
+from scapy_chitchat.node.requests import risen
 from scapy_chitchat.records.classes import NodeDigest
 from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.records.identity import ChitchatId, id_of

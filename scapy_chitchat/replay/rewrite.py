@@ -25,7 +25,7 @@ from scapy_chitchat.records.classes import DeltaItem, Message, NodeDigest
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import identified, joined, sections
-from scapy_chitchat.replay.reach import named_nodes
+from scapy_chitchat.replay.remote_addresses import named_nodes
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
 
 

@@ -10,20 +10,20 @@ from scapy_chitchat.capture import CapturedMessage, CaptureSet, Datagram, notes
 from scapy_chitchat.capture.settings import ReadingSettings
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.targets import target_text
-from scapy_chitchat.net.text import counted
 from scapy_chitchat.net.udp import Address
-from scapy_chitchat.node.belonging import ClusterGuard
+from scapy_chitchat.node.cluster_guard import ClusterGuard
 from scapy_chitchat.node.probe import ProbeError, probe
 from scapy_chitchat.replay.channels import ToFile, ToInterface, ToNode, guard_of_listeners
 from scapy_chitchat.replay.gaps import GapFinder
 from scapy_chitchat.replay.messages import Messages
-from scapy_chitchat.replay.outcome import failures_of, ignored_deltas, remarks, remote_value
 from scapy_chitchat.replay.pace import Pace
 from scapy_chitchat.replay.player import Channel
 from scapy_chitchat.replay.rewrite import Rewriting
 from scapy_chitchat.replay.selection import Choice
+from scapy_chitchat.replay.summary import failures_of, ignored_deltas, remarks, remote_value
 from scapy_chitchat.replay.tally import Tally
 from scapy_chitchat.replay.verify import RecordingChannel
+from scapy_chitchat.util.text import counted
 
 _MOST_DIFFERENCES = 20
 """How many differences are listed among the failures."""

@@ -11,11 +11,11 @@ from scapy_chitchat.capture import (
     CapturedMessage,
     Datagram,
 )
-from scapy_chitchat.capture.ends import End
-from scapy_chitchat.net.text import Patterns
+from scapy_chitchat.capture.address_filter import End
 from scapy_chitchat.records.classes import Message
 from scapy_chitchat.records.sections import digest_of
 from scapy_chitchat.replay.tally import REFUSED, kind_of
+from scapy_chitchat.util.text import Patterns
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, STREAM_LIMIT
 
 ECHO = "captured from this replay"

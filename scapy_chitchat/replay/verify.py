@@ -6,15 +6,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
-from scapy_chitchat.net.text import printable
-from scapy_chitchat.node.answers import ToldMember
 from scapy_chitchat.node.members import KeyValue
+from scapy_chitchat.node.probe_answers import ToldMember
 from scapy_chitchat.records.classes import KeyValueOp, Syn
 from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import Section, delta_of, digest_of, sections
 from scapy_chitchat.replay.messages import Outgoing
 from scapy_chitchat.replay.player import Channel
+from scapy_chitchat.util.text import printable
 from scapy_chitchat.wire.protocol import DeletionStatus
 
 

@@ -12,20 +12,20 @@ from typing import NamedTuple, TypeVar
 
 import msgspec
 
+from scapy_chitchat.analysis.formatting.events import when
+from scapy_chitchat.analysis.formatting.times import Clock, Place
+from scapy_chitchat.analysis.formatting.views import WHY_BEHIND, Views
 from scapy_chitchat.cluster import ClusterState, NodeState, Step
 from scapy_chitchat.diagnosis import Problem, ProblemKind
 from scapy_chitchat.diagnosis.problem import short
-from scapy_chitchat.formatting.events import when
-from scapy_chitchat.formatting.moments import Clock, Place
-from scapy_chitchat.formatting.views import WHY_BEHIND, Views
-from scapy_chitchat.net.text import short_names
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.report.bins import Bins
-from scapy_chitchat.report.collect import Collected
+from scapy_chitchat.report.collector import Collected
 from scapy_chitchat.report.liveness import Liveness, Sample, SubjectLiveness
-from scapy_chitchat.report.spreading import EDGES, ChangeTimes
+from scapy_chitchat.report.propagation import EDGES, ChangeTimes
 from scapy_chitchat.report.texts import SHORT_NAME, Names
 from scapy_chitchat.report.traffic import TYPES, DigestSize
+from scapy_chitchat.util.text import short_names
 from scapy_chitchat.wire.protocol import DIGEST_PANICS_ABOVE
 
 MOST_SIDE = 300

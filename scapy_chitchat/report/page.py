@@ -18,15 +18,15 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 from markupsafe import Markup
 from plotly.offline import get_plotlyjs
 
+from scapy_chitchat.analysis.formatting.nodes import confidence, doubts, guesses
+from scapy_chitchat.analysis.formatting.times import Clock, date_text
 from scapy_chitchat.cluster import ClusterState, Estimates, Step
 from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.diagnosis.problem import short
-from scapy_chitchat.formatting.moments import Clock, date_text
-from scapy_chitchat.formatting.nodes import confidence, doubts, guesses
-from scapy_chitchat.net.text import counted
 from scapy_chitchat.report import texts
 from scapy_chitchat.report.charts import Charts, charts
-from scapy_chitchat.report.collect import Collected, Collector
+from scapy_chitchat.report.collector import Collected, Collector
+from scapy_chitchat.util.text import counted
 
 
 @dataclass

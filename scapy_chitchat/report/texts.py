@@ -9,18 +9,18 @@ from typing import NamedTuple
 
 from msgspec import UNSET
 
+from scapy_chitchat.analysis.formatting.events import when
+from scapy_chitchat.analysis.formatting.nodes import ViewsInWords, key_count, start_text
+from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.cluster import ClusterState
 from scapy_chitchat.diagnosis import Problem, ProblemKind, Severity
 from scapy_chitchat.diagnosis.problem import names as name_list
 from scapy_chitchat.diagnosis.problem import short
-from scapy_chitchat.formatting.events import when
-from scapy_chitchat.formatting.moments import Clock
-from scapy_chitchat.formatting.nodes import ViewsInWords, key_count, start_text
-from scapy_chitchat.net.text import counted, short_names
 from scapy_chitchat.records.checks import CODES
 from scapy_chitchat.records.identity import ChitchatId, id_of
-from scapy_chitchat.report.spreading import ChangeTimes
+from scapy_chitchat.report.propagation import ChangeTimes
 from scapy_chitchat.report.traffic import FindingCount, Traffic
+from scapy_chitchat.util.text import counted, short_names
 from scapy_chitchat.wire.protocol import DIGEST_PANICS_ABOVE
 
 SHORT_NAME = 16

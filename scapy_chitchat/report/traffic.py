@@ -16,11 +16,11 @@ from operator import attrgetter
 from typing import NamedTuple
 
 from scapy_chitchat.capture import CapturedMessage
-from scapy_chitchat.net.text import printable
 from scapy_chitchat.records.checks import Finding, key_sizes, plain_sections
 from scapy_chitchat.records.outlines import outline
 from scapy_chitchat.records.sections import delta_of, digest_of
 from scapy_chitchat.report.bins import Bins, count_bounded
+from scapy_chitchat.util.text import printable
 from scapy_chitchat.wire.protocol import MessageType
 
 TYPES = (*MessageType.__members__, "cut", "refused")

@@ -4,11 +4,13 @@
     for message in sent_messages(read_messages(["host-a.pcap", "host-b.pcap"])):
         cluster.feed(message)
 
-A frame in a capture is a *sighting* of a datagram. Captures show some datagrams several times, some out of order,
-some under other addresses, and all of them by the clock of the host that captured. Whoever draws conclusions from the
-order of messages, as the cluster engine does, takes that for faults of healthy nodes. So the sightings are held for
-some milliseconds (stage.py), and released as messages: each once, in an order in which they can have been sent, with
-their times on one clock and the addresses of the nodes themselves.
+Read reorder_buffer.py first: its class ``Sightings`` uses the other modules.
+
+A frame in a capture is a *sighting* of a datagram. Captures show some datagrams several times, some out of order, some
+under other addresses, and all of them by the clock of the host that captured. Whoever draws conclusions from the order
+of messages, as the cluster engine does, takes that for faults of healthy nodes. So the sightings are held for some
+milliseconds (reorder_buffer.py), and released as messages: each once, in an order in which they can have been sent,
+with their times on one clock and the addresses of the nodes themselves.
 
 All of it rests on one fact. **A node raises its own heartbeat for each gossip round and for each message that it
 reads, and states it in every Syn and SynAck.** It follows:
@@ -23,7 +25,7 @@ are copies of one datagram, and show how many copies the capture has of that dir
 network card there are three. So many equal Syns or Acks are one message; more are several, as nodes do send equal
 ones. Equal datagrams that are milliseconds apart were doubled by the network or sent again. The receiver reads them
 twice, and they stay two messages. If nearly every SynAck of two nodes comes twice, the capture was made before and
-behind a slow link; the cluster engine drops the second ones (cluster/duplicates.py).
+behind a slow link; the cluster engine drops the second ones (cluster/traffic/duplicates.py).
 
 *Clocks* (clocks.py). A message that is in two captures passed both within a moment, so the difference of its times is
 that of the clocks. It arrives later than it is sent: the middle between both directions of two nodes takes that out.
@@ -43,6 +45,6 @@ messages are skipped. Live messages are never held longer than ``HELD``: call ``
 that is later than that stays late.
 """
 
-from scapy_chitchat.sightings.stage import Sightings, sent_messages
+from scapy_chitchat.sightings.reorder_buffer import Sightings, sent_messages
 
 __all__ = ["Sightings", "sent_messages"]

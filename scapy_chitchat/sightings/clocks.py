@@ -9,8 +9,8 @@ from math import inf
 from statistics import median
 from typing import TYPE_CHECKING, NamedTuple
 
-from scapy_chitchat.capture.rotated import series_of
-from scapy_chitchat.net.text import one_line
+from scapy_chitchat.capture.files.rotated import series_of
+from scapy_chitchat.util.text import one_line
 
 if TYPE_CHECKING:
     from scapy_chitchat.sightings.endpoints import Direction

@@ -13,7 +13,7 @@ from scapy_chitchat.wire.protocol import MessageType
 
 if TYPE_CHECKING:
     from scapy_chitchat.sightings.endpoints import Direction
-    from scapy_chitchat.sightings.stage import Sighting
+    from scapy_chitchat.sightings.reorder_buffer import Sighting
 
 COPIED_WITHIN = 10**6
 """The longest time in nanoseconds between two copies of a datagram in one capture. An equal one that comes later was

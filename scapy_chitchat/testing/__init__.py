@@ -1,2 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tests nodes in test suites. node.py works without pytest; the plugin is the module pytest_scapy_chitchat."""
+"""Lets users fuzz their own nodes in their test suites.
+
+Read node.py first: it starts a node and runs campaigns against it, and works without pytest. The pytest plugin is the
+top-level module pytest_scapy_chitchat, and plugin.py offers it under a name in this package.
+"""

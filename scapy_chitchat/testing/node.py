@@ -8,20 +8,20 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 from scapy_chitchat.fuzz import Case, CaseMessages, Context
-from scapy_chitchat.fuzz.campaign import Campaign, CampaignProgress, Plan
-from scapy_chitchat.fuzz.finding import CampaignFinding
-from scapy_chitchat.fuzz.known import Known
-from scapy_chitchat.fuzz.launcher import START_SECONDS
+from scapy_chitchat.fuzz.findings.finding import CampaignFinding
+from scapy_chitchat.fuzz.findings.known import Known
 from scapy_chitchat.fuzz.oracles import all_oracles
-from scapy_chitchat.fuzz.pause import pause_seconds
-from scapy_chitchat.fuzz.port import free_address
-from scapy_chitchat.fuzz.target import Target
-from scapy_chitchat.fuzz.variation import as_new_generations, with_loopback_values
-from scapy_chitchat.fuzz.waiting import with_longer_pauses
-from scapy_chitchat.net.text import printable
+from scapy_chitchat.fuzz.oracles.delayed_failures import with_longer_pauses
+from scapy_chitchat.fuzz.strategies.pause import pause_seconds
+from scapy_chitchat.fuzz.strategies.variation import as_new_generations, with_loopback_values
+from scapy_chitchat.fuzz.targets.launcher import START_SECONDS
+from scapy_chitchat.fuzz.targets.port import free_address
+from scapy_chitchat.fuzz.targets.target import Target
+from scapy_chitchat.fuzz.workflows.campaign import Campaign, CampaignProgress, Plan
 from scapy_chitchat.replay.messages import Messages
 from scapy_chitchat.replay.pace import Pace
 from scapy_chitchat.replay.rewrite import LoopbackAddresses, Rewriting
+from scapy_chitchat.util.text import printable
 
 
 class NodeUnderTest:

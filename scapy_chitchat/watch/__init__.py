@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The live view of a cluster in a terminal.
+"""The live view of a cluster in a terminal. One thread runs the engine, and another draws.
 
-watcher.py runs the cluster engine in a thread and publishes snapshots, in which log.py has merged similar events. The
-application (app.py) shows them on its screens (screens.py). rows.py makes the rows of their tables, and table.py draws
-these rows.
+Read watcher.py first: it is the engine's thread. It takes frames from a source (sources.py) when playback.py says that
+they are due, passes their messages to model.py, and publishes snapshots (snapshot.py).
+
+app.py shows the latest snapshot on a screen (screens.py). rows.py makes the rows, and table_widget.py draws them.
 """

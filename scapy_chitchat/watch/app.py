@@ -13,11 +13,11 @@ from textual import work
 from textual.app import App
 from textual.binding import Binding
 
+from scapy_chitchat.analysis.formatting.times import SECOND, Clock, Zone
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.cluster import ClusterState
-from scapy_chitchat.formatting.moments import SECOND, Clock, Zone
-from scapy_chitchat.net.text import one_line, printable, without_middle
 from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.util.text import one_line, printable, without_middle
 from scapy_chitchat.watch.rows import EventRows
 from scapy_chitchat.watch.screens import Help, OneNode, Overview, PeerScreen, Problems, TableScreen
 from scapy_chitchat.watch.snapshot import Snapshot

@@ -8,13 +8,13 @@ from collections.abc import Iterable, Sequence
 from math import inf
 from typing import Generic, TypeVar
 
+from scapy_chitchat.analysis.event_log import Log
 from scapy_chitchat.analysis.feed import EngineFeed, Poll
 from scapy_chitchat.capture import CapturedMessage, Frame
 from scapy_chitchat.cluster import Cluster, Settings
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.diagnosis.caveats import unknown_readiness
 from scapy_chitchat.sightings import Sightings
-from scapy_chitchat.watch.log import Log
 from scapy_chitchat.watch.snapshot import Snapshot
 
 RECENT_MESSAGES = 5000

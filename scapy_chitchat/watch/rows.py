@@ -13,18 +13,18 @@ from typing import NamedTuple
 
 from rich.text import Text
 
+from scapy_chitchat.analysis.event_log import Entry
+from scapy_chitchat.analysis.formatting.events import STYLES, together, when
+from scapy_chitchat.analysis.formatting.nodes import ViewsInWords, key_count, start_text
+from scapy_chitchat.analysis.formatting.times import Clock
+from scapy_chitchat.analysis.formatting.views import WHY_BEHIND
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import ClusterState, NodeState, Step
 from scapy_chitchat.diagnosis import SEVERITIES, Problem, Severity
-from scapy_chitchat.formatting.events import STYLES, together, when
-from scapy_chitchat.formatting.moments import Clock
-from scapy_chitchat.formatting.nodes import ViewsInWords, key_count, start_text
-from scapy_chitchat.formatting.views import WHY_BEHIND
 from scapy_chitchat.net.addresses import as_in_packets
-from scapy_chitchat.net.text import printable, short_names, without_middle
 from scapy_chitchat.records.classes import Ack, Syn, SynAck
 from scapy_chitchat.records.identity import ChitchatId, id_of
-from scapy_chitchat.watch.log import Entry
+from scapy_chitchat.util.text import printable, short_names, without_middle
 from scapy_chitchat.wire.protocol import DeletionStatus, MessageType
 
 COLUMNS = {

@@ -12,15 +12,15 @@ from textual.binding import Binding
 from textual.screen import Screen
 from textual.widgets import Input, Static
 
+from scapy_chitchat.analysis.formatting.nodes import key_count, start_text
 from scapy_chitchat.cluster import ClusterState, NodeState
 from scapy_chitchat.diagnosis import Problem
-from scapy_chitchat.formatting.nodes import key_count, start_text
-from scapy_chitchat.net.text import printable
 from scapy_chitchat.records.identity import ChitchatId, id_of
+from scapy_chitchat.util.text import printable
 from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.rows import Row
 from scapy_chitchat.watch.snapshot import Snapshot
-from scapy_chitchat.watch.table import RowView
+from scapy_chitchat.watch.table_widget import RowView
 
 if TYPE_CHECKING:
     from scapy_chitchat.watch.app import WatchApp

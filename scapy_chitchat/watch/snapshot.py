@@ -11,10 +11,10 @@ from collections.abc import Mapping
 from types import MappingProxyType
 from typing import NamedTuple
 
+from scapy_chitchat.analysis.event_log import Entry
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import ClusterState, Step
 from scapy_chitchat.diagnosis import Problem
-from scapy_chitchat.watch.log import Entry
 
 PAUSE_FACTOR = 9
 """The time from one snapshot to the next, as a multiple of the time that the first one took."""

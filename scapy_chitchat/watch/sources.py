@@ -7,8 +7,8 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from scapy_chitchat.capture import CapturedMessage, CaptureSet, Counters, Frame
-from scapy_chitchat.capture.live import LiveSource
 from scapy_chitchat.capture.settings import ReadingSettings
+from scapy_chitchat.capture.sniffing.live import LiveSource
 
 
 class WatchedSource(ABC):

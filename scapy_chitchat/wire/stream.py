@@ -19,7 +19,7 @@ from typing import Any
 
 import zstandard.backend_cffi as zstd
 
-from scapy_chitchat.net.shell import install_command
+from scapy_chitchat.util.shell import install_command
 from scapy_chitchat.wire.protocol import BLOCK_SIZE, MAX_BLOCK_OUTPUT, ZSTD_LEVEL, BlockType
 
 ffi: Any = zstd.ffi  # type: ignore[attr-defined]

@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from scapy_chitchat.records.checks import CODES, ONLY_CRAFTED
-from scapy_chitchat.wireshark.names import title
+from scapy_chitchat.wireshark.model.names import title
 
 
 class Expert(NamedTuple):

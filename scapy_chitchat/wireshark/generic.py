@@ -14,11 +14,11 @@ from pathlib import Path
 from scapy.packet import Packet
 
 from scapy_chitchat import __version__
-from scapy_chitchat.net.programs import find_program
+from scapy_chitchat.util.programs import find_program
 from scapy_chitchat.wireshark.dissector import COMMAND, DissectedProtocol, lua
-from scapy_chitchat.wireshark.names import protocol_title
-from scapy_chitchat.wireshark.stock.dissector import Ports, StockDissector, bound_ports, default_name
-from scapy_chitchat.wireshark.stock.recording import UnreadableError
+from scapy_chitchat.wireshark.model.names import protocol_title
+from scapy_chitchat.wireshark.translator.dissector import Ports, StockDissector, bound_ports, default_name
+from scapy_chitchat.wireshark.translator.tracing import UnreadableError
 
 
 class NoDissectorError(Exception):

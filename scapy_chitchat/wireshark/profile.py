@@ -13,7 +13,7 @@ import shutil
 import zlib
 from pathlib import Path
 
-from scapy_chitchat.net.writing import write_whole
+from scapy_chitchat.util.output_files import write_whole
 from scapy_chitchat.wireshark.filters import COLOURS, FILTERS
 from scapy_chitchat.wireshark.install import MARK
 

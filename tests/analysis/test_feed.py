@@ -5,9 +5,9 @@ from unittest.mock import Mock
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.analysis.feed import EngineFeed
+from scapy_chitchat.analysis.formatting.times import SECOND, TimeRange
 from scapy_chitchat.analysis.window import ReadingWindow, WindowWithContext
 from scapy_chitchat.cluster import Cluster
-from scapy_chitchat.formatting.moments import SECOND, TimeRange
 from tests.support import PCAPS
 
 

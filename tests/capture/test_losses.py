@@ -24,8 +24,8 @@ from scapy.packet import Packet, Raw
 
 from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, ChitchatSynAck, NodeDigest, read_messages
 from scapy_chitchat.capture import CaptureError, CaptureFile, Counters, expand, notes
-from scapy_chitchat.capture.frame import Frame
-from scapy_chitchat.capture.frames import Source, in_time
+from scapy_chitchat.capture.files.frame import Frame
+from scapy_chitchat.capture.files.reader import Source, in_time
 from scapy_chitchat.capture.reassembly import MOST_REMEMBERED, MOST_WAITING_BYTES, Piece, Reassembler
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.addresses import address_text

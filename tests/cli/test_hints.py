@@ -5,8 +5,8 @@ import sys
 
 import pytest
 
-from scapy_chitchat.cli.fields import columns
-from scapy_chitchat.net import shell
+from scapy_chitchat.cli.options.fields import columns
+from scapy_chitchat.util import shell
 
 
 @pytest.mark.parametrize(

@@ -24,10 +24,11 @@ from rich.console import detect_legacy_windows
 from typer.main import get_command
 from typer.testing import CliRunner
 
-from scapy_chitchat.cli import COMMANDS, COMMANDS_PACKAGE, options
+from scapy_chitchat.cli import COMMANDS, COMMANDS_PACKAGE
 from scapy_chitchat.cli.common import counted
-from scapy_chitchat.cli.declaring import Argument, Option
-from scapy_chitchat.cli.framework import application, flattened
+from scapy_chitchat.cli.declarations import Argument, Option
+from scapy_chitchat.cli.options import shared as options
+from scapy_chitchat.cli.typer_app import application, flattened
 from scapy_chitchat.wire.protocol import ProtocolVersion
 from tests.cli.test_outputs import USES
 from tests.support import PCAPS, ROOT, commands

@@ -21,15 +21,15 @@ import pytest
 
 from scapy_chitchat import cli
 from scapy_chitchat.capture.writing import CaptureWriter
-from scapy_chitchat.cli.declaring import Option, Parameter, parameters_of
+from scapy_chitchat.cli.declarations import Option, Parameter, parameters_of
 from scapy_chitchat.cluster import Settings
-from scapy_chitchat.fuzz.campaign import Campaign
 from scapy_chitchat.fuzz.coverage.corpus import Corpus, write_case
-from scapy_chitchat.fuzz.finding import CampaignFinding, remove_finding, write_finding
-from scapy_chitchat.fuzz.pause import Pause
+from scapy_chitchat.fuzz.findings.finding import CampaignFinding, remove_finding, write_finding
+from scapy_chitchat.fuzz.strategies.pause import Pause
+from scapy_chitchat.fuzz.workflows.campaign import Campaign
 from scapy_chitchat.net.addresses import join_address
-from scapy_chitchat.net.writing import write_whole
-from tests.cli.test_closed_output import small_files
+from scapy_chitchat.util.output_files import write_whole
+from tests.cli.printing.test_closed_output import small_files
 from tests.fuzz.commands import CONTEXT
 from tests.support import PCAPS
 from tests.support.commands import Done, run
@@ -256,14 +256,14 @@ def test_another_file_is_replaced(call: Run, monkeypatch: pytest.MonkeyPatch, ou
 
 
 WRITING = [use for use in FILES if use.command not in ("sniff", "diagnose", "watch")]
-"""The outputs of commands that need no interface. tests/live has the others."""
+"""The outputs of commands that need no interface. tests/capture/sniffing has the others."""
 
 
 @pytest.fixture
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     """Commands write without a node and without a compiler."""
     sends_five_cases(monkeypatch)
-    monkeypatch.setattr("scapy_chitchat.cli.wireshark.build.built_plugin", lambda: ("4.4", b"plugin"))
+    monkeypatch.setattr("scapy_chitchat.cli.commands.wireshark.build.built_plugin", lambda: ("4.4", b"plugin"))
 
 
 def is_alike(data: bytes, reference: bytes, output: Use) -> bool:
@@ -349,9 +349,9 @@ def test_attributes_stay(tmp_path: Path) -> None:
 @pytest.mark.parametrize("output", [use for use in FILES if use.option != ["-w"]], ids=str)
 def test_a_full_disk_leaves_no_half_file(call: Run, monkeypatch: pytest.MonkeyPatch, output: Use) -> None:
     sends_five_cases(monkeypatch)
-    monkeypatch.setattr("scapy_chitchat.cli.fuzz.run.as_sarif", lambda report: bytes(2000))
-    monkeypatch.setattr("scapy_chitchat.cli.fuzz.run.as_junit", lambda report: bytes(2000))
-    monkeypatch.setattr("scapy_chitchat.cli.wireshark.build.built_plugin", lambda: ("4.4", bytes(2000)))
+    monkeypatch.setattr("scapy_chitchat.cli.commands.fuzz.run.as_sarif", lambda report: bytes(2000))
+    monkeypatch.setattr("scapy_chitchat.cli.commands.fuzz.run.as_junit", lambda report: bytes(2000))
+    monkeypatch.setattr("scapy_chitchat.cli.commands.wireshark.build.built_plugin", lambda: ("4.4", bytes(2000)))
     earlier_output(output)
     before = files()
     for name in ("out", "new"):
@@ -460,7 +460,7 @@ def test_a_corpus_deletes_only_its_own_cases(tmp_path: Path) -> None:
 
 
 def test_an_export_deletes_only_its_own_tables(call: Run) -> None:
-    from scapy_chitchat.scale.store import Store
+    from scapy_chitchat.export.distributed.store import Store
 
     folder = Path("out/messages/cluster=a/hour=b")
     folder.mkdir(parents=True)
@@ -474,9 +474,9 @@ def test_an_export_deletes_only_its_own_tables(call: Run) -> None:
 
 
 def test_a_shared_export_deletes_only_its_own_notes(call: Run) -> None:
-    from scapy_chitchat.scale.parts import Captures
-    from scapy_chitchat.scale.plan import ExportPlan
-    from scapy_chitchat.scale.steps import Work
+    from scapy_chitchat.export.distributed.capture_parts import Captures
+    from scapy_chitchat.export.distributed.plan import ExportPlan
+    from scapy_chitchat.export.distributed.tasks import Work
 
     Path("out/_parts").mkdir(parents=True)
     for name in ("rows-000001", "rows-of-mine.txt"):

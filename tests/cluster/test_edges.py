@@ -8,17 +8,17 @@ import json
 import pytest
 
 from scapy_chitchat.cluster import Settings
-from scapy_chitchat.cluster.contents import ReadSection
-from scapy_chitchat.cluster.exchanges import Pair
-from scapy_chitchat.cluster.history import History
-from scapy_chitchat.cluster.inbox import MOST_BYTES, Inbox
-from scapy_chitchat.cluster.key_values import KeyValues
-from scapy_chitchat.cluster.liveness import DetectorSettings, Window
-from scapy_chitchat.cluster.peers import Peer
-from scapy_chitchat.cluster.replicas import Replicas
-from scapy_chitchat.cluster.timing import Samples, roundest
-from scapy_chitchat.cluster.troubles import Anomalies
-from scapy_chitchat.cluster.units import MILLISECOND, SECOND
+from scapy_chitchat.cluster.base.units import MILLISECOND, SECOND
+from scapy_chitchat.cluster.inference.anomalies import Anomalies
+from scapy_chitchat.cluster.inference.key_values import KeyValues
+from scapy_chitchat.cluster.inference.timing import Samples, roundest
+from scapy_chitchat.cluster.nodes.key_history import History
+from scapy_chitchat.cluster.nodes.phi_window import DetectorSettings, Window
+from scapy_chitchat.cluster.traffic.decoding import ReadSection
+from scapy_chitchat.cluster.traffic.digests import Replicas
+from scapy_chitchat.cluster.traffic.inbox import MOST_BYTES, Inbox
+from scapy_chitchat.cluster.traffic.pairs import Pair
+from scapy_chitchat.cluster.traffic.peers import Peer
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
 from tests.cluster.telling import START, A, B, C, Telling, Who, introduced, kv

@@ -9,7 +9,7 @@ from types import FunctionType, ModuleType
 import pytest
 
 from scapy_chitchat.cluster import Cluster
-from scapy_chitchat.cluster.contents import Sections
+from scapy_chitchat.cluster.traffic.decoding import Sections
 from tests.cluster.telling import A, B, C, Telling, Who, introduced, kv
 
 HOUR = 3600 * 10**9

@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
-from scapy_chitchat.cluster.contents import ReadSection
-from scapy_chitchat.cluster.exchanges import Pair
-from scapy_chitchat.cluster.history import History
-from scapy_chitchat.cluster.inbox import MOST_BYTES, Delivered, Inbox
-from scapy_chitchat.cluster.lifetimes import Owners
-from scapy_chitchat.cluster.peers import Peer
-from scapy_chitchat.cluster.units import SECOND
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.nodes.key_history import History
+from scapy_chitchat.cluster.nodes.owners import Owners
+from scapy_chitchat.cluster.traffic.decoding import ReadSection
+from scapy_chitchat.cluster.traffic.inbox import MOST_BYTES, Delivered, Inbox
+from scapy_chitchat.cluster.traffic.pairs import Pair
+from scapy_chitchat.cluster.traffic.peers import Peer
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
 

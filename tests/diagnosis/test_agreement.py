@@ -14,11 +14,11 @@ from typing import Any
 import pytest
 
 from scapy_chitchat import read_messages
-from scapy_chitchat.cli.state import StateOptions, StateTables
+from scapy_chitchat.analysis.formatting.nodes import key_count
+from scapy_chitchat.analysis.formatting.times import Clock
+from scapy_chitchat.cli.commands.state import StateOptions, StateTables
 from scapy_chitchat.cluster import Cluster
 from scapy_chitchat.diagnosis.problem import side
-from scapy_chitchat.formatting.moments import Clock
-from scapy_chitchat.formatting.nodes import key_count
 from scapy_chitchat.report.texts import member_rows
 from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.watcher import Snapshot

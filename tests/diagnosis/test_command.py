@@ -16,11 +16,11 @@ import pytest
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.cli.application import run as run_here
-from scapy_chitchat.cli.options import FileOptions
-from scapy_chitchat.cli.problems import capture_words
+from scapy_chitchat.cli.options.shared import FileOptions
+from scapy_chitchat.cli.printing.problems import capture_words
+from tests.capture.sniffing.sniffed import SYN, needs_root, send
 from tests.cli.test_cli import COMMAND, THREE, interrupt, run
 from tests.diagnosis import CAPTURES
-from tests.live.sniffed import SYN, needs_root, send
 from tests.support import PCAPS
 from tests.support.peers import free_port
 from tests.support.systems import needs_linux

@@ -16,7 +16,7 @@ import pytest
 
 from scapy_chitchat import Cluster, encode, read_messages
 from scapy_chitchat.capture import CaptureFile
-from scapy_chitchat.capture.rotated import within
+from scapy_chitchat.capture.files.rotated import within
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.diagnosis.caveats import unknown_readiness

@@ -10,9 +10,9 @@ from statistics import median_low
 import pytest
 
 from scapy_chitchat import Cluster, read_messages
-from scapy_chitchat.cluster.exchanges import Outcome
-from scapy_chitchat.cluster.reachability import Link
-from scapy_chitchat.cluster.units import MILLISECOND, SECOND
+from scapy_chitchat.cluster.base.units import MILLISECOND, SECOND
+from scapy_chitchat.cluster.results.reachability import Link
+from scapy_chitchat.cluster.traffic.pairs import Outcome
 from scapy_chitchat.diagnosis import Diagnosis, Problem
 from scapy_chitchat.diagnosis.links import failing_links
 from tests.diagnosis import CAPTURES

@@ -8,10 +8,10 @@ from itertools import count
 import pytest
 
 from scapy_chitchat.cluster import Settings
-from scapy_chitchat.cluster.life import Absence
-from scapy_chitchat.cluster.past import Lifetime, Past
-from scapy_chitchat.cluster.reachability import Reach
-from scapy_chitchat.cluster.units import SECOND
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.nodes.life import Absence
+from scapy_chitchat.cluster.results.member_history import Lifetime, Past
+from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.diagnosis.episode import goes_on
 from scapy_chitchat.diagnosis.facts import ClusterFacts, KeptEvents

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 import pytest
 
 from scapy_chitchat.cluster import Settings
-from scapy_chitchat.cluster.units import SECOND
+from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.diagnosis import Diagnosis, Problem
 from tests.cli.test_cli import run
 from tests.cluster.telling import START, A, B, C, Telling, Who, kv

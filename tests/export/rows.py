@@ -13,7 +13,7 @@ from typing import Any
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from scapy_chitchat.export.tables import TABLES
+from scapy_chitchat.export.schema import TABLES
 
 Row = dict[str, Any]
 

@@ -15,7 +15,7 @@ import pytest
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.export.exporting import export
-from scapy_chitchat.export.tables import TABLES, VERSION
+from scapy_chitchat.export.schema import TABLES, VERSION
 from tests.cli.test_cli import COMMAND, THREE, interrupt, run
 from tests.diagnosis import CAPTURES
 from tests.export.rows import parsed, rows_of

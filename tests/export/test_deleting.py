@@ -9,9 +9,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from scapy_chitchat.capture.sources import expand
+from scapy_chitchat.capture.files.sources import expand
 from scapy_chitchat.export import formats
-from scapy_chitchat.scale import dask
+from scapy_chitchat.export.distributed import dask
 from tests.support import PCAPS
 from tests.support.commands import run
 

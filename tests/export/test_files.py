@@ -13,7 +13,7 @@ from scapy_chitchat.cluster import Cluster
 from scapy_chitchat.export import columns
 from scapy_chitchat.export.exporting import TableExporter
 from scapy_chitchat.export.formats import FORMATS
-from scapy_chitchat.export.writing import _File
+from scapy_chitchat.export.writer import _File
 from scapy_chitchat.records.classes import Ack
 from tests.cluster.telling import A, B, Telling, delta, kv
 from tests.sightings.gossip import Gossip

@@ -11,10 +11,10 @@ from typing import Any
 
 import pytest
 
-from scapy_chitchat.export import sharing
+from scapy_chitchat.export import parallel
 from scapy_chitchat.export.formats import FORMATS
-from tests.cli.test_choosing import run
-from tests.scale.test_plan import tables_in
+from tests.cli.commands.test_read_filters import run
+from tests.export.distributed.test_plan import tables_in
 from tests.support import PCAPS
 
 MIXED = PCAPS / "v0-v1-mixed-fragmented.pcap.gz"
@@ -22,7 +22,7 @@ MIXED = PCAPS / "v0-v1-mixed-fragmented.pcap.gz"
 
 @pytest.mark.parametrize("wish", [[], ["--tables", "messages,findings"]], ids=["all", "some"])
 def test_several_jobs_write_what_one_writes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, wish: list[str]) -> None:
-    monkeypatch.setattr(sharing, "MOST_DATAGRAMS", 31)
+    monkeypatch.setattr(parallel, "MOST_DATAGRAMS", 31)
     one = run("export", "--jobs", 1, *wish, MIXED, "-o", tmp_path / "one")
     several = run("export", *wish, "--jobs", 3, MIXED, "-o", tmp_path / "several")
     assert (several.returncode, several.stderr) == (one.returncode, one.stderr) == (0, "")
@@ -30,14 +30,14 @@ def test_several_jobs_write_what_one_writes(tmp_path: Path, monkeypatch: pytest.
     assert tables_in(tmp_path / "one")["messages"]
 
 
-class Dying(sharing.MessageExporter):
+class Dying(parallel.MessageExporter):
     """A worker that ends in the middle of its work."""
 
     def add(self, *_: object) -> None:
         os._exit(3)
 
 
-class OnFullDisk(sharing.MessageExporter):
+class OnFullDisk(parallel.MessageExporter):
     """A worker whose disk is full in the end."""
 
     def __init__(self, *given: Any) -> None:
@@ -49,7 +49,7 @@ class OnFullDisk(sharing.MessageExporter):
 
 
 def test_a_worker_that_dies_is_told_in_a_line(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sharing, "MessageExporter", Dying)
+    monkeypatch.setattr(parallel, "MessageExporter", Dying)
     done = run("export", "--jobs", 2, MIXED, "-o", tmp_path / "tables")
     assert done == (1, "", "scapy-chitchat: a worker process ended with exit code 3\n")
 
@@ -57,7 +57,7 @@ def test_a_worker_that_dies_is_told_in_a_line(tmp_path: Path, monkeypatch: pytes
 def test_a_disk_that_is_full_for_a_worker_leaves_one_line_and_no_half_file(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(sharing, "MessageExporter", OnFullDisk)
+    monkeypatch.setattr(parallel, "MessageExporter", OnFullDisk)
     done = run("export", "--jobs", 2, "--jsonl", MIXED, "-o", tmp_path)
     assert (done.returncode, done.stdout) == (1, "")
     assert re.fullmatch(

@@ -15,7 +15,7 @@ import pyarrow as pa
 import pytest
 
 from scapy_chitchat.capture import CapturedMessage, Datagram
-from scapy_chitchat.export import folders, writing
+from scapy_chitchat.export import folders, writer
 from scapy_chitchat.export.exporting import export
 from scapy_chitchat.records.classes import Ack, KeyValueOp, Message, NodeOp, Syn, SynAck
 from scapy_chitchat.records.codec import encode
@@ -128,8 +128,8 @@ def flood(count: int) -> Iterable[CapturedMessage]:
 def test_a_flood_of_clusters_opens_few_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(folders, "MOST_CLUSTERS", 50)
     monkeypatch.setattr(folders, "MOST_HOURS", 100)
-    monkeypatch.setattr(writing, "MOST_OPEN", 10)
-    monkeypatch.setattr(writing, "MOST_WAITING", 1000)
+    monkeypatch.setattr(writer, "MOST_OPEN", 10)
+    monkeypatch.setattr(writer, "MOST_WAITING", 1000)
     open_files = []
 
     def watched() -> Iterable[CapturedMessage]:

@@ -17,11 +17,11 @@ from scapy_chitchat import encode
 from scapy_chitchat.fuzz.coverage.corpus import Corpus, minimize_corpus, read_corpus, write_case
 from scapy_chitchat.fuzz.coverage.mapping import Place
 from scapy_chitchat.fuzz.coverage.reached import CodeCoverage
-from scapy_chitchat.fuzz.draw import ANY_NODE, Context
-from scapy_chitchat.fuzz.messages import entry, syn_ack
-from scapy_chitchat.fuzz.pause import Pause
-from scapy_chitchat.fuzz.registry import CaseMessages
-from scapy_chitchat.fuzz.variation import readdress
+from scapy_chitchat.fuzz.strategies.draw import ANY_NODE, Context
+from scapy_chitchat.fuzz.strategies.messages import entry, syn_ack
+from scapy_chitchat.fuzz.strategies.pause import Pause
+from scapy_chitchat.fuzz.strategies.registry import CaseMessages
+from scapy_chitchat.fuzz.strategies.variation import readdress
 from scapy_chitchat.records.identity import ChitchatId
 from tests.fuzz.commands import CONTEXT, run
 from tests.support.peers import free_port

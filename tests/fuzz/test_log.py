@@ -7,7 +7,7 @@ from contextlib import closing
 import pytest
 
 from scapy_chitchat.fuzz import Known
-from scapy_chitchat.fuzz.crate import PANICS, is_of_crate, vendored_release
+from scapy_chitchat.fuzz.failures.crate_bugs import PANICS, is_of_crate, vendored_release
 from scapy_chitchat.fuzz.log import CHUNK, NodeLog, caller_in, crash_reason, find_panic, last_words
 from tests.support.systems import needs_spawn
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from scapy_chitchat.fuzz.known import Known
+from scapy_chitchat.fuzz.findings.known import Known
 from tests.manual.reader import commands, lacking
 from tests.support import ROOT
 from tests.support.namespaces import namespace

@@ -15,8 +15,8 @@ import pytest
 import yaml
 
 from scapy_chitchat.capture import Counters
+from scapy_chitchat.metrics.definitions import TABLE
 from scapy_chitchat.metrics.families import families, written
-from scapy_chitchat.metrics.table import TABLE
 from scapy_chitchat.metrics.tally import Tally
 from tests.metrics.alerts import ALERTS, PROMTOOL, needs_promtool, rules
 from tests.support import PCAPS, ROOT

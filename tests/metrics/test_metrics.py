@@ -17,8 +17,8 @@ from scapy_chitchat.capture import CapturedMessage, Counters, Datagram
 from scapy_chitchat.cluster import Cluster, ClusterState, Event, NodeFigures
 from scapy_chitchat.metrics import families as made
 from scapy_chitchat.metrics import tally as tallied
+from scapy_chitchat.metrics.definitions import TABLE, TROUBLES
 from scapy_chitchat.metrics.families import families, state_of, written
-from scapy_chitchat.metrics.table import TABLE, TROUBLES
 from scapy_chitchat.metrics.tally import MOST_CLUSTERS, OTHER, ClusterLabels, Tally, label
 from tests import diagnosis
 from tests.cluster.telling import A, B, C, Said, Telling, Who

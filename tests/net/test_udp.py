@@ -9,8 +9,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from scapy_chitchat.fuzz.prober import learn_cluster_id
-from scapy_chitchat.fuzz.target import Target
+from scapy_chitchat.fuzz.targets.prober import learn_cluster_id
+from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.net.udp import udp_socket
 from scapy_chitchat.records.classes import Syn
 from scapy_chitchat.records.codec import encode

@@ -22,7 +22,7 @@ from scapy.supersocket import SuperSocket
 
 from scapy_chitchat import Chitchat, ChitchatSyn, ChitchatSynAck, KeyValueOp, NodeDigest, NodeOp, decode, layers
 from scapy_chitchat.net.udp import udp_socket
-from scapy_chitchat.node.answering import ChitchatNode_am, GossipSocket
+from scapy_chitchat.node.answering_machine import ChitchatNode_am, GossipSocket
 from scapy_chitchat.records import classes
 from tests.node.test_peer import needs_peer, needs_root
 from tests.support.peers import PATIENCE, eventually, free_port, running

@@ -14,8 +14,8 @@ from typing import Any
 import pytest
 
 from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSynAck, KeyValueOp, NodeDigest, NodeOp
-from scapy_chitchat.node.answers import ToldMember
 from scapy_chitchat.node.probe import Answer, NoAnswerError, probe
+from scapy_chitchat.node.probe_answers import ToldMember
 from tests.support.commands import run
 from tests.support.peers import RunningNodes, eventually, free_port, running, why_no_peer
 

@@ -25,7 +25,7 @@ from scapy_chitchat import (
     NodeOp,
 )
 from scapy_chitchat.net.targets import TargetError, split_target
-from scapy_chitchat.node.answering import ChitchatNode_am
+from scapy_chitchat.node.answering_machine import ChitchatNode_am
 from scapy_chitchat.node.members import KeyValue, Member, Membership
 from scapy_chitchat.node.probe import BadClusterError, NoAnswerError, NotChitchatError, ProbeError, probe
 from scapy_chitchat.records import classes

@@ -22,9 +22,9 @@ from scapy_chitchat import (
     decode,
     encode,
 )
-from scapy_chitchat.node.answers import CollectedAnswers, ToldMember
 from scapy_chitchat.node.members import Member, Membership
 from scapy_chitchat.node.probe import probe
+from scapy_chitchat.node.probe_answers import CollectedAnswers, ToldMember
 from scapy_chitchat.records import classes as records
 
 

@@ -12,15 +12,15 @@ import pyarrow.parquet as pq
 import pytest
 
 from scapy_chitchat.export.arrays import SCHEMAS
-from scapy_chitchat.export.tables import VERSION
+from scapy_chitchat.export.schema import VERSION
 from scapy_chitchat.fuzz.coverage.corpus import FORMAT_FILE, Corpus
-from scapy_chitchat.fuzz.finding import read_finding, write_finding
-from scapy_chitchat.fuzz.known import Known
-from scapy_chitchat.net.files import NewerFormat
-from scapy_chitchat.node.answering import as_membership
+from scapy_chitchat.fuzz.findings.finding import read_finding, write_finding
+from scapy_chitchat.fuzz.findings.known import Known
+from scapy_chitchat.node.answering_machine import as_membership
 from scapy_chitchat.node.members import KeyValue, Member, Membership
+from scapy_chitchat.util.file_formats import NewerFormat
 from tests.fuzz.commands import run as fuzz
-from tests.fuzz.test_fuzz import FAKE
+from tests.fuzz.workflows.test_end_to_end import FAKE
 from tests.support.peers import free_port
 
 RELEASED = Path(__file__).parent

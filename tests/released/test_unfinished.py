@@ -13,16 +13,16 @@ from typer.testing import CliRunner
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.cli.common import CommandFailed
-from scapy_chitchat.cli.framework import application
+from scapy_chitchat.cli.typer_app import application
+from scapy_chitchat.export.distributed import plan
+from scapy_chitchat.export.distributed.plan import ExportPlan
+from scapy_chitchat.export.distributed.tasks import Work
 from scapy_chitchat.export.exporting import export
-from scapy_chitchat.export.tables import TABLES
-from scapy_chitchat.net.files import Format
-from scapy_chitchat.scale import plan
-from scapy_chitchat.scale.plan import ExportPlan
-from scapy_chitchat.scale.steps import Work
+from scapy_chitchat.export.schema import TABLES
+from scapy_chitchat.util.file_formats import Format
+from tests.export.distributed.test_plan import Here, run, tables_in
 from tests.released import unfinished
 from tests.released.test_released import NEWER, RELEASED
-from tests.scale.test_plan import Here, run, tables_in
 
 
 @pytest.fixture
@@ -111,7 +111,7 @@ def test_the_command_says_that_an_export_is_started_over_or_refused(
     def here(*_: object) -> Iterator[tuple[Here, object]]:
         yield Here(), lambda: 2
 
-    monkeypatch.setattr("scapy_chitchat.scale.dask.dask", here)
+    monkeypatch.setattr("scapy_chitchat.export.distributed.dask.dask", here)
     notes = copied / "unfinished" / "_parts" / "work"
     files = [str(Path(each).absolute()) for each in unfinished.CAPTURES]
     before = f"0.1.0 Work(captures=Captures(files={tuple(files)!r}, begins=()))"

@@ -11,9 +11,9 @@ import shutil
 from contextlib import suppress
 from pathlib import Path
 
-from scapy_chitchat.scale.plan import FORMAT
-from scapy_chitchat.scale.steps import Work
-from tests.scale.test_plan import Here, run, work_of
+from scapy_chitchat.export.distributed.plan import FORMAT
+from scapy_chitchat.export.distributed.tasks import Work
+from tests.export.distributed.test_plan import Here, run, work_of
 
 RELEASED = Path(__file__).parent
 CAPTURES = [Path(f"ring-{number}.pcapng") for number in range(3)]

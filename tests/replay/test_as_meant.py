@@ -15,8 +15,8 @@ import pytest
 from scapy_chitchat import encode, read_messages
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints, ip_packets
-from scapy_chitchat.node import belonging
-from scapy_chitchat.node.asking import syn
+from scapy_chitchat.node import cluster_guard
+from scapy_chitchat.node.requests import syn
 from scapy_chitchat.records.classes import KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
 from tests.replay.targets import HERE, REPLAY, THREE, Node, mock_node, run
 from tests.support import PCAPS
@@ -67,7 +67,7 @@ def test_a_capture_from_the_start_has_no_gaps() -> None:
 
 
 def test_a_node_too_large_to_answer_gets_only_its_own_cluster(peer: Path, tmp_path: Path, monkeypatch) -> None:
-    monkeypatch.setattr(belonging, "TIMEOUT", 0.25)
+    monkeypatch.setattr(cluster_guard, "TIMEOUT", 0.25)
     keys = {f"k{number}": random.Random(number).randbytes(12).hex() for number in range(6000)}
     config = {"version": "0.9", "node_id": "large", "cluster_id": "own", "interval": 600000, "keys": keys}
     with running(config, stderr=subprocess.DEVNULL) as nodes, socket.socket(type=socket.SOCK_DGRAM) as members:

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """With ``fill_gaps``, a real node ends with every key of a capture, and never with less than without it."""
 
+import gc
 import random
 import tracemalloc
 
@@ -106,6 +107,7 @@ def test_memory_does_not_grow_with_the_number_of_messages():
                 )
 
     def peak(count):
+        gc.collect()  # empties Python's free lists, so that both runs have to fill them
         tracemalloc.start()
         try:
             filler = GapFiller(find_late_keys(swapped(count)), lambda _: False)

@@ -13,7 +13,7 @@ from scapy_chitchat import encode, read_messages
 from scapy_chitchat.capture import CaptureError, CaptureSet
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints
-from scapy_chitchat.node import belonging
+from scapy_chitchat.node import cluster_guard
 from scapy_chitchat.records.classes import Ack, Syn
 from scapy_chitchat.replay import Messages, Pace, Rewriting, ToFile, ToNode, play
 from scapy_chitchat.replay.rewrite import parse_mapping
@@ -77,7 +77,7 @@ def test_an_ack_alone_needs_the_name_of_the_cluster(tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_a_stalled_node_gets_only_syns(sink: Sink, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(belonging, "TIMEOUT", 0.01)
+    monkeypatch.setattr(cluster_guard, "TIMEOUT", 0.01)
     done = run("--to", sink.text, "--asap", part(tmp_path / "few.pcapng", 0, 9))
     assert {kind_of(data) for data in sink.taken()} == {"Syn"}
     assert done.returncode == 1

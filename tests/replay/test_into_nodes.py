@@ -14,9 +14,9 @@ import pytest
 
 from scapy_chitchat import encode, read_messages
 from scapy_chitchat.capture.writing import CaptureWriter
-from scapy_chitchat.fuzz.messages import entry, section, syn_ack
-from scapy_chitchat.node.answers import ToldMember
+from scapy_chitchat.fuzz.strategies.messages import entry, section, syn_ack
 from scapy_chitchat.node.members import KeyValue
+from scapy_chitchat.node.probe_answers import ToldMember
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.replay import Messages, Outgoing, Pace, Tally, play

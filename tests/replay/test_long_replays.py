@@ -10,10 +10,10 @@ import pytest
 from scapy_chitchat import encode
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints
-from scapy_chitchat.node.belonging import ClusterGuard
+from scapy_chitchat.node.cluster_guard import ClusterGuard
 from scapy_chitchat.records.classes import Ack, Syn
 from scapy_chitchat.replay import Messages, Pace, ToNode, play
-from scapy_chitchat.replay.outcome import failures_of
+from scapy_chitchat.replay.summary import failures_of
 from tests.replay.targets import HERE, REPLAY, Sink, mock_node, run
 from tests.support.peers import PATIENCE, free_port, running
 

@@ -24,10 +24,10 @@ from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import ip_packets
 from scapy_chitchat.net.queues import queue_at
 from scapy_chitchat.net.targets import stays_here
-from scapy_chitchat.node.asking import syn
+from scapy_chitchat.node.requests import syn
 from scapy_chitchat.replay import Choice, Messages, Pace, Tally, play
 from scapy_chitchat.replay.channels import ToNode
-from scapy_chitchat.replay.reach import named_nodes
+from scapy_chitchat.replay.remote_addresses import named_nodes
 from scapy_chitchat.replay.rewrite import LoopbackAddresses, Rewriting
 from tests.replay.targets import CLUSTER, HERE, REPLAY, THREE, Sink, mock_node, run
 from tests.support.peers import PATIENCE, eventually

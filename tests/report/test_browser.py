@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Literal
 
 import pytest
 
-from scapy_chitchat.net.text import printable
+from scapy_chitchat.util.text import printable
 from tests.cli.test_cli import run
 from tests.report.browser import chromium, opened, why_no_browser
 from tests.report.hostile import NAMES, write_hostile

@@ -8,18 +8,19 @@ from typing import Any, cast
 
 import pytest
 
+from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.capture import CapturedMessage, Datagram
 from scapy_chitchat.cluster import Cluster, Event
-from scapy_chitchat.cluster.figures import Glance
-from scapy_chitchat.formatting.moments import Clock
+from scapy_chitchat.cluster.results.summaries import Glance
 from scapy_chitchat.records.classes import Ack
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.records.sections import delta_of, digest_of
-from scapy_chitchat.report import charts, collect, spreading
+from scapy_chitchat.report import charts, propagation
+from scapy_chitchat.report import collector as collect
 from scapy_chitchat.report import liveness as report_liveness
 from scapy_chitchat.report.bins import FIRST_WIDTH, MOST_BINS
 from scapy_chitchat.report.charts import _largest
-from scapy_chitchat.report.collect import Collector
+from scapy_chitchat.report.collector import Collector
 from scapy_chitchat.report.liveness import Liveness
 from scapy_chitchat.report.texts import count_rows, finding_rows
 from scapy_chitchat.report.traffic import Traffic, figures_of
@@ -91,7 +92,7 @@ def test_what_a_flood_of_names_leaves_is_bounded(monkeypatch: pytest.MonkeyPatch
     for number in range(collect.MOST_CLUSTERS + 9):
         assert (collector._collected(f"c{number}") is not None) == (number < collect.MOST_CLUSTERS)
     assert len(collector.left_out) == 5
-    times = spreading.ChangeTimes()
+    times = propagation.ChangeTimes()
     for version in range(2002):
         about: dict[str, Any] = {"cluster_id": "c", "node_id": "a", "generation_id": 1, "version": version}
         times.changed(Event(time=0, decimals=9, frame=1, event="changed", key=f"k{version}", **about))

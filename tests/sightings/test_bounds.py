@@ -10,7 +10,7 @@ import pytest
 from scapy_chitchat.records.classes import Syn
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.outlines import outline
-from scapy_chitchat.sightings import Sightings, clocks, stage
+from scapy_chitchat.sightings import Sightings, clocks, reorder_buffer
 from scapy_chitchat.sightings.clocks import _first_after_step
 from scapy_chitchat.sightings.endpoints import Endpoint
 from tests.cluster.telling import MS, Who, digest
@@ -21,7 +21,9 @@ from tests.sightings.test_sightings import swapped
 @pytest.mark.parametrize("by", [-3_600_000, 600_000])
 def test_a_clock_that_is_set_before_an_ack_is_noticed_with_the_next_heartbeat(by: int) -> None:
     sent = Gossip().rounds(12)
-    turn = next(place for place, each in enumerate(sent) if place > len(sent) // 2 and each.data[3] == stage.ACK)
+    turn = next(
+        place for place, each in enumerate(sent) if place > len(sent) // 2 and each.data[3] == reorder_buffer.ACK
+    )
     found, corrections = through([seen(each, later=by * (place >= turn)) for place, each in enumerate(sent)])
     assert contents(found) == contents(sent)
     assert found[-1].datagram.time - found[0].datagram.time < 12_000 * MS
@@ -30,7 +32,7 @@ def test_a_clock_that_is_set_before_an_ack_is_noticed_with_the_next_heartbeat(by
 
 @pytest.mark.parametrize(("bound", "most"), [("MOST_BYTES", 2000), ("MOST_HELD", 20)])
 def test_no_more_is_held_than_may_be(monkeypatch: pytest.MonkeyPatch, bound: str, most: int) -> None:
-    monkeypatch.setattr(stage, bound, most)
+    monkeypatch.setattr(reorder_buffer, bound, most)
     sightings, sent = Sightings(["a.pcap", "b.pcap"]), Gossip().rounds(3)
     held, released = 0, 0
     for message in sent:
@@ -51,7 +53,7 @@ def test_a_clock_was_set_where_all_datagrams_differ_from_then_on(late: int, plac
 
 @pytest.mark.parametrize("depth", [0, 1])
 def test_messages_wait_for_each_other_to_a_bounded_depth(monkeypatch: pytest.MonkeyPatch, depth: int) -> None:
-    monkeypatch.setattr(stage, "MOST_NESTED", depth)
+    monkeypatch.setattr(reorder_buffer, "MOST_NESTED", depth)
     gossip = Gossip()
     gossip.round(A, B)
     captured = swapped(gossip.sent, 0)

@@ -9,9 +9,9 @@ import pytest
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints
-from tests.cli.test_choosing import run
-from tests.scale.test_plan import Here, tables_in, work_of
-from tests.scale.test_plan import run as run_in_parts
+from tests.cli.commands.test_read_filters import run
+from tests.export.distributed.test_plan import Here, tables_in, work_of
+from tests.export.distributed.test_plan import run as run_in_parts
 from tests.sightings.gossip import A, Gossip
 from tests.sightings.test_sightings import TROUBLES, at_hosts
 from tests.support.rotated import rotated

@@ -19,7 +19,7 @@ from typing import IO, NamedTuple
 from unittest.mock import patch
 
 from scapy_chitchat.cli import main
-from scapy_chitchat.jobs import workers
+from scapy_chitchat.util import workers
 
 ENDING = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP", "SIGBREAK") if hasattr(signal, name)]
 
@@ -77,7 +77,7 @@ def _ready_workers() -> BaseContext:
     if sys.platform == "win32":
         return get_context("spawn")
     context = get_context("forkserver")
-    context.set_forkserver_preload(["scapy_chitchat.cli.parallel", "scapy_chitchat.export.sharing"])
+    context.set_forkserver_preload(["scapy_chitchat.cli.printing.parallel", "scapy_chitchat.export.parallel"])
     return context
 
 

@@ -17,8 +17,8 @@ from typing import Any
 from scapy.fields import Field, FieldListField, _BitField, _FieldContainer
 from scapy.packet import Packet
 
-from scapy_chitchat.wireshark.stock.dissector import WIRESHARKS, StockDissector
-from scapy_chitchat.wireshark.stock.source import plain
+from scapy_chitchat.wireshark.translator.dissector import WIRESHARKS, StockDissector
+from scapy_chitchat.wireshark.translator.names import plain
 
 
 class Placed(bytes):

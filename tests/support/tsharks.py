@@ -37,9 +37,9 @@ from scapy_chitchat.wire.fields import AddressField, NoteField
 from scapy_chitchat.wire.lists import BlocksField, ItemsField
 from scapy_chitchat.wire.packet import Malformed
 from scapy_chitchat.wireshark import dissector
-from scapy_chitchat.wireshark.c import compiled
+from scapy_chitchat.wireshark.c import plugin
 from scapy_chitchat.wireshark.install import PLUGIN_NAME
-from scapy_chitchat.wireshark.names import snake_case
+from scapy_chitchat.wireshark.model.names import snake_case
 from tests.support import ROOT
 from tests.support.captures import FEW, capture_paths, is_quick, name_of
 from tests.support.systems import IS_ROOT
@@ -139,16 +139,16 @@ class Tshark:
         """The home of a user who has the plugin; it stays for the next run."""
         text = dissector.c()
         flags = ["-Werror", *(GUARDS if self.is_guarded else ())]
-        name = hashlib.sha256("".join([text, *compiled.FLAGS, *flags]).encode()).hexdigest()[:16]
+        name = hashlib.sha256("".join([text, *plugin.FLAGS, *flags]).encode()).hexdigest()[:16]
         home = temporary(self.root) / f"chitchat-plugin-{name}"
-        plugins = home / ".local/lib/wireshark/plugins" / compiled.built_for(self.within()) / "epan"
+        plugins = home / ".local/lib/wireshark/plugins" / plugin.built_for(self.within()) / "epan"
         if not (plugins / PLUGIN_NAME).exists():
             plugins.mkdir(parents=True, exist_ok=True)
             folder = open_folder(self.root)
             source, built = folder / "chitchat.c", folder / PLUGIN_NAME
             source.write_text(text)
             inside = [Path("/") / path.relative_to(self.root) for path in (source, built)]
-            compiled.build(inside[0], inside[1], flags=flags, command_prefix=self.within())
+            plugin.build(inside[0], inside[1], flags=flags, command_prefix=self.within())
             built.replace(plugins / PLUGIN_NAME)
         return home
 
@@ -204,8 +204,8 @@ def all_compiled() -> list[Any]:
         tshark = each.values[0] and Tshark(each.values[0].folder, in_c=True)
         reason = "" if tshark else why_not("tshark")
         try:
-            compiled.built_for(tshark.within() if tshark else ())
-        except compiled.CannotBuildError as error:
+            plugin.built_for(tshark.within() if tshark else ())
+        except plugin.CannotBuildError as error:
             reason = str(error)
         marks = [pytest.mark.skip(reason=reason)] if reason else []
         found.append(pytest.param(tshark, id=str(tshark), marks=[pytest.mark.long, *marks]))

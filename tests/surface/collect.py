@@ -10,11 +10,11 @@ from typing import Any, get_args
 
 from typer.main import get_command
 
-from scapy_chitchat.cli.fields import columns
-from scapy_chitchat.cli.framework import application
-from scapy_chitchat.cluster.events import Kind
+from scapy_chitchat.cli.options.fields import columns
+from scapy_chitchat.cli.typer_app import application
+from scapy_chitchat.cluster.base.events import Kind
 from scapy_chitchat.export.arrays import SCHEMAS
-from scapy_chitchat.metrics.table import TABLE
+from scapy_chitchat.metrics.definitions import TABLE
 from scapy_chitchat.records.checks import CODES
 from tests.support import ROOT
 from tests.surface.commands import exit_codes, json_keys

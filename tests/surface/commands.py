@@ -11,12 +11,12 @@ from contextlib import contextmanager
 from tempfile import TemporaryDirectory
 from typing import Any
 
+from scapy_chitchat.cli.commands.fuzz.options import TOOL_FAILED
 from scapy_chitchat.cli.common import INTERRUPTED, NO_TARGET
-from scapy_chitchat.cli.fuzz.options import TOOL_FAILED
-from scapy_chitchat.fuzz.report import Report, ReportedFinding
+from scapy_chitchat.fuzz.reports.report import Report, ReportedFinding
 from scapy_chitchat.node.members import Member, Membership
 from scapy_chitchat.records.codec import decode, encode
-from tests.cli.test_choosing import run
+from tests.cli.commands.test_read_filters import run
 from tests.support import PCAPS
 
 STORY = str(PCAPS / "story.pcap.gz")

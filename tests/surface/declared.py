@@ -87,7 +87,7 @@ API = {
         Name("replay.Choice", "*"),
         Name("probe"),
         Name("node.probe.Answer", "members is_complete *", result_of="probe()"),
-        Name("node.answers.ToldMember", "* keys", result_of="probe().members"),
+        Name("node.probe_answers.ToldMember", "* keys", result_of="probe().members"),
         Name("node.members.KeyValue", "*", result_of="Member.keys"),
         Name("ProbeError"),
     ],
@@ -132,8 +132,8 @@ API = {
             for name in ("Step", "Rung", "Coverage", "PairCoverage", "Estimates", "Estimate")
         ),
         *(Name(f"cluster.{name}", "*") for name in ("ClusterFigures", "NodeFigures", "Glance", "Judged")),
-        Name("cluster.reachability.Reach", "*", result_of="Cluster.reach()"),
-        Name("cluster.past.Lifetime", "*", result_of="Reach.past.members"),
+        Name("cluster.results.reachability.Reach", "*", result_of="Cluster.reach()"),
+        Name("cluster.results.member_history.Lifetime", "*", result_of="Reach.past.members"),
     ],
     "Write captures, tables and metrics": [
         Name("capture.writing.CaptureWriter", "datagram close"),

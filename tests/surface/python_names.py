@@ -13,8 +13,8 @@ from typing import Any, get_origin
 from scapy.packet import Packet
 
 from scapy_chitchat.capture import CapturedMessage, Datagram, Frame
-from scapy_chitchat.node.answers import ToldMember
 from scapy_chitchat.node.probe import Answer
+from scapy_chitchat.node.probe_answers import ToldMember
 from scapy_chitchat.records import classes
 from tests.support import ROOT
 from tests.surface.declared import NAMES

@@ -2,8 +2,8 @@
 """The parts of the watcher, each without a thread or a terminal."""
 
 from scapy_chitchat import read_messages
+from scapy_chitchat.analysis.formatting.times import SECOND
 from scapy_chitchat.cluster import Settings
-from scapy_chitchat.formatting.moments import SECOND
 from scapy_chitchat.watch.model import RingBuffer, WatchModel
 from scapy_chitchat.watch.playback import Playback
 from scapy_chitchat.watch.snapshot import SnapshotRequests

@@ -19,12 +19,12 @@ import pytest
 from textual.pilot import Pilot
 
 from scapy_chitchat import read_messages
+from scapy_chitchat.analysis.formatting.times import Clock
 from scapy_chitchat.capture import CapturedMessage, CaptureFile, Counters, Frame
 from scapy_chitchat.capture.writing import CaptureWriter
-from scapy_chitchat.cli.watch import settings_of
+from scapy_chitchat.cli.commands.watch import settings_of
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.diagnosis import Diagnosis, Problem
-from scapy_chitchat.formatting.moments import Clock
 from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.records.classes import Ack, KeyValueOp, Message, NodeDigest, NodeOp, Syn, SynAck
 from scapy_chitchat.records.codec import encode
@@ -502,7 +502,7 @@ def test_without_the_extra_one_line_says_how_to_get_it() -> None:
 
 
 def test_other_commands_do_not_import_it() -> None:
-    script = "import sys, scapy_chitchat.cli.timeline, scapy_chitchat.cli.sniff; print('textual' in sys.modules)"
+    script = "import sys; from scapy_chitchat.cli.commands import sniff, timeline; print('textual' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", script], capture_output=True, text=True).stdout == "False\n"
 
 

@@ -14,7 +14,7 @@ import pytest
 from scapy_chitchat.cli.common import CommandFailed
 from scapy_chitchat.wireshark import dissector
 from scapy_chitchat.wireshark import install as setup
-from scapy_chitchat.wireshark.c import compiled
+from scapy_chitchat.wireshark.c import plugin as compiled
 from scapy_chitchat.wireshark.install import FILE_NAME, PLUGIN_NAME
 from tests.support.systems import IS_ROOT
 from tests.support.tools import want

@@ -16,7 +16,7 @@ from scapy_chitchat.records.checks import findings
 from scapy_chitchat.wire.conditions import inner
 from scapy_chitchat.wire.layers import ITEMS, Chitchat
 from scapy_chitchat.wire.lists import BlocksField, items_bytes
-from scapy_chitchat.wireshark.names import snake_case
+from scapy_chitchat.wireshark.model.names import snake_case
 from tests.support.captures import frames_of
 from tests.support.tsharks import (
     EVERY_DATAGRAM,

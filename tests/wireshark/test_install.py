@@ -16,8 +16,8 @@ import pytest
 from typer.testing import CliRunner
 
 from scapy_chitchat.cli.common import CommandFailed
-from scapy_chitchat.cli.framework import application
-from scapy_chitchat.net import programs
+from scapy_chitchat.cli.typer_app import application
+from scapy_chitchat.util import programs
 from scapy_chitchat.wireshark import install as setup
 from tests.support import ROOT
 from tests.support.systems import IS_ROOT
@@ -257,7 +257,7 @@ def ordinary_home(tshark: Tshark, monkeypatch: pytest.MonkeyPatch) -> Iterator[P
     for command in ("install", "uninstall"):
         run(command, "--help")
     text = DISSECTOR.read_text("utf-8")
-    monkeypatch.setattr("scapy_chitchat.cli.wireshark.install.lua", lambda: text)
+    monkeypatch.setattr("scapy_chitchat.cli.commands.wireshark.install.lua", lambda: text)
     os.seteuid(NOBODY)
     try:
         yield inside

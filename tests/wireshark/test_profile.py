@@ -17,7 +17,7 @@ from scapy.utils import wrpcap
 from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, KeyValueOp, NodeOp
 from scapy_chitchat.cli.common import CommandFailed
 from scapy_chitchat.wireshark import profile
-from scapy_chitchat.wireshark.c import compiled
+from scapy_chitchat.wireshark.c import plugin
 from scapy_chitchat.wireshark.filters import COLOURS, FILTERS
 from tests.support import PCAPS
 from tests.support.tsharks import DISSECTOR, Tshark, every_compiled, every_tshark, open_folder
@@ -183,7 +183,7 @@ def test_every_filter_turns_the_filter_bar_green(tshark: Tshark) -> None:
     (plugins / DISSECTOR.name).write_text(DISSECTOR.read_text("utf-8"))
     inside = Path("/") / home.relative_to(tshark.root)
     source = tshark.path_of(Path(__file__).with_name("filter_bar.c"))
-    flags = compiled._run([*tshark.within(), "pkg-config", "--cflags", "--libs", "wireshark", "glib-2.0"]).split()
+    flags = plugin._run([*tshark.within(), "pkg-config", "--cflags", "--libs", "wireshark", "glib-2.0"]).split()
     subprocess.run(
         [*tshark.within(), "cc", "-o", inside / "check", source, *flags, "-lwiretap", "-lwsutil"], check=True
     )

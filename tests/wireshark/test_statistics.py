@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from scapy_chitchat import Chitchat, ChitchatSynAck, Cluster, layers, read_messages
-from scapy_chitchat.formatting.moments import generation_text
+from scapy_chitchat.analysis.formatting.times import generation_text
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.wireshark.experts import EXPERTS
 from tests.support import PCAPS

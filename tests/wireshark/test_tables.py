@@ -19,8 +19,8 @@ from scapy_chitchat.wire.packet import WirePacket
 from scapy_chitchat.wire.protocol import ProtocolVersion
 from scapy_chitchat.wireshark import dissector
 from scapy_chitchat.wireshark.generic import dissector_of
-from scapy_chitchat.wireshark.stock.dissector import Ports
-from scapy_chitchat.wireshark.tables import CannotDescribeError, Tables
+from scapy_chitchat.wireshark.model.layers import CannotDescribeError, Tables
+from scapy_chitchat.wireshark.translator.dissector import Ports
 from tests.support.tools import want
 from tests.support.toys import PORT, toy
 from tests.support.tsharks import DISSECTOR, Tshark, both_dissectors, every_tshark, write_capture

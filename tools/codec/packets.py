@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any
 
 from scapy_chitchat.wire import layers
-from scapy_chitchat.wireshark.names import snake_case
+from scapy_chitchat.wireshark.model.names import snake_case
 from tools.codec.statements import HEAD, Lines, block, by_protocol, constants, list_reader, reading, variable, writing
 from tools.codec.values import DELTA, DIGEST, Value, variants
 

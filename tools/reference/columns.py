@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import get_args
 
-from scapy_chitchat.export.tables import TABLES, Column, Kind
+from scapy_chitchat.export.schema import TABLES, Column, Kind
 from tools.reference.markdown import check_keys, code, paragraph, table
 
 TYPES = {

@@ -8,9 +8,9 @@ import inspect
 from collections.abc import Iterator
 from itertools import pairwise
 
-from scapy_chitchat.fuzz import catalogue
-from scapy_chitchat.fuzz.crate import PANICS
-from scapy_chitchat.fuzz.failure import Failure
+from scapy_chitchat.fuzz.failures import catalogue
+from scapy_chitchat.fuzz.failures.crate_bugs import PANICS
+from scapy_chitchat.fuzz.failures.failure import Failure
 from tools.reference.markdown import paragraph, table
 
 _NOT_OF_CHECKS = (catalogue.SILENCE, catalogue.PANICKED, catalogue.PANICKED_BUT_ANSWERS, catalogue.CHECK_FAILS)

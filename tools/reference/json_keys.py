@@ -13,14 +13,14 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import Any, NamedTuple, get_args
 
-from scapy_chitchat.cluster.events import Event, Kind
-from scapy_chitchat.cluster.propagation import Why
-from scapy_chitchat.cluster.state import ClusterState, KeyValueState, NodeState, ObserverState, ReplicaState
+from scapy_chitchat.cluster.base.events import Event, Kind
+from scapy_chitchat.cluster.inference.propagation import Why
+from scapy_chitchat.cluster.results.state import ClusterState, KeyValueState, NodeState, ObserverState, ReplicaState
 from scapy_chitchat.diagnosis.problem import KINDS, Problem
-from scapy_chitchat.fuzz.finding import Kind as FailureKind
-from scapy_chitchat.fuzz.report import MOST_STDERR, Report, ReportedFinding
-from scapy_chitchat.node.answers import ToldMember
+from scapy_chitchat.fuzz.findings.finding import Kind as FailureKind
+from scapy_chitchat.fuzz.reports.report import MOST_STDERR, Report, ReportedFinding
 from scapy_chitchat.node.members import FORMAT, KeyValue
+from scapy_chitchat.node.probe_answers import ToldMember
 from scapy_chitchat.records.checks import Finding
 from scapy_chitchat.records.classes import DeltaItem, Message, NodeDigest
 from scapy_chitchat.wire.protocol import DeletionStatus

@@ -1,15 +1,16 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Writes link-types.md, with one row for each family.
 
-The families are checked against the reader's link types and against the frames that tests/capture/test_wrapped.py
-reads. ``UNREAD`` in capture/links.py says for each unsupported link type why it is.
+The families are checked against the reader's link types and against the frames that
+tests/capture/headers/test_wrapped.py reads. ``UNREAD`` in capture/headers/link_types.py says for each unsupported link
+type why it is.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from scapy_chitchat.capture.links import LINKS
+from scapy_chitchat.capture.headers.link_types import LINKS
 from tests.support.wrapped import links, tunnels
 from tools.reference.markdown import check_keys, code, paragraph, table
 

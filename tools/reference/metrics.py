@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from scapy_chitchat.diagnosis.problem import KINDS
-from scapy_chitchat.metrics.table import BUCKETS, TABLE, TROUBLES, Metric
+from scapy_chitchat.metrics.definitions import BUCKETS, TABLE, TROUBLES, Metric
 from scapy_chitchat.wire.protocol import MessageType
 from tools.reference.markdown import check_keys, code, paragraph, table
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from typer.main import get_command
 
-from scapy_chitchat.cli.framework import application
+from scapy_chitchat.cli.typer_app import application
 from tools.reference.markdown import code, paragraph, table
 
 COMPLETION = {

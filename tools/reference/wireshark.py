@@ -10,7 +10,7 @@ from scapy_chitchat.wireshark.dissector import CHITCHAT, constants, lua
 from scapy_chitchat.wireshark.experts import EXPERTS
 from scapy_chitchat.wireshark.filters import FILTERS
 from scapy_chitchat.wireshark.lua.source import literal
-from scapy_chitchat.wireshark.tables import Tables
+from scapy_chitchat.wireshark.model.layers import Tables
 from tools.reference.markdown import code, paragraph, table
 
 _TYPES = {"none": "subtree", "request": "framenum", "response": "framenum"}

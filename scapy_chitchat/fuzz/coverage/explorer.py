@@ -7,11 +7,11 @@ from collections.abc import Callable, Sequence
 
 from scapy_chitchat.fuzz.coverage.corpus import Corpus
 from scapy_chitchat.fuzz.coverage.reached import CodeCoverage, Lines
-from scapy_chitchat.fuzz.draw import ANY_NODE, Draw
-from scapy_chitchat.fuzz.messages import ordinary_message
-from scapy_chitchat.fuzz.registry import CaseMessages
-from scapy_chitchat.fuzz.target import Target
-from scapy_chitchat.fuzz.variation import readdress
+from scapy_chitchat.fuzz.strategies.draw import ANY_NODE, Draw
+from scapy_chitchat.fuzz.strategies.messages import ordinary_message
+from scapy_chitchat.fuzz.strategies.registry import CaseMessages
+from scapy_chitchat.fuzz.strategies.variation import readdress
+from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.records.codec import encode
 
 ORDINARY = 300

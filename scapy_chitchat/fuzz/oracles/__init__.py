@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Finds faults in a target that still answers: in its state, and in what messages cost it.
 
-The cases behind a fault are reduced and tried again on fresh targets, as after a panic.
+Read costs.py first, the shortest oracle. Each has the methods ``begin`` and ``check``, yields failures from
+failures/catalogue.py, and is listed in ``all_oracles`` below. delayed_failures.py waits for an application that fails
+only some time after the messages.
 """
 
 from __future__ import annotations
@@ -11,8 +13,8 @@ from scapy_chitchat.fuzz.oracles.costs import Costs
 from scapy_chitchat.fuzz.oracles.generations import OwnGeneration, Strangers
 from scapy_chitchat.fuzz.oracles.neighbours import Neighbours
 from scapy_chitchat.fuzz.oracles.witness import Witness
-from scapy_chitchat.fuzz.port import free_address
-from scapy_chitchat.fuzz.target import Oracle, Target
+from scapy_chitchat.fuzz.targets.port import free_address
+from scapy_chitchat.fuzz.targets.target import Oracle, Target
 from scapy_chitchat.net.udp import Address
 
 __all__ = ["all_oracles", "watched_target"]

@@ -7,11 +7,11 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
 
-from scapy_chitchat.fuzz.catalogue import ANSWERS_SYN, ANSWERS_SYN_ACK
-from scapy_chitchat.fuzz.failure import Failure
-from scapy_chitchat.fuzz.target import Target, Wanted
+from scapy_chitchat.fuzz.failures.catalogue import ANSWERS_SYN, ANSWERS_SYN_ACK
+from scapy_chitchat.fuzz.failures.failure import Failure
+from scapy_chitchat.fuzz.targets.target import Target, Wanted
 from scapy_chitchat.net.udp import Line
-from scapy_chitchat.node import asking
+from scapy_chitchat.node import requests
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.codec import least_size
 from scapy_chitchat.wire.protocol import ProtocolVersion
@@ -44,7 +44,7 @@ class Amplification:
         size = target.view.size - max(_written(target) - self._written_before, 0)
         if size > LARGEST_FACTOR * len(syn):
             yield replace(ANSWERS_SYN, shown_by=(syn,))
-        syn_ack = asking.telling_nothing(0)
+        syn_ack = requests.telling_nothing(0)
         limit = LARGEST_FACTOR * len(syn_ack)
         if size > limit and wanted(ANSWERS_SYN_ACK.group) and _answer_size(target, syn_ack) > limit:
             yield replace(ANSWERS_SYN_ACK, shown_by=(syn_ack,))
@@ -61,7 +61,7 @@ def _answer_size(target: Target, question: bytes) -> int:
     """Return the size of the target's answer to a question in bytes, or 0 if there is no answer."""
     with suppress(OSError), Line(target.address) as line:
         for _ in range(TRIES):
-            size = asking.ask(line, question, PATIENCE, lambda data, _: len(data))
+            size = requests.ask(line, question, PATIENCE, lambda data, _: len(data))
             if size:
                 return size
     return 0

@@ -10,10 +10,10 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator
 
-from scapy_chitchat.fuzz.catalogue import KEEPS_MUCH, SLOW, TAKES_GIGABYTE, TAKES_MUCH
-from scapy_chitchat.fuzz.failure import Failure
+from scapy_chitchat.fuzz.failures.catalogue import KEEPS_MUCH, SLOW, TAKES_GIGABYTE, TAKES_MUCH
+from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.process import Usage
-from scapy_chitchat.fuzz.target import Target, Wanted
+from scapy_chitchat.fuzz.targets.target import Target, Wanted
 
 PEAK, GREAT_PEAK = 64 * 2**20, 2**30
 """Bytes that messages may take at the peak, and bytes above which the failure is TAKES_GIGABYTE."""

@@ -10,15 +10,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 
-import scapy_chitchat.fuzz.catalogue as catalogue
-from scapy_chitchat.fuzz.failure import Failure
-from scapy_chitchat.fuzz.target import Target, Wanted
-from scapy_chitchat.fuzz.view import View
+import scapy_chitchat.fuzz.failures.catalogue as catalogue
+from scapy_chitchat.fuzz.failures.failure import Failure
+from scapy_chitchat.fuzz.targets.target import Target, Wanted
+from scapy_chitchat.fuzz.targets.view import View
 from scapy_chitchat.records.classes import KeyValueOp, Message
 from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import Section, delta_of, sections
-from scapy_chitchat.replay.reach import LARGEST_DECODED, named_nodes
+from scapy_chitchat.replay.remote_addresses import LARGEST_DECODED, named_nodes
 from scapy_chitchat.wire.protocol import DeletionStatus
 
 FAR = 2**32

@@ -11,12 +11,12 @@ import time
 from collections.abc import Iterator
 from dataclasses import replace
 
-import scapy_chitchat.fuzz.catalogue as catalogue
-from scapy_chitchat.fuzz.failure import Failure
+import scapy_chitchat.fuzz.failures.catalogue as catalogue
+from scapy_chitchat.fuzz.failures.failure import Failure
+from scapy_chitchat.fuzz.failures.titles import with_reason
 from scapy_chitchat.fuzz.oracles.generations import FAR, Planted, changed_from_outside, named_in
-from scapy_chitchat.fuzz.target import Target, Wanted
-from scapy_chitchat.fuzz.titles import with_reason
-from scapy_chitchat.fuzz.view import View
+from scapy_chitchat.fuzz.targets.target import Target, Wanted
+from scapy_chitchat.fuzz.targets.view import View
 
 CHECK_SECONDS = 0.25
 """Seconds between two checks of the neighbours. After a start, the first check comes at once."""

@@ -10,11 +10,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from scapy_chitchat.fuzz.catalogue import COLLECTED, DROPPED, HEARTBEAT, IGNORED, KEPT_ALIVE, VERSION, WRITTEN
-from scapy_chitchat.fuzz.failure import Failure
-from scapy_chitchat.fuzz.messages import entry, section, syn_ack
+from scapy_chitchat.fuzz.failures.catalogue import COLLECTED, DROPPED, HEARTBEAT, IGNORED, KEPT_ALIVE, VERSION, WRITTEN
+from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.oracles.generations import FAR
-from scapy_chitchat.fuzz.target import Target, Wanted
+from scapy_chitchat.fuzz.strategies.messages import entry, section, syn_ack
+from scapy_chitchat.fuzz.targets.target import Target, Wanted
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.identity import ChitchatId

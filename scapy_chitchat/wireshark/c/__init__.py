@@ -1,2 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A dissector in C: the generator, the hand-written parts that it embeds, and the plugin built from both."""
+"""The dissector in C: its generator, the hand-written parts that it embeds, and the plugin built from both.
+
+Read dissector.c first, and generator.py for the generated part.
+"""

@@ -1,2 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A dissector in Lua: the generator, and the hand-written parts that it embeds."""
+"""The dissector in Lua: its generator, and the hand-written modules that it embeds.
+
+Read dissector.lua first, and generator.py for the generated part.
+"""

@@ -1,0 +1,199 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""A sentence and a colour for each kind of event, one sentence for several events, and the time of a problem."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+
+from msgspec import UNSET
+
+from scapy_chitchat.analysis.formatting.times import Clock, generation_text
+from scapy_chitchat.cluster import Event
+from scapy_chitchat.diagnosis import Problem
+from scapy_chitchat.diagnosis.problem import duration, side
+from scapy_chitchat.util.text import counted, printable
+from scapy_chitchat.wire.protocol import DIGEST_PANICS_ABOVE
+
+STYLES = {
+    **dict.fromkeys(("dead", "split", "same-name", "stuck"), "red"),
+    **dict.fromkeys(("contradiction", "contested", "oversized-answer", "odd-address"), "red"),
+    **dict.fromkeys(
+        ("restarted", "address-taken", "reset", "gap", "bad-cluster", "silent", "not-read", "digest-near-limit"),
+        "yellow",
+    ),
+    **dict.fromkeys(("alive", "joined"), "green"),
+    **dict.fromkeys(("unanswered", "not-captured", "inapplicable", "collected", "propagated"), "dim"),
+}
+"""The colour of an event; others have none."""
+
+
+def _change(event: Event) -> str:
+    earlier = f", was {quoted(event.earlier)}" if event.earlier not in (UNSET, None) else ""
+    expires = ", expires later" if event.status == "DeleteAfterTtl" else ""
+    return f"{printable(event.key)} = {quoted(event.value)} at version {event.version}{expires}{earlier}"
+
+
+def quoted(value: object) -> str:
+    """Return the value of a key in quotes, cut if it is long."""
+    text = printable(value)
+    return f'"{text}"' if len(text) <= LONGEST_VALUE else f'"{text[:LONGEST_VALUE]}…"'
+
+
+def _phi(event: Event) -> str:
+    return f" (phi {event.phi:.2f})" if isinstance(event.phi, float) else ""
+
+
+def _split(event: Event) -> str:
+    if event.sides is UNSET or event.since is UNSET:
+        return "is partitioned"
+    sides = " and ".join(map(side, reversed(event.sides)))
+    is_older = event.from_start is True
+    if event.until is not UNSET:
+        after = "" if is_older else f" after {duration(event.until - event.since)}"
+        return f"is whole again{after}: it was partitioned into {sides}"
+    length = "since before the capture" if is_older else f"for {duration(event.time - event.since)}"
+    return f"has been partitioned {length}: messages between {sides} are lost"
+
+
+def _section(event: Event) -> str:
+    return (
+        f"section from version {event.from_version_excluded}, max_version {event.max_version}, "
+        f"last_gc_version {event.last_gc_version}"
+    )
+
+
+SENTENCES: dict[str, Callable[[Event], str]] = {
+    "joined": lambda event: "is seen for the first time",
+    "restarted": lambda event: f"restarted; earlier generation: {generation_text(event.earlier_generation_id or 0)}",
+    "same-name": lambda event: f"is the name of two live nodes, at {_addresses(event)}",
+    "address-taken": lambda event: f"now has the address {_addresses(event)} of {printable(event.earlier_node_id)}",
+    "alive": lambda event: f"is alive{_phi(event)}",
+    "dead": lambda event: f"is dead{_phi(event)}",
+    "dropped": lambda event: "is no longer in the digests",
+    "forgotten": lambda event: "was forgotten",
+    "changed": _change,
+    "deleted": lambda event: f"{printable(event.key)} deleted at version {event.version}",
+    "collected": lambda event: (
+        f"{printable(event.key)} garbage-collected; it "
+        f"{'expired, set' if event.status == 'DeleteAfterTtl' else 'was deleted'} at version {event.version}"
+    ),
+    "propagated": lambda event: (
+        f"version {event.version} reached all nodes after {event.seconds:.3f} s: first {printable(event.first)}, "
+        f"last {printable(event.last)}"
+    ),
+    "reset": lambda event: f"had its copy reset: {_section(event)}",
+    "gap": lambda event: f"had an update refused, versions are missing: {_section(event)}",
+    "inapplicable": lambda event: f"had nothing new in an update: {_section(event)}",
+    "stuck": lambda event: (
+        f"has a key-value that fits no datagram; other nodes are {counted(int(event.behind or 0), 'version')} behind"
+    ),
+    "unanswered": lambda event: f"got no answer from {printable(event.to)} to its {event.type}",
+    "not-read": lambda event: f"did not read the {event.type} of {printable(event.source)}: {NOT_READ}",
+    "not-captured": lambda event: f"read {counted(int(event.count or 0), 'message')} that the capture does not have",
+    "oversized-answer": lambda event: (
+        f"no answer to the Syn of {printable(event.to)} was seen: it fits no datagram, or was lost"
+    ),
+    "silent": lambda event: (
+        f"sent nothing for {event.seconds:.1f} s, "
+        f"{'so others consider it dead' if event.silent == 'subject' else 'and now considers others dead'}"
+    ),
+    "bad-cluster": lambda event: (
+        f"asked {_observer(event) or printable(event.to)}, which is in another cluster{_other(event)}"
+    ),
+    "digest-near-limit": lambda event: (
+        f"has a digest of {event.bytes:,} bytes with {event.entries:,} entries; above {DIGEST_PANICS_ABOVE:,} bytes "
+        "nodes can panic"
+    ),
+    "odd-address": lambda event: (
+        f"advertises {_addresses(event)}, where others cannot reach it: {printable(event.why)}"
+    ),
+    "contested": lambda event: f"has two different values for version {event.version}, key {printable(event.key)}",
+    "contradiction": lambda event: f"cannot be true: {printable(event.what)}",
+    "split": _split,
+}
+"""The sentence about each kind of event, without the name of its node at the beginning."""
+
+NOT_READ = "lost, or its receive buffer was full"
+"""Why a node did not read a message."""
+
+LONGEST_VALUE = 80
+"""The most characters of a value that a line shows."""
+
+
+def _addresses(event: Event) -> str:
+    return " and ".join(map(printable, event.addresses or ()))
+
+
+def _other(event: Event) -> str:
+    return f": {printable(event.other_cluster)}" if isinstance(event.other_cluster, str) else ""
+
+
+def when(problem: Problem, clock: Clock) -> str:
+    """Return the time of a problem as text: ``since +12.345``, ``at +12.345`` or ``before the capture to +20.000``."""
+    since = f"before {clock.beginning}" if problem.from_start else clock.text(problem.since)
+    if problem.until is None:
+        return f"since {since}"
+    return f"{since} to {clock.text(problem.until)}" if problem.until > problem.since else f"at {since}"
+
+
+def sentence(event: Event) -> str:
+    """Return a sentence about an event, without its time: ``node-1 was forgotten [seen by node-2]``."""
+    unnamed = "the cluster" if event.event == "split" else "a node"
+    subject = printable(event.node_id) if event.node_id is not None else unnamed
+    if event.event in ("alive", "dead") and event.observer is not None:
+        return f"{_observer(event)} considers {subject} {event.event}{_phi(event)}"
+    text = f"{subject} {SENTENCES[event.event](event)}"
+    return text if event.observer is None or event.event == "bad-cluster" else f"{text} [seen by {_observer(event)}]"
+
+
+def _observer(event: Event) -> str:
+    return printable(event.observer.node_id) if event.observer else ""
+
+
+# --- several events as one ---
+
+_VERDICTS = {
+    "dropped": ("is no longer in the digests", "are no longer in the digests"),
+    "forgotten": ("was forgotten", "were forgotten"),
+    "reset": ("had its copy reset", "had their copies reset"),
+    "gap": ("had an update refused, versions are missing", "had their updates refused, versions are missing"),
+    "inapplicable": ("had nothing new in an update", "had nothing new in their updates"),
+}
+"""The verb for one generation that several observers saw, and for several generations that one observer saw."""
+
+
+def together(events: Sequence[Event]) -> str:
+    """Return one sentence about events of the same kind. They must share a generation, an observer or a receiver."""
+    if len(events) == 1:
+        return sentence(events[0])
+    first = events[0]
+    subject, observers = printable(first.node_id), _names(map(_observer, events))
+    if first.event == "unanswered":
+        return f"{printable(first.to)} did not answer {_names(event.node_id for event in events)}"
+    if first.event == "not-read":
+        sources = _names(event.source for event in events)
+        return f"{subject} did not read messages of {sources}: {NOT_READ}"
+    if first.event == "bad-cluster":
+        return f"{subject} asked {observers}, in another cluster{_other(first)}"
+    if first.event == "propagated":
+        versions_of: dict[str, list[str]] = {}
+        for event in events:
+            versions_of.setdefault(printable(event.node_id), []).append(str(event.version))
+        versions = ", ".join(f"{name} {' '.join(numbers)}" for name, numbers in versions_of.items())
+        return f"{len(events):,} versions reached all nodes, last {printable(first.last)}: {versions}"
+    is_about_one = any(event.observer != first.observer for event in events)
+    subjects = ", ".join(printable(event.node_id) for event in events)
+    if first.event in ("alive", "dead"):
+        if is_about_one:
+            return f"{subject} is considered {first.event} by {observers}"
+        return f"{_observer(first)} considers {len(events):,} nodes {first.event}: {subjects}"
+    one, many = _VERDICTS[first.event]
+    if is_about_one:
+        return f"{subject} {one} [seen by {observers}]"
+    return f"{len(events):,} nodes {many} [seen by {_observer(first)}]: {subjects}"
+
+
+def _names(names: Iterable[object]) -> str:
+    """Return names as text, without repetitions: ``node-1``, or ``2 nodes: node-1, node-2``."""
+    distinct = list(dict.fromkeys(map(printable, names)))
+    return distinct[0] if len(distinct) == 1 else f"{len(distinct):,} nodes: {', '.join(distinct)}"

@@ -1,0 +1,148 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Nodes and clusters in words: generations, how observers see them, and what a capture does not show."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable, Iterator, Sequence
+
+from scapy_chitchat.analysis.formatting.events import NOT_READ
+from scapy_chitchat.analysis.formatting.times import generation_text
+from scapy_chitchat.analysis.formatting.views import Views
+from scapy_chitchat.cluster import ClusterState, Coverage, Estimates, NodeState, ObserverState, ReplicaState
+from scapy_chitchat.diagnosis.problem import names
+from scapy_chitchat.records.identity import id_of
+from scapy_chitchat.util.text import counted
+from scapy_chitchat.wire.protocol import DeletionStatus
+
+EARLIER = " (earlier)"
+"""Follows the name of a generation that a younger one has replaced."""
+
+
+def start_text(generation_id: int, *, is_earlier: bool = False) -> str:
+    """Return the start time that a generation_id states. ``is_earlier`` adds "(earlier)": the node has restarted."""
+    return f"{generation_text(generation_id)}{EARLIER if is_earlier else ''}"
+
+
+class ViewsInWords(Views):
+    """Texts for tables about how observers see each generation: alive or dead, phi, and missing versions."""
+
+    def alive(self, node: NodeState) -> tuple[str, str]:
+        """Return how many observers consider a generation alive, such as ``3 of 4``, and who considers it dead."""
+        alive, judged = self.verdicts(node)
+        seen = self.of[id_of(node)]
+        against = [observer.node_id for observer, replica in seen if replica.alive is False]
+        unknown = len(seen) - judged
+        text = f"{alive} of {judged}" if judged else "unknown"
+        return f"{text}, {unknown} unknown" if judged and unknown else text, _among(against, judged)
+
+    def phi(self, node: NodeState) -> str:
+        """Return the largest phi that an observer has for a generation, as text; ``-`` if none is known."""
+        phi = self.largest_phi(node)
+        return "-" if phi is None else f"{phi:.2f}"
+
+    def lag(self, node: NodeState) -> tuple[str, str]:
+        """Return two texts: how many versions the observers furthest behind lack (``-``: unknown), and their names."""
+        most = self.most_lacking(node)
+        if not most:
+            return "-" if most is None else "0", ""
+        seen = self.of[id_of(node)]
+        behind = [observer.node_id for observer, replica in seen if self.lacks(replica) == most]
+        return f"{most:,}", _among(behind, len(seen))
+
+    def differs(self, observer: ObserverState, replica: ReplicaState) -> bool:
+        """Return True if an observer lacks versions of a generation, or disagrees with most on whether it is alive.
+
+        ``replica`` is the observer's copy of the generation. If as many observers say "dead" as "alive", "dead" counts
+        as the verdict that differs.
+        """
+        own = self.nodes.get(id_of(observer))
+        if id_of(replica) == id_of(observer) or own is None or own.run != "current":
+            return False
+        if self.lacks(replica):
+            return True
+        verdicts = [other.alive for _, other in self.of[id_of(replica)]]
+        alive, dead = verdicts.count(True), verdicts.count(False)
+        return bool(alive and dead) and replica.alive is (alive < dead)
+
+    def without(self, node: NodeState) -> Iterator[ObserverState]:
+        """Yield the observers that have no replica of a generation. Yield nothing if the node has a later one."""
+        if node.run == "current":
+            knowing = {id_of(observer) for observer, _ in self.of[id_of(node)]} | {id_of(node)}
+            yield from (observer for generation, observer in self.observers.items() if generation not in knowing)
+
+
+def _among(node_ids: list[str], total: int) -> str:
+    return f"all {total}" if len(node_ids) == total > 1 else names(node_ids, most=1)
+
+
+def key_count(part: NodeState | ReplicaState) -> str:
+    """Return how many keys ``part``, a node or a replica, has. Deleted keys do not count. ``8+``: maybe more than 8."""
+    keys = sum(not DeletionStatus[value.status].is_deleted for value in part.key_values.values())
+    complete = part.complete if isinstance(part, NodeState) else not part.unknown_versions
+    return f"{keys:,}{'' if complete else '+'}"
+
+
+# --- what a capture does not show ---
+
+
+def lacks(coverage: Iterable[Coverage], only: Container[str] = ()) -> Iterator[str]:
+    """Yield lines about the traffic that a capture lacks: of all clusters, or of the cluster_ids in ``only``."""
+    clusters: dict[str, list[str]] = {}
+    for part in coverage:
+        if not only or part.cluster_id in only:
+            clusters.setdefault(part.text, []).append(part.cluster_id)
+    several = sum(map(len, clusters.values())) > 1
+    for text, cluster_ids in clusters.items():
+        if text:
+            yield f"{names(cluster_ids, most=3)}: {text}" if several else text
+
+
+def guesses(estimates: Estimates) -> Iterator[str]:
+    """Yield a line for each setting of the nodes that was estimated from the traffic, such as the gossip interval."""
+    for name, estimate in (
+        ("gossip interval", estimates.gossip_interval),
+        ("grace period of deleted keys", estimates.tombstone_grace),
+        ("grace period of dead nodes", estimates.dead_grace),
+        ("initial interval of the failure detector", estimates.initial_interval),
+    ):
+        if estimate is not None:
+            yield f"{name} {estimate.seconds:g} s, from {counted(estimate.samples, 'observation')}"
+
+
+def doubts(state: ClusterState, estimates: Estimates | None) -> Iterator[str]:
+    """Yield lines about what makes a cluster's state uncertain, such as unknown keys and missing messages."""
+    yield from gaps(state.nodes)
+    if estimates is None:
+        return
+    if estimates.not_captured:
+        yield f"{counted(estimates.not_captured, 'message')} that nodes read are not in the capture"
+    if estimates.not_read:
+        yield f"{counted(estimates.not_read, 'message')} not read by the receiver: {NOT_READ}"
+    if estimates.doubled:
+        yield f"{counted(estimates.doubled, 'message')} captured several times, counted once"
+    if estimates.unassigned:
+        yield f"{counted(estimates.unassigned, 'message')} of an unknown cluster: no Syn came before"
+
+
+def gaps(nodes: Sequence[NodeState]) -> Iterator[str]:
+    """Yield a line for each reason why keys of nodes are unknown, with the names of these nodes."""
+    incomplete = [node for node in nodes if node.run == "current" and not node.complete]
+    if stuck := [node.node_id for node in incomplete if node.stuck]:
+        yield (
+            f"the next key-value of {names(stuck, most=3)} fits no datagram: no other node receives it, nor any later "
+            "change"
+        )
+    if unsent := [node.node_id for node in incomplete if not node.stuck]:
+        yield (
+            f"not all keys of {names(unsent, most=3)} are known, because nodes only send changes; to see them all, run "
+            "'scapy-chitchat probe' while you capture"
+        )
+
+
+def confidence(state: ClusterState, estimates: Estimates | None) -> str:
+    """Return a sentence about how reliable a state is: how many digest entries the engine predicted correctly."""
+    if state.predicted is None or estimates is None:
+        return "no digest entry could be predicted: too few messages"
+    entries = counted(estimates.entries, "digest entry", "digest entries")
+    text = f"check of this state: {state.predicted:.2%} of {entries} were predicted correctly"
+    return text if state.predicted >= 0.99 else f"{text}: messages are missing, or nodes have other settings"

@@ -1,0 +1,274 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Times: as a user names them on the command line, and as commands show them."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from datetime import datetime, timezone
+from math import inf
+from time import time_ns
+from typing import Literal
+
+from scapy_chitchat.util.text import parse_duration
+
+SECOND = 10**9
+"""Nanoseconds of a second."""
+_MINUTE, _HOUR, DAY = 60 * SECOND, 3600 * SECOND, 86_400 * SECOND
+
+_YEAR_2015, _YEAR_2100 = 1_420_070_400, 4_102_444_800
+_DATE = "%Y-%m-%d %H:%M:%S"
+_SECONDS = re.compile(r"([0-9]{1,12})(?:\.([0-9]*))?")
+_DURATION = re.compile(r"([0-9]{1,12}(?:\.[0-9]*)?)(ms|s|m|h)")
+_TIME_OF_DAY = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])(?::([0-5][0-9])(?:\.([0-9]*))?)?")
+_DECIMALS = re.compile(r"[.,]([0-9]+)")
+_UTC = re.compile(r" ?(Z|UTC)$", re.IGNORECASE)
+
+
+@dataclass(frozen=True, order=True)
+class Moment:
+    """A time that a user typed: nanoseconds since 1970, since the first message, or since midnight in UTC."""
+
+    nanoseconds: int
+    counts_from: Literal["epoch", "first message", "midnight"] = "epoch"
+    local_zone: str = field(default="", compare=False)
+    """The zone that was assumed for a date without one, such as "CET, UTC+0100"; empty if that zone equals UTC."""
+    counts_back: bool = field(default=False, compare=False)
+    """True if the user counted back from now."""
+
+    def since_epoch(self, first: int, files: Sequence[str] = ()) -> int:
+        """Return the time in nanoseconds since 1970. ``first`` is the time of the first message.
+
+        A time of day is the first such time in the captures ``files``, or else the nearest one before or after them.
+        If their end cannot be known, as with a pipe, it is the one nearest to the first message.
+        """
+        if self.counts_from != "midnight":
+            return first + self.nanoseconds if self.counts_from == "first message" else self.nanoseconds
+        earlier = first - (first - self.nanoseconds) % DAY
+        later, distance = earlier + DAY, first - earlier
+        if distance < _MINUTE:  # 16:50 is the start of a capture that begins at 16:50:20, however long it lasts
+            return earlier
+        return later if later - first <= distance or _has_frame_from(files, later - distance) else earlier
+
+
+def _first_times(files: Sequence[str]) -> dict[str, int]:
+    """Return the time of each capture's first frame, in nanoseconds. Pipes are skipped: they can be read only once."""
+    from scapy_chitchat.capture.files.reader import first_time  # help and completion do not wait for this import
+
+    times = {file: first_time(file) for file in filter(os.path.isfile, files)}
+    return {file: int(seconds * SECOND) for file, seconds in times.items() if seconds < inf}
+
+
+def _has_frame_from(files: Sequence[str], time: int) -> bool:
+    """Return True if a capture has a frame at ``time`` or later."""
+    from scapy_chitchat.capture.files.rotated import last_time
+
+    first = _first_times(files)
+    newest_first = sorted(first, key=first.__getitem__, reverse=True)
+    return any(first[file] >= time or last_time(file) * SECOND >= time for file in newest_first)
+
+
+def parse_moment(text: str) -> Moment:
+    """Return the time that a user typed. Raises ValueError if it has none of these forms:
+
+    ``2026-11-25T16:30:00Z`` (local time if it has no zone), ``1795624200.5`` (seconds since 1970), ``+12.5`` or
+    ``+10m`` (from the first message), ``-30`` or ``-10m`` (before now), or ``15:04:00`` (time of day in UTC). ``Z`` or
+    ``UTC`` may follow a date or time.
+    """
+    if text.startswith("-") and (_SECONDS.fullmatch(text[1:]) or _DURATION.fullmatch(text[1:])):
+        return Moment(time_ns() - round(parse_duration(text[1:]) * SECOND), counts_back=True)
+    bare = text.removeprefix("+")
+    if found := _SECONDS.fullmatch(bare):
+        return Moment(int(found[1]) * SECOND + _fraction(found[2]), "epoch" if bare == text else "first message")
+    if _DURATION.fullmatch(bare):
+        if bare != text:
+            return Moment(round(parse_duration(bare) * SECOND), "first message")
+        raise ValueError(
+            f"{text!r} is a duration, not a time: write +{text} for {text} after the first message, or -{text} for "
+            f"{text} ago"
+        )
+    bare = _UTC.sub("", text)
+    if found := _TIME_OF_DAY.fullmatch(bare):
+        hours, minutes, seconds, decimals = found.groups("0")
+        return Moment(
+            int(hours) * _HOUR + int(minutes) * _MINUTE + int(seconds) * SECOND + _fraction(decimals), "midnight"
+        )
+    try:
+        return _parse_date(bare, is_utc=bare != text)
+    except (ValueError, OverflowError, OSError):
+        raise ValueError(
+            f"{text!r} is no time: write 2026-11-25T16:30:00Z, 16:30:00 (UTC), seconds since 1970, +12.5 or +10m "
+            "for a time after the first message, or -10m for ten minutes ago"
+        ) from None
+
+
+def _parse_date(text: str, *, is_utc: bool) -> Moment:
+    """Return the time of a date in ISO 8601. ``is_utc``: ``Z`` or ``UTC`` followed it."""
+    decimals = _DECIMALS.search(text)  # datetime would drop nanoseconds
+    date = datetime.fromisoformat(_DECIMALS.sub("", text, count=1))
+    zone = ""
+    if is_utc:
+        if date.utcoffset():
+            raise ValueError("two time zones")
+        date = date.replace(tzinfo=timezone.utc)
+    elif date.tzinfo is None:
+        date = date.astimezone()
+        zone = f"{date:%Z, UTC%z}" if date.utcoffset() else ""
+    return Moment(int(date.timestamp()) * SECOND + _fraction(decimals[1] if decimals else None), local_zone=zone)
+
+
+def _fraction(decimals: str | None) -> int:
+    """Return the nanoseconds that the digits after a decimal point stand for."""
+    return int(f"{decimals or '':0<9.9}")
+
+
+class TimeRange:
+    """The period between two times that a user typed, with both ends. It is false if neither time is given."""
+
+    def __init__(
+        self, since: str = "", until: str = "", files: Sequence[str] = (), *, until_option: str = "--until"
+    ) -> None:
+        """Parse the times; an empty one leaves that end open. Raises ValueError as ``parse_moment`` does.
+
+        ``files``: the paths of the captures, which decide the date of a time of day. ``until_option``: for ``note``.
+        """
+        self._since, self._until = (parse_moment(text) if text else None for text in (since, until))
+        self._typed = f"--since {since}", f"{until_option} {until}"
+        self._files = files
+        self.start: float = -inf
+        self.end: float = inf
+        """The ends in nanoseconds since 1970, or infinite if open. They are known after the first call of ``holds``."""
+        self.inside = self.outside = 0
+        """The number of messages for which ``holds`` has returned True, and False."""
+        self.latest = 0
+        """The time of the latest message that ``holds`` has got, or else the start of a later file."""
+        self._first = 0
+        self._has_begun = False
+
+    def __bool__(self) -> bool:
+        return bool(self._since or self._until)
+
+    def holds(self, nanoseconds: int) -> bool:
+        """Return True if a message's time is in the period. Call this for every message: +10 counts from the first."""
+        if not self._has_begun:
+            self.begin(nanoseconds)
+        if nanoseconds > self.latest:
+            self.latest = nanoseconds
+        if self.start <= nanoseconds <= self.end:
+            self.inside += 1
+            return True
+        self.outside += 1
+        return False
+
+    @property
+    def is_dated(self) -> bool:
+        """True if a time was typed that does not count from the first message."""
+        return any(moment and moment.counts_from != "first message" for moment in (self._since, self._until))
+
+    def implied_end(self) -> int:
+        """Return the present time if the period is the last so many minutes; otherwise 0."""
+        return time_ns() if self._since and self._since.counts_back and not self._until else 0
+
+    def begin(self, first: int) -> None:
+        """Calculate the ends from the time of the ``first`` message. Otherwise the first call of ``holds`` does so."""
+        self._first, self._has_begun = first, True
+        if self and len(self._files) > 1:
+            self.latest = max(_first_times(self._files).values(), default=0)
+        if self._since:
+            self.start = self._since.since_epoch(first, self._files)
+        if not self._until:
+            return
+        if self._since and self._until.counts_from == "midnight":
+            # 22:00 to 06:00 is a night, but 16:55 to 16:50 is a slip and no period of nearly a day
+            earliest = self.start - _HOUR
+            self.end = earliest + (self._until.nanoseconds - earliest) % DAY
+            if self.end >= first:
+                return
+        self.end = self._until.since_epoch(first, self._files)
+
+    def note(self) -> str:
+        """Return the line to print at the end if a guessed zone or date may have misled the user; otherwise "".
+
+        That is so if a local date selects all messages or none, if a time of day or one before now selects none, and if
+        the capture has a time of day on a later day, too.
+        """
+        is_empty, is_whole = bool(self.outside and not self.inside), bool(self.inside and not self.outside)
+        meanings, advice = [], ""
+        for typed, moment, end in zip(self._typed, (self._since, self._until), (self.start, self.end), strict=True):
+            if moment is None or not (self.inside or self.outside):
+                continue
+            meaning = f"{typed} means {date_text(int(end))}"
+            if moment.local_zone and (is_empty or is_whole):
+                meanings.append(f"{meaning}, because it is local time ({moment.local_zone})")
+                advice = "; add Z for UTC"
+            elif moment.counts_back and is_empty:
+                meanings.append(f"{meaning}, because it counts back from now")
+            elif moment.counts_from == "midnight" and (is_empty or end + DAY <= self.latest):
+                meanings.append(meaning)
+                advice = advice or "; write the date for another day"
+        if not meanings:
+            return ""
+        result = f"no message is selected{self._nearest_message()}: " if is_empty else ""
+        return f"{'all messages are selected: ' if is_whole else result}{'; '.join(meanings)}{advice}"
+
+    def _nearest_message(self) -> str:
+        """Return the time of the first or last message in brackets if the period lies before or after the capture."""
+        if self.end < self._first:
+            return f" (the first is at {date_text(self._first)})"
+        return f" (the last is at {date_text(self.latest)})" if self.latest < self.start else ""
+
+
+Zone = Literal["start", "utc", "local"]
+"""The form of times: seconds from the first message, or dates in UTC or in local time."""
+
+Place = float | str
+"""A time on the axis of a chart: seconds from the first message, or a date."""
+
+
+class Clock:
+    """Turns times into text. ``first``: the time of the first message, in nanoseconds since 1970.
+
+    ``zone``: "start" for seconds from the first message, "utc" or "local" for dates in UTC or in local time.
+    ``part_began``: the time of the first message that was read, if earlier files were skipped.
+    """
+
+    def __init__(self, zone: Zone, first: int, part_began: int = 0) -> None:
+        self.zone = zone
+        self.first = first
+        self.beginning = self.text(part_began) if part_began > first else "the capture"
+        """The words for the start of what was judged."""
+
+    def text(self, nanoseconds: int) -> str:
+        """Return a time in nanoseconds since 1970 as text: ``+12.345`` (seconds) or ``2026-11-25 16:30:00.123``."""
+        if self.zone == "start":
+            milliseconds = (nanoseconds - self.first) // 10**6
+            sign = "-" if milliseconds < 0 else "+"
+            return f"{sign}{abs(milliseconds) // 1000}.{abs(milliseconds) % 1000:03d}"
+        return date_text(nanoseconds, self.zone)
+
+    def place(self, nanoseconds: int) -> Place:
+        """Return a time in nanoseconds since 1970 for a chart's axis: seconds from the first message, or a date."""
+        if self.zone == "start":
+            return round((nanoseconds - self.first) / SECOND, 3)
+        return date_text(nanoseconds, self.zone).removesuffix("Z")
+
+
+def date_text(nanoseconds: int, zone: Zone = "utc") -> str:
+    """Return a time in nanoseconds since 1970 as a date in UTC, or in local time if ``zone`` is "local"."""
+    try:
+        date = datetime.fromtimestamp(nanoseconds // SECOND, timezone.utc)
+    except (OverflowError, ValueError, OSError):
+        return f"{nanoseconds / SECOND:.3f}"
+    shown = date.astimezone() if zone == "local" else date
+    return f"{shown:{_DATE}}.{nanoseconds % SECOND // 10**6:03d}{'' if zone == 'local' else 'Z'}"
+
+
+def generation_text(generation_id: int) -> str:
+    """Return a generation_id as text: the date of the node's start, or the number if it is no plausible time."""
+    for unit in (SECOND, 10**6, 1000, 1):  # Quickwit takes nanoseconds, chitchat's test server seconds
+        seconds = generation_id // unit
+        if _YEAR_2015 <= seconds < _YEAR_2100:
+            return f"{datetime.fromtimestamp(seconds, timezone.utc):{_DATE}}Z"
+    return str(generation_id)

@@ -1,0 +1,73 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Summarize how the live nodes of a cluster see each other, from the engine's state at one time."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+
+from scapy_chitchat.cluster import ClusterState, NodeState, ObserverState, ReplicaState
+from scapy_chitchat.cluster.inference.propagation import Why
+from scapy_chitchat.cluster.nodes.liveness_rules import Votes, is_dead_in_state
+from scapy_chitchat.records.identity import ChitchatId, id_of
+
+WHY_BEHIND: dict[Why | None, str] = {
+    "no-round": "no gossip with a node that has it",
+    "gap": "its copy lacks earlier versions",
+    "stuck": "the next key-value fits no datagram",
+    "not-read": "sent, but not read",
+    "silent": "it sends nothing any more",
+    None: "not yet",
+}
+"""The reasons why an observer lacks a version, in words."""
+
+
+class Views:
+    """The replicas and verdicts that observers have of each generation. Replaced and dead nodes observe nothing."""
+
+    def __init__(self, state: ClusterState) -> None:
+        self._time = state.time
+        self.nodes = {id_of(node): node for node in state.nodes}
+        self.current = [node for node in state.nodes if node.run == "current"]
+        """The generations without those that a younger generation has replaced."""
+        current = {id_of(node) for node in self.current}
+        self.observers = {id_of(observer): observer for observer in state.observers if id_of(observer) in current}
+        self.of = self._replicas()
+        """The replicas of each generation, with their observers. The generation itself is left out."""
+        dead = {generation for generation in current if self.is_dead(self.nodes[generation])}
+        if dead:
+            self.observers = {each: observer for each, observer in self.observers.items() if each not in dead}
+            self.of = self._replicas()
+
+    def _replicas(self) -> defaultdict[ChitchatId, list[tuple[ObserverState, ReplicaState]]]:
+        found: defaultdict[ChitchatId, list[tuple[ObserverState, ReplicaState]]] = defaultdict(list)
+        for own, observer in self.observers.items():
+            for replica in observer.replicas:
+                if (generation := id_of(replica)) != own:
+                    found[generation].append((observer, replica))
+        return found
+
+    def is_dead(self, node: NodeState) -> bool:
+        """Return whether a node is silent, and at least half of the observers that judge it consider it dead."""
+        return is_dead_in_state(lambda: self._count_votes(node), node.last_spoke, self._time)
+
+    def _count_votes(self, node: NodeState) -> Votes:
+        alive, judged = self.verdicts(node)
+        return Votes(alive, judged - alive)
+
+    def verdicts(self, node: NodeState) -> tuple[int, int]:
+        """Return how many observers consider a node alive, and how many have a verdict about it, alive or dead."""
+        known = [replica.alive for _, replica in self.of[id_of(node)] if replica.alive is not None]
+        return sum(known), len(known)
+
+    def lacks(self, replica: ReplicaState) -> int:
+        """Return how many versions of a node an observer's copy of it (``replica``) lacks; 0 if that is unknown."""
+        node = self.nodes.get(id_of(replica))
+        return max(0, node.max_version - replica.max_version) if node else 0
+
+    def most_lacking(self, node: NodeState) -> int | None:
+        """Return how many versions of a node the observer furthest behind lacks; None if there is no observer."""
+        return max((self.lacks(replica) for _, replica in self.of[id_of(node)]), default=None)
+
+    def largest_phi(self, node: NodeState) -> float | None:
+        """Return the largest phi that an observer has for a node; None if none is known."""
+        return max((replica.phi for _, replica in self.of[id_of(node)] if replica.phi is not None), default=None)

@@ -1,0 +1,239 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The filters of ``read`` and ``sniff``: which messages pass, and which of their key-values and other entries."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from scapy_chitchat.analysis.formatting.times import TimeRange
+from scapy_chitchat.capture import CapturedMessage
+from scapy_chitchat.capture.address_filter import End, names_a_node
+from scapy_chitchat.net.addresses import as_in_packets
+from scapy_chitchat.records.base import JsonObject
+from scapy_chitchat.records.classes import KeyValueOp, NodeOp, Syn
+from scapy_chitchat.records.sections import delta_of, digest_of
+from scapy_chitchat.util.text import Patterns, matches
+
+
+@dataclass(frozen=True, kw_only=True)
+class Criteria:
+    """What a message must have to pass. An empty field selects all. The fields are named as those of the options."""
+
+    since: str = ""
+    until: str = ""
+    cluster: Sequence[str] = ()
+    sender: Sequence[str] = ()
+    receiver: Sequence[str] = ()
+    types: Sequence[str] = ()
+    node: Sequence[str] = ()
+    key: Sequence[str] = ()
+    statuses: Sequence[str] = ()
+    findings: bool = False
+
+    @property
+    def selects_key_values(self) -> bool:
+        """True if single key-values of a message are selected."""
+        return bool(self.key or self.statuses)
+
+
+@dataclass
+class Learned:
+    """The addresses of the nodes that ``--from`` and ``--to`` name, as learned from earlier messages."""
+
+    senders: set[str] = field(default_factory=set)
+    """The addresses of the nodes of ``--from``, according to digests."""
+    receivers: set[str] = field(default_factory=set)
+    """The addresses of the nodes of ``--to``, according to digests."""
+
+    def with_more(self, later: Learned) -> Learned:
+        """Return a copy that also has the addresses in ``later``, which were learned from later messages."""
+        return Learned(self.senders | later.senders, self.receivers | later.receivers)
+
+
+class Selection:
+    """Decides which messages pass the filters that the criteria ask for."""
+
+    def __init__(
+        self,
+        criteria: Criteria,
+        learned: Learned | None = None,
+        cluster_of: Callable[[CapturedMessage], str | None] | None = None,
+        period: TimeRange | None = None,
+    ) -> None:
+        """Prepare the filters. ``learned``: facts from earlier messages, if there were any.
+
+        ``cluster_of``: returns the cluster_id of a message; by default, the function from ``cluster_finder``.
+        ``period``: the times that pass; by default, those of the criteria, as for a pipe.
+        """
+        self.criteria = criteria
+        self.period = period or TimeRange(criteria.since, criteria.until)
+        self.learned = learned = learned or Learned()
+        self.sender, self.receiver = End(criteria.sender, learned.senders), End(criteria.receiver, learned.receivers)
+        self.learns = bool(criteria.sender or criteria.receiver)
+        """True if the digest of a message can decide whether later messages pass."""
+        self._cluster_of = cluster_of or (cluster_finder() if criteria.cluster else None)
+        self.filters = filters_of(criteria)
+        self.cluster_id: str | None = None
+        """The cluster of the message that ``keeps`` is testing; only known with ``--cluster``."""
+        self._values: JsonObject | None = None
+
+    def keeps(self, captured: CapturedMessage) -> bool:
+        """Return True if a message passes. Call this for every message in order: filters learn addresses from them."""
+        self.cluster_id = self._cluster_of(captured) if self._cluster_of else None
+        self._values = None
+        if self.learns:
+            self.learn(captured)
+        return all(each.passes(self, captured) for each in self.filters)
+
+    def values(self, captured: CapturedMessage) -> JsonObject:
+        """Return the message that ``keeps`` is testing as JSON. It is converted once for all filters."""
+        if self._values is None:
+            self._values = captured.values()
+        return self._values
+
+    def learn(self, captured: CapturedMessage) -> None:
+        """Read the digest of a message to learn the addresses of the nodes that ``--from`` and ``--to`` name."""
+        message = captured.message
+        for end in (self.sender, self.receiver):
+            if not end.patterns:
+                continue
+            if message is None:  # a message that nodes refuse may have been read in part
+                entries = captured.values().get("digest", ())
+                end.learn(entry.get("gossip_advertise_addr") for entry in entries if end.means(entry.get("node_id")))
+            else:
+                end.learn(entry.gossip_advertise_addr for entry in digest_of(message) if end.means(entry.node_id))
+
+
+class Filter(NamedTuple):
+    """A filter: its criteria, its test, and what the hint lists if no message passes."""
+
+    fields: tuple[str, ...]
+    """The fields of the criteria. The filter applies if one of them is given."""
+    passes: Callable[[Selection, CapturedMessage], bool]
+    noun: str
+    """The hint's word for the ``values``."""
+    values: Callable[[Criteria, CapturedMessage], Iterable[object]]
+    """Returns what a message has that the criteria could select, such as its keys."""
+
+
+def _has_node(selection: Selection, captured: CapturedMessage) -> bool:
+    criteria, values = selection.criteria, selection.values(captured)
+    if matches(criteria.node, values.get("node_id")):  # a type of message may be about one node
+        return True
+    return any(True for name in ("digest", "delta") for _ in selected_entries(criteria, name, values))
+
+
+def _has_key_value(selection: Selection, captured: CapturedMessage) -> bool:
+    return any(True for _ in selected_key_values(selection.criteria, selection.values(captured)))
+
+
+def _node_ids(_: Criteria, captured: CapturedMessage) -> Iterator[str]:
+    yield from (entry.node_id for entry in digest_of(captured.message))
+    yield from (op.node_id for op in delta_of(captured.message) if isinstance(op, NodeOp))
+
+
+def _names_or_address(asked: Patterns, captured: CapturedMessage, address: str) -> list[str]:
+    """Return one end of a message in the form that the user asked for: the node_ids at its address, or the address."""
+    if not names_a_node(asked):
+        return [address]
+    digest = digest_of(captured.message)
+    return [entry.node_id for entry in digest if as_in_packets(entry.gossip_advertise_addr) == address]
+
+
+def _key_values(captured: CapturedMessage, node: Patterns = "") -> Iterator[KeyValueOp]:
+    key_values = (op for op in delta_of(captured.message) if isinstance(op, KeyValueOp))
+    return (op for op in key_values if not node or matches(node, op.node_id))
+
+
+PERIOD = Filter(
+    ("since", "until"),
+    lambda selection, captured: selection.period.holds(captured.datagram.nanoseconds),
+    "times",
+    lambda _, captured: [captured.datagram.nanoseconds],
+)
+"""The filter by time. The hint names its first and last value, and lists the values of all other filters."""
+
+FILTERS = (
+    PERIOD,  # must be first, to see every message: +10 counts from the first one
+    Filter(
+        ("cluster",),
+        lambda selection, _: selection.cluster_id in selection.criteria.cluster,
+        "cluster_ids",
+        lambda _, captured: [captured.message.cluster_id] if isinstance(captured.message, Syn) else [],
+    ),
+    Filter(
+        ("sender",),
+        lambda selection, captured: selection.sender.is_at(captured.datagram.source, captured.source),
+        "senders",
+        lambda criteria, captured: _names_or_address(criteria.sender, captured, captured.source),
+    ),
+    Filter(
+        ("receiver",),
+        lambda selection, captured: selection.receiver.is_at(captured.datagram.destination, captured.destination),
+        "receivers",
+        lambda criteria, captured: _names_or_address(criteria.receiver, captured, captured.destination),
+    ),
+    Filter(
+        ("types",),
+        lambda selection, captured: selection.values(captured).get("type") in selection.criteria.types,
+        "types",
+        lambda _, captured: [captured.message.type] if captured.message else [],
+    ),
+    Filter(("node",), _has_node, "node ids", _node_ids),
+    Filter(
+        ("key",),
+        _has_key_value,
+        "keys",
+        lambda criteria, captured: (op.key for op in _key_values(captured, criteria.node)),
+    ),
+    Filter(("statuses",), _has_key_value, "statuses", lambda _, captured: (op.status for op in _key_values(captured))),
+    Filter(
+        ("findings",),
+        lambda _, captured: bool(captured.findings),
+        "findings",
+        lambda _, captured: (finding.code for finding in captured.findings),
+    ),
+)
+"""All filters, in the order in which they are tested: those that need not decode the message come first."""
+
+
+def filters_of(criteria: Criteria) -> list[Filter]:
+    """Return the filters that the criteria ask for."""
+    return [each for each in FILTERS if any(getattr(criteria, name) for name in each.fields)]
+
+
+def cluster_finder() -> Callable[[CapturedMessage], str | None]:
+    """Return a function that returns the cluster_id of a message, or None if it is not known.
+
+    Call that function with all messages in order: answers have the cluster_id of the Syn before them.
+    """
+    from scapy_chitchat.cluster import Exchanges  # only --cluster needs the engine's package
+
+    return Exchanges().cluster_of
+
+
+def selected_entries(criteria: Criteria, name: str, values: JsonObject) -> Iterator[JsonObject]:
+    """Yield the entries of one list of a message, but only those that match the criteria.
+
+    ``name``: the list, such as "digest" or "delta". ``values``: the message as JSON.
+    """
+    if name == "delta" and criteria.selects_key_values:
+        return selected_key_values(criteria, values)
+    entries: Iterator[JsonObject] = iter(values.get(name, ()))
+    if name not in ("digest", "delta") or not criteria.node:
+        return entries
+    return (entry for entry in entries if matches(criteria.node, entry.get("node_id")))
+
+
+def selected_key_values(criteria: Criteria, values: JsonObject) -> Iterator[JsonObject]:
+    """Yield the key-values that the criteria select. ``values`` is a message as JSON."""
+    return (
+        entry
+        for entry in values.get("delta", ())
+        if "key" in entry
+        and (not criteria.key or matches(criteria.key, entry["key"]))
+        and (not criteria.statuses or entry.get("status") in criteria.statuses)
+        and (not criteria.node or matches(criteria.node, entry.get("node_id")))
+    )

@@ -1,0 +1,156 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Reads several captures as one. Every command gets its frames from here, so all accept the same inputs."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import suppress
+from functools import partial
+from os import PathLike, fspath
+
+from scapy_chitchat.capture.counters import Counters
+from scapy_chitchat.capture.files.frame import Frame
+from scapy_chitchat.capture.files.reader import CaptureFile, in_time
+from scapy_chitchat.capture.files.rotated import is_being_written, within
+from scapy_chitchat.capture.files.sources import CaptureError, CutOff, Source, expand, is_pipe, name_of
+from scapy_chitchat.util.text import counted, one_line
+
+
+class CaptureSet:
+    """The captures that some names stand for: files, folders, patterns, URLs, pipes, and ``-`` for standard input."""
+
+    def __init__(
+        self,
+        names: Iterable[str | PathLike[str]],
+        counters: Counters | None = None,
+        *,
+        as_given: bool = False,
+        report: Callable[[str], None] | None = None,
+    ) -> None:
+        """Find the captures. Raises CaptureError for a folder without captures and a pattern that matches nothing.
+
+        ``counters``: counts what the caller finds in the frames. ``as_given``: read the captures one after the other
+        instead of merging them by time. ``report``: gets the error of each capture that cannot be read to its end, and
+        the others are still read. Without it, the first error is raised.
+        """
+        self.arguments = [fspath(name) for name in names]
+        self.files = expand(self.arguments)
+        self._all_files = self.files
+        """All captures, also those that ``keep_period`` has left out."""
+        self.counters = counters or Counters()
+        self.as_given = as_given
+        self.report = report
+        self.failed = False
+        """True if a capture could not be read completely."""
+        self.show_progress: Callable[[int], None] = lambda position: None
+        """Gets the number of bytes that were read, from time to time."""
+        self.before_waiting: Callable[[], None] | None = None
+        """Called before each read of a pipe, so that output does not lag behind a live capture."""
+        self._bytes_read = 0
+        self._reported: set[str] = set()
+        self._opened: set[Source] = set()
+        self._ended: set[Source] = set()
+
+    @property
+    def has_pipes(self) -> bool:
+        """True if a capture can be read only once, and a program may still be writing it."""
+        return any(map(is_pipe, self.files))
+
+    def has_ended(self, number: int) -> bool:
+        """Return True if all frames of a capture have been yielded. ``number``: as in ``Frame.capture``."""
+        return self.files[number] in self._ended
+
+    def check(self) -> None:
+        """Raise CaptureError if none of the captures can be opened. Pipes are not tried, because they may block."""
+        errors = []
+        for file in self.files:
+            try:
+                if not is_pipe(file):
+                    CaptureFile(file).close()
+                return
+            except CaptureError as error:
+                errors.append(error)
+        for earlier in errors[:-1]:
+            self._fail(earlier, self.report)
+        if errors:
+            raise errors[-1]
+
+    def check_each(self) -> None:
+        """Raise CaptureError if any capture cannot be opened. One that is still empty is judged when it is read."""
+        for file in self.files:
+            with suppress(CutOff):
+                if not is_pipe(file):
+                    CaptureFile(file).close()
+
+    def keep_period(self, start: float, end: float) -> None:
+        """Leave out the rotated files that have no frame between two times, in seconds since 1970."""
+        self.files = within(self.files, start, end)
+
+    def frames(
+        self,
+        *,
+        counters: Counters | None = None,
+        report: Callable[[str], None] | None = None,
+        before_waiting: Callable[[], None] | None = None,
+    ) -> Iterator[Frame]:
+        """Yield the frames of all captures, from the start at each call. An error is reported only the first time.
+
+        The arguments take the place of the attributes with the same names, for this pass.
+        """
+        self._ended.clear()
+        read = partial(self._frames, counters or self.counters, report, before_waiting)
+        return in_time(self.files, read, as_given=self.as_given)
+
+    def _frames(
+        self,
+        counters: Counters,
+        report: Callable[[str], None] | None,
+        before_waiting: Callable[[], None] | None,
+        file: Source,
+    ) -> Iterator[Frame]:
+        has_frames = is_readable = False
+        try:
+            if file in self._opened and is_pipe(file):
+                raise CaptureError(f"{name_of(file)}: a pipe cannot be read again: save the capture to a file")
+            self._opened.add(file)
+            with CaptureFile(file, before_waiting or self.before_waiting) as frames:
+                position = 0
+                for frame in frames:
+                    unreadable = counters.unreadable
+                    yield frame  # the caller has read this frame when the next line runs
+                    has_frames = True
+                    is_readable = is_readable or counters.unreadable == unreadable
+                    if not frame.number % 1000:
+                        self._bytes_read += frames.position() - position
+                        position = frames.position()
+                        self.show_progress(self._bytes_read)
+                self._bytes_read += (frames.size or 0) - position
+        except CaptureError as error:
+            was_named = file in self.arguments
+            if not (isinstance(error, CutOff) and is_being_written(str(file), self._all_files, was_named=was_named)):
+                self._fail(error, report or self.report)
+        self._ended.add(file)
+        self.failed |= has_frames and not is_readable
+
+    def _fail(self, error: CaptureError, report: Callable[[str], None] | None) -> None:
+        self.failed = True
+        if report is None:
+            raise error
+        if str(error) not in self._reported:
+            self._reported.add(str(error))
+            report(str(error))
+
+    def nothing_found(self, ports: Collection[int] = (), counters: Counters | None = None) -> str:
+        """Return the line to print if the captures have no message. ``ports`` are those of ``--port``.
+
+        ``counters``: those of another process, if that has read the captures.
+        """
+        counters = counters or self.counters
+        datagrams = counted(counters.datagrams, "UDP datagram")
+        if ports and counters.datagrams:
+            named = ", ".join(map(str, sorted(ports)))
+            return f"nothing from or to port {named} among {datagrams}: leave out --port to see all"
+        line = f"no chitchat messages in {one_line(', '.join(self.arguments))}"
+        if counters.datagrams:
+            return f"{line}, but {datagrams}; if gossip is among them, name its port with --port"
+        return f"{line}: {counted(counters.frames, 'frame')} and no UDP datagram"

@@ -1,0 +1,127 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Checks the files that a command line names, before the command runs: no output may replace an input or an output."""
+
+from __future__ import annotations
+
+import errno
+import os
+import re
+import stat
+import sys
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import IO, Any, Literal, NamedTuple, TypeAlias
+
+from scapy_chitchat.capture.files.remote import is_remote
+from scapy_chitchat.capture.files.sources import CaptureError, expand, is_capture
+from scapy_chitchat.util.text import one_line
+
+_LOCAL_URL = re.compile(r"^(file|local)://(/(?=.:))?" if sys.platform == "win32" else r"^(file|local)://")
+"""What precedes the path in the URL of a file on this machine, as in ``file:///C:/a.pcap``."""
+
+Role: TypeAlias = Literal["captures", "input", "module", "output", "result", "folder", "updated"]
+"""What a command does with the path in an option or argument.
+
+- ``captures``: reads the captures in a file, a folder or a pattern, or ``-`` for standard input.
+- ``input``: reads one file.
+- ``module``: imports the module of ``MODULE:NAME``.
+- ``output``: writes one file, or ``-`` for standard output.
+- ``result``: writes one file after long work. Whether it can be written is therefore checked first.
+- ``folder``: creates a folder if necessary, and writes files into it.
+- ``updated``: reads or changes only the files of this project in a folder, such as those of a finding.
+"""
+
+_FILES_WRITTEN = ("output", "result")
+
+
+class NamedFile(NamedTuple):
+    """A path on a command line."""
+
+    option: str
+    """The option that names it, such as ``--junit``; empty for a positional argument."""
+    role: Role
+    path: str
+
+
+class OutputError(Exception):
+    """An output cannot be written, or must not be. The message is one line."""
+
+
+class OutputIsArgument(OutputError):
+    """An output is one of the captures that the positional arguments name."""
+
+
+def check_outputs(files: Sequence[NamedFile]) -> None:
+    """Raise OutputError if an output is an input, is named twice, or cannot be written. Change no file."""
+    outputs: dict[object, NamedFile] = {}
+    for file in files:
+        if file.role in (*_FILES_WRITTEN, "folder") and not (file.role == "folder" and is_remote(file.path)):
+            if identity := _identity(file.path, sys.stdout):
+                first = outputs.setdefault(identity, file)
+                if first is not file:
+                    raise OutputError(f"{first.option} and {file.option} both name {_shown(file)}: give each its own")
+            _check_writable(file)
+    existing = {key: file for key, file in outputs.items() if isinstance(key, tuple) and file.role in _FILES_WRITTEN}
+    if printed := _identity("-", sys.stdout):
+        existing.setdefault(printed, NamedFile("", "output", "-"))
+    for file in files if existing else ():
+        for path in _paths_read(file):
+            if output := existing.get(_identity(path, sys.stdin)):
+                if file.option:
+                    raise OutputError(f"{_shown(output)} is read for {file.option}: write another file")
+                raise OutputIsArgument(f"{_shown(output)} is one of the captures to read: write another file")
+    for file in existing.values():
+        if file.role == "result" and is_capture(file.path):  # -o *.pcap, without the name of the output
+            raise OutputError(f"{_shown(file)} is a capture, and {file.option} writes none: write another file")
+
+
+def _shown(output: NamedFile) -> str:
+    return "standard output" if output.path == "-" else one_line(output.path)
+
+
+def _identity(path: str, stream: IO[Any]) -> Any:
+    """Return a value that is equal for all names of a file. ``stream``: the file that ``-`` stands for.
+
+    It is device and inode if the file exists, and otherwise its real path. It is None for a pipe or a device.
+    """
+    try:
+        status = os.fstat(stream.fileno()) if path == "-" else os.stat(path)
+    except OSError:
+        return None if path == "-" else os.path.realpath(path)
+    return (status.st_dev, status.st_ino) if stat.S_ISREG(status.st_mode) or stat.S_ISDIR(status.st_mode) else None
+
+
+def _paths_read(file: NamedFile) -> Iterator[str]:
+    """Yield the paths of the local files that a command reads because of ``file``."""
+    path = _LOCAL_URL.sub("", file.path)
+    if file.role == "input":
+        yield path
+    elif file.role == "module":
+        yield f"{path.partition(':')[0].replace('.', os.sep)}.py"
+    elif file.role == "captures" and not is_remote(path):
+        with suppress(CaptureError):  # the command reports it
+            yield from expand([path])
+
+
+def _check_writable(file: NamedFile) -> None:
+    """Raise OutputError if ``file`` is a result or a folder that cannot be written."""
+    if file.role == "result" and file.path != "-":
+        if code := _file_error(file.path):
+            raise OutputError(f"no file can be written at {_shown(file)}: {os.strerror(code)}")
+    elif file.role == "folder":
+        nearest = next(path for path in (Path(file.path), *Path(file.path).parents) if os.path.lexists(path))
+        if not os.path.isdir(nearest):
+            raise OutputError(f"{one_line(str(nearest))} is a file: {file.option} needs a folder")
+        if not os.access(nearest, os.W_OK):
+            raise OutputError(f"no file can be written in {one_line(str(nearest))}: {os.strerror(errno.EACCES)}")
+
+
+def _file_error(path: str) -> int:
+    """Return the number of the error that writing a file at ``path`` would cause; 0 if there is none."""
+    if os.path.isdir(path) or path.endswith(os.sep):
+        return errno.EISDIR
+    place = path if os.path.exists(path) else os.path.dirname(os.path.realpath(path))
+    if place != path and not os.path.isdir(place):
+        return errno.ENOTDIR if os.path.exists(place) else errno.ENOENT
+    return 0 if os.access(place, os.W_OK) else errno.EACCES

@@ -1,0 +1,180 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Reads the pcap format, which pcap-savefile(5) describes: a header, and a record per packet.
+
+Records of Kuznetzov's modified pcap have eight more bytes (interface, protocol, direction), which are skipped.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Callable, Iterable, Iterator
+from itertools import chain
+from typing import NamedTuple
+
+from scapy_chitchat.capture.files.frame import LARGEST_FRAME, Frame
+from scapy_chitchat.capture.files.sources import THROUGH_TERMINAL, CaptureError, Feed
+
+LARGEST_RECORD = 1 << 27
+"""The largest record in bytes: if the file announces a larger one, it is damaged."""
+HEADER_SIZE = 24
+"""The size of the header of a file."""
+_VERSION = 2
+"""The only version: files with an earlier one are damaged."""
+_ZEROS = bytes(4096)
+"""So many zeros are no records: the file is larger than what was written to it."""
+_LINKTYPE = 0xFFFF
+"""The bits of the link type. Those above describe check sequences after frames, which IP lengths exclude anyway."""
+
+
+class _Layout(NamedTuple):
+    """The properties of a pcap file that are needed to read its records. A record is a header and a frame."""
+
+    read_header: Callable[[bytes, int], tuple[int, ...]]
+    """Returns seconds, their fraction, and the sizes of the frame in the capture and on the wire."""
+    header_size: int
+    decimals: int
+    """The number of decimals of the seconds."""
+    linktype: int
+
+
+_MAGICS = {
+    b"\xd4\xc3\xb2\xa1": ("<", 6, 16),
+    b"\xa1\xb2\xc3\xd4": (">", 6, 16),
+    b"\x4d\x3c\xb2\xa1": ("<", 9, 16),
+    b"\xa1\xb2\x3c\x4d": (">", 9, 16),
+    b"\x34\xcd\xb2\xa1": ("<", 6, 24),
+    b"\xa1\xb2\xcd\x34": (">", 6, 24),
+}
+"""Byte order, decimals of the seconds, and size of a record's header, by the first bytes of a file."""
+
+
+def pcap_frames(feed: Feed) -> Iterator[Frame]:
+    """Yield the frames of a pcap file, whose first bytes ``feed`` has already read.
+
+    Raises CaptureError at once if the header is wrong, and while iterating if the file is cut off or damaged.
+    """
+    buffer = feed.more(feed.start, HEADER_SIZE)
+    return chain.from_iterable(_frame_groups(feed, buffer[HEADER_SIZE:], _read_file_header(feed, buffer)))
+
+
+def _read_file_header(feed: Feed, buffer: bytes) -> _Layout:
+    if len(buffer) < HEADER_SIZE:
+        raise CaptureError(f"{feed.name}: no pcap or pcapng capture")
+    order, decimals, header_size = _MAGICS[buffer[:4]]
+    version, minor, network = struct.unpack_from(order + "HH12xI", buffer, 4)
+    if version < _VERSION:
+        raise CaptureError(f"{feed.name}: a pcap file of version {version}.{minor}, which is not known")
+    read_header: Callable[[bytes, int], tuple[int, ...]] = struct.Struct(order + "IIII").unpack_from
+
+    def read_old_header(data: bytes, at: int) -> tuple[int, ...]:
+        """Read the header of a record: seconds, their fraction, the frame's size in the capture and on the wire.
+
+        Files before version 2.3 have the two sizes in the other order, those of 2.3 sometimes: this is corrected.
+        """
+        seconds, rest, captured, length = read_header(data, at)
+        if minor < 3 or captured > length:
+            captured, length = length, captured
+        return seconds, rest, captured, length
+
+    feed.linktype = network & _LINKTYPE
+    is_old = version == _VERSION and minor <= 3
+    return _Layout(read_old_header if is_old else read_header, header_size, decimals, network & _LINKTYPE)
+
+
+def _frame_groups(feed: Feed, buffer: bytes, layout: _Layout) -> Iterator[Iterable[Frame]]:
+    """Yield a file's frames in groups: one by one up to the first LF byte in the file, then all others in one group.
+
+    A capture is damaged if it went through a terminal, which replaces each LF by CR LF. If the first LF shows this,
+    CaptureError is raised. Later frames need no such check, and are read faster.
+    """
+    read_header, head, decimals, linktype = layout
+    number = 0
+    while len(buffer := feed.more(buffer, head)) >= head:
+        seconds, rest, captured, length = read_header(buffer, 0)
+        end = head + captured
+        if b"\n" not in buffer[:head] and captured <= LARGEST_FRAME:
+            buffer = feed.more(buffer, end)
+        record = buffer[:end]
+        if b"\n" in record:
+            if b"\n" not in record.replace(b"\r\n", b""):
+                buffer, is_sound = _record_follows(feed, buffer, layout)
+                if not is_sound and _record_follows(feed, buffer, layout, through_terminal=True)[1]:
+                    raise CaptureError(f"{feed.name}: {THROUGH_TERMINAL}")
+            break
+        if not 0 < captured <= LARGEST_FRAME or len(record) < end:
+            break
+        number += 1
+        yield (Frame(number, seconds * 10**decimals + rest, decimals, linktype, record[head:], length),)
+        buffer = buffer[end:]
+    yield _records(feed, buffer, layout, number)
+
+
+def _record_follows(
+    feed: Feed, buffer: bytes, layout: _Layout, *, through_terminal: bool = False
+) -> tuple[bytes, bool]:
+    """Return the buffer, maybe with more of the file, and True if the next two records in it are plausible.
+
+    At the end of the file, one is enough. ``through_terminal``: replace each CR LF by LF before the check.
+    """
+    at, first = 0, None
+    for _ in range(2):
+        while True:
+            data = buffer.replace(b"\r\n", b"\n") if through_terminal else buffer
+            missing, size = at + layout.header_size - len(data), len(buffer)
+            if missing <= 0:
+                break
+            buffer = feed.more(buffer, size + missing)
+            if len(buffer) == size:
+                return buffer, len(data) == at
+        seconds, rest, captured, length = layout.read_header(data, at)
+        first = seconds if first is None else first
+        if rest >= 10**layout.decimals or captured > min(length, LARGEST_FRAME) or abs(seconds - first) > _APART:
+            return buffer, False
+        at += layout.header_size + captured
+    return buffer, True
+
+
+_APART = 10**7
+"""The largest plausible number of seconds between two records that follow each other."""
+
+
+def _records(feed: Feed, buffer: bytes, layout: _Layout, number: int) -> Iterator[Frame]:
+    """Yield the frames of the rest of a file. ``buffer``: its first bytes. ``number``: how many frames came before."""
+    read_header, head, decimals, linktype = layout
+    unit = 10**decimals
+    new = tuple.__new__  # half the cost of calling the class
+    at, size = 0, len(buffer)
+    while True:
+        if at + head > size:
+            buffer, at = feed.more(buffer[at:], head), 0
+            size = len(buffer)
+            if size < head:
+                if size or feed.trouble:
+                    raise feed.error(number)
+                return
+        seconds, rest, captured, length = read_header(buffer, at)
+        if not captured and not length:
+            buffer, at = feed.more(buffer[at:], len(_ZEROS)), 0
+            size = len(buffer)
+            if buffer.startswith(_ZEROS):
+                raise feed.error(number, "holds only zeros")
+            if buffer[:4] in _MAGICS:  # another capture, after "cat a.pcap b.pcap" or "tcpdump -w - >> a.pcap"
+                read_header, head, decimals, linktype = _read_file_header(feed, buffer)
+                unit, at = 10**decimals, HEADER_SIZE
+                continue
+        at += head
+        end = at + captured
+        if end > size:
+            if captured > LARGEST_RECORD:
+                raise feed.error(number, "is damaged")
+            kept = min(captured, LARGEST_FRAME)
+            buffer, at = feed.more(buffer[at:], kept), 0
+            size, end = len(buffer), captured
+            if size < kept or (end > size and not feed.skip(end - size)):
+                raise feed.error(number)
+        number += 1
+        data = buffer[at:end] if captured <= LARGEST_FRAME else buffer[at : at + LARGEST_FRAME]
+        yield new(Frame, (number, seconds * unit + rest, decimals, linktype, data, length, 0, 0))
+        at = end
+        if at > size:
+            buffer, at, size = b"", 0, 0

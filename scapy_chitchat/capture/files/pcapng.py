@@ -1,0 +1,277 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Reads the pcapng format (draft-ietf-opsawg-pcapng): sections of blocks, with packets, interfaces and their options.
+
+Options go with the frames, so that they can be written again. Frames are numbered as in Wireshark, which also counts
+some blocks that contain no packet.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Container, Iterator
+from typing import NamedTuple
+
+from scapy_chitchat.capture.files.frame import LARGEST_FRAME, Frame, Processes, RemarkedFrame, Remarks
+from scapy_chitchat.capture.files.sources import CaptureError, Feed
+
+LARGEST_BLOCK = 1 << 27
+"""The largest block in bytes: if the file announces a larger one, it is damaged."""
+_KEPT = LARGEST_FRAME + 64
+"""How many bytes of a block are kept: a frame and the headers before it."""
+
+_SECTION, _INTERFACE, _OLD_PACKET, _SIMPLE_PACKET, _PACKET, _SECRETS = 0x0A0D0D0A, 1, 2, 3, 6, 10
+_SECTION_HEADER = 28
+_SMALLEST_BLOCK = 12
+_JOURNAL = 9
+_LEAST = {_INTERFACE: 20, _SIMPLE_PACKET: 16, _OLD_PACKET: 32, _JOURNAL: 35, _SECRETS: 20}
+"""The smallest size of blocks, by their type."""
+_VERSIONS = {(1, 0), (1, 2)}
+"""1.2 is 1.0, misnamed by some writers."""
+_ORDERS = {b"\x4d\x3c\x2b\x1a": "<", b"\x1a\x2b\x3c\x4d": ">"}
+
+_END, _RESOLUTION, _OFFSET = 0, 9, 14
+"""Codes of options: the end of the list, and of an interface the resolution and the offset of its times."""
+_PACKET_NUMBERS, _INTERFACE_NUMBERS = frozenset({2, 4, 5, 6}), frozenset({8, 10})
+"""Options whose value is a number in the byte order of the section; others are text or single bytes."""
+_PROCESS_OF_PACKET = 8
+"""An option of a packet: the numbers of the process and of the thread, 32 bits each."""
+_CUSTOM = frozenset({2988, 2989, 19372, 19373})
+"""Custom options: only the first four bytes of their value are a number in the byte order of the section."""
+
+
+class _Interface(NamedTuple):
+    linktype: int
+    snap_length: int
+    decimals: int
+    shift: int
+    """The unit of times is 2 to the power of minus this number, in seconds; 0 stands for a power of ten."""
+    offset: int
+    """A number to add to all times, in units of ``decimals``."""
+    remarks: Remarks
+
+
+def pcapng_frames(feed: Feed) -> Iterator[Frame]:
+    """Yield the frames of a pcapng file, whose first bytes ``feed`` has already read.
+
+    Raises CaptureError at once if the header is wrong, and while iterating if the file is cut off or damaged.
+    """
+    buffer = feed.more(feed.start, _SECTION_HEADER)
+    if len(buffer) < _SECTION_HEADER or buffer[8:12] not in _ORDERS:
+        raise CaptureError(f"{feed.name}: no pcap or pcapng capture")
+    return _BlockReader(feed).frames(buffer)
+
+
+class _BlockReader:
+    """Reads a pcapng file block by block."""
+
+    def __init__(self, feed: Feed) -> None:
+        self._feed = feed
+        self._order = "<"
+        self._interfaces: list[_Interface] = []
+        self._section = b""
+        """The options of the section, as Remarks have them."""
+        self._processes = Processes()
+        self._number = 0
+
+    def frames(self, buffer: bytes) -> Iterator[Frame]:
+        """Yield a frame for each block with a packet. ``buffer``: the first bytes of the file."""
+        feed, at, size = self._feed, 0, len(buffer)
+        head = struct.Struct("<II").unpack_from
+        packet = struct.Struct("<IIIII").unpack_from
+        while True:
+            if at + _SMALLEST_BLOCK > size:
+                buffer, at = feed.more(buffer[at:], _SMALLEST_BLOCK), 0
+                size = len(buffer)
+                if size < _SMALLEST_BLOCK:
+                    if size or feed.trouble:
+                        raise feed.error(self._number)
+                    return
+            kind, total = head(buffer, at)
+            if kind == _SECTION:
+                if at + _SECTION_HEADER > size:
+                    buffer, at = feed.more(buffer[at:], _SECTION_HEADER), 0
+                    size = len(buffer)
+                    if size < _SECTION_HEADER:
+                        raise feed.error(self._number)
+                self._begin_section(buffer[at + 8 : at + 16])
+                head = struct.Struct(self._order + "II").unpack_from
+                packet = struct.Struct(self._order + "IIIII").unpack_from
+                kind, total = head(buffer, at)
+            total += -total & 3  # some writers leave the padding out of the length
+            if total < _KEPT:
+                kept = total
+            elif total <= LARGEST_BLOCK:
+                kept = _KEPT
+            else:
+                raise feed.error(self._number, "is damaged")
+            if at + kept > size:
+                buffer, at = feed.more(buffer[at:], kept), 0
+                size = len(buffer)
+                if size < kept:
+                    raise feed.error(self._number)
+            end = at + total
+            if total < _SMALLEST_BLOCK or (kept == total and buffer[end - 4 : end] != buffer[at + 4 : at + 8]):
+                raise feed.error(self._number, "is damaged")
+            if kind == _PACKET:
+                if total < 32:
+                    raise feed.error(self._number, "is damaged")
+                index, high, low, captured, length = packet(buffer, at + 8)
+                yield self._frame(buffer, at + 28, index, high << 32 | low, captured, total - 32, length)
+            else:
+                found = self._read_other_block(kind, buffer[at : at + kept], total)
+                if found:
+                    yield found
+            at = end
+            if at > size:
+                if not feed.skip(at - size):
+                    raise feed.error(self._number)
+                buffer, at, size = b"", 0, 0
+
+    def _begin_section(self, start: bytes) -> None:
+        """Start a section of the pcapng file. ``start``: the magic number for its byte order, and its version."""
+        if start[:4] not in _ORDERS:
+            raise self._feed.error(self._number, "is damaged")
+        self._order = _ORDERS[start[:4]]
+        version = struct.unpack_from(self._order + "HH", start, 4)
+        if version not in _VERSIONS:
+            what = "continues in version {}.{} of pcapng, which is not known,".format(*version)
+            raise self._feed.error(self._number, what)
+        self._interfaces = []
+        self._processes = Processes()
+
+    def _read_other_block(self, kind: int, block: bytes, total: int) -> Frame | None:
+        """Read a block that is no enhanced packet. Return its frame if it contains a packet of an older type, or None.
+
+        ``total``: the size of the block, which may be more than ``block`` has.
+        """
+        order = self._order
+        if total < _LEAST.get(kind, 0):
+            raise self._feed.error(self._number, "is damaged")
+        if kind == _INTERFACE:
+            self._interfaces.append(_interface(block, order, self._section))
+            self._feed.linktype = self._interfaces[0].linktype
+        elif kind == _SECTION:
+            self._section = _kept_options(block[24:-4], order)
+        elif kind == _SIMPLE_PACKET:
+            (length,) = struct.unpack_from(order + "I", block, 8)
+            snap = self._interfaces[0].snap_length if self._interfaces else 0
+            captured = min(length, snap or length)
+            if total - 16 - captured > 3:  # nothing but padding can stand behind the packet
+                raise self._feed.error(self._number, "is damaged")
+            return self._frame(block, 12, 0, None, captured, total - 16, length)
+        elif kind == _OLD_PACKET:
+            index, _, high, low, captured, length = struct.unpack_from(order + "HHIIII", block, 8)
+            return self._frame(block, 28, index, high << 32 | low, captured, total - 32, length)
+        elif kind == _SECRETS and struct.unpack_from(order + "I", block, 12)[0] > total - 20:
+            raise self._feed.error(self._number, "is damaged")
+        elif kind in _CUSTOM_BLOCKS and total >= _LEAST_PROCESS and block[8:16] == struct.pack(order + "II", *_PROCESS):
+            if kind == _COPIED and total <= _LARGEST_PROCESS and len(self._processes.blocks) < MOST_PROCESSES:
+                self._processes.blocks.append(_process(block[8:-4], order))
+        elif kind in _COUNTED:
+            self._number += 1
+        return None
+
+    def _frame(
+        self, block: bytes, at: int, index: int, ticks: int | None, captured: int, room: int, length: int
+    ) -> Frame:
+        """Return the frame of a packet. ``index``: the number of the interface that captured it.
+
+        ``at``, ``captured``: where the packet's data begin in the block, and their size. ``room``: the size of data and
+        options. ``length``: the size on the wire. ``ticks``: the time in units of the interface, or None if unknown.
+        """
+        if captured > room:
+            raise self._feed.error(self._number, "is damaged")
+        try:
+            linktype, _, decimals, shift, offset, remarks = self._interfaces[index]
+        except IndexError:
+            what = f"has a packet of interface {index}, which its section does not describe,"
+            raise self._feed.error(self._number, what) from None
+        self._number += 1
+        if ticks is None:
+            time = 0
+        elif shift:
+            time = (ticks * 10**decimals >> shift) + offset
+        else:
+            time = ticks + offset
+        data = block[at : at + min(captured, LARGEST_FRAME)]
+        values = (self._number, time, decimals, linktype, data, length, index, 0)
+        if room - captured > 3:  # more than padding
+            options = _kept_options(block[at + (captured + 3) // 4 * 4 : at + room], self._order, _PACKET_NUMBERS)
+            remarks = remarks._replace(packet=options)
+        if remarks is _NO_REMARKS and not self._processes.blocks:
+            return _new(Frame, values)
+        frame = _new(RemarkedFrame, values)
+        frame.remarks, frame.processes = remarks, self._processes
+        return frame
+
+
+_NO_REMARKS = Remarks(b"", b"", b"")
+_new = tuple.__new__
+"""Creates a frame in half the time that a call of its class takes."""
+
+
+_CUSTOM_BLOCKS = frozenset({0x0BAD, 0x40000BAD})
+_COPIED = 0x0BAD
+"""The type of custom blocks that programs may copy to another file."""
+_COUNTED = _CUSTOM_BLOCKS | {_JOURNAL, 0x204, 0x216, 0x221}
+"""Blocks that Wireshark shows as frames: journal entries of systemd, events of Sysdig, custom blocks."""
+_PROCESS, _LEAST_PROCESS = (32622, 3), 28
+"""Owner and type of the custom blocks in which Wireshark 5 describes processes, and their smallest size.
+
+Wireshark does not count these as frames.
+"""
+MOST_PROCESSES, _LARGEST_PROCESS = 1 << 14, 1 << 13
+"""How many processes of a section are kept at most, and the size of the largest block for one."""
+
+
+def _process(body: bytes, order: str) -> bytes:
+    """Return a block about a process in little-endian form. ``order``: the byte order of ``body``, ``<`` or ``>``."""
+    if order == "<":
+        return body
+    return struct.pack("<IIII", *struct.unpack_from(">IIII", body)) + _kept_options(body[16:], order) + bytes(4)
+
+
+def _interface(block: bytes, order: str, section: bytes) -> _Interface:
+    linktype, snap_length = struct.unpack_from(order + "HxxI", block, 8)
+    resolution, offset = 6, 0
+    for code, value in _options(block[16:-4], order):
+        if code == _RESOLUTION and len(value) == 1:
+            resolution = value[0]
+        elif code == _OFFSET and len(value) == 8:
+            (offset,) = struct.unpack(order + "q", value)
+    options = _kept_options(block[16:-4], order, _INTERFACE_NUMBERS, without=(_RESOLUTION, _OFFSET))
+    remarks = Remarks(b"", options, section) if options or section else _NO_REMARKS
+    if resolution & 0x80:
+        return _Interface(linktype, snap_length, 9, resolution & 0x7F, offset * 10**9, remarks)
+    return _Interface(linktype, snap_length, resolution, 0, offset * 10**resolution, remarks)
+
+
+def _kept_options(data: bytes, order: str, numbers: Container[int] = (), without: Container[int] = ()) -> bytes:
+    """Return options encoded as in a little-endian file, without the one that ends the list. ``order``: ``<`` or ``>``.
+
+    ``numbers``: the codes of options whose value depends on the byte order. ``without``: the codes to leave out.
+    """
+    out = b""
+    for code, value in _options(data, order):
+        if code in without:
+            continue
+        if order == ">":
+            if code in numbers:
+                value = value[::-1]
+            elif code in _CUSTOM:
+                value = value[3::-1] + value[4:]
+            elif code == _PROCESS_OF_PACKET and numbers is _PACKET_NUMBERS:
+                value = value[3::-1] + value[:3:-1]
+        out += struct.pack("<HH", code, len(value)) + value + bytes(-len(value) % 4)
+    return out
+
+
+def _options(data: bytes, order: str) -> Iterator[tuple[int, bytes]]:
+    """Yield the code and the value of each option of a block. ``order``: the byte order, ``<`` or ``>``."""
+    at = 0
+    while at + 4 <= len(data):
+        code, size = struct.unpack_from(order + "HH", data, at)
+        if code == _END:
+            return
+        yield code, data[at + 4 : at + 4 + size]
+        at += 4 + (size + 3) // 4 * 4

@@ -1,0 +1,185 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Reads the frames of capture files for all commands, and merges those of several captures by time.
+
+The first bytes of a file show its format; pcap.py and pcapng.py read the two.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from heapq import heappop, heappush, heapreplace
+from itertools import chain
+from typing import IO, Any, cast
+
+from scapy_chitchat.capture.files.frame import Frame, RemarkedFrame
+from scapy_chitchat.capture.files.pcap import pcap_frames
+from scapy_chitchat.capture.files.pcapng import pcapng_frames
+from scapy_chitchat.capture.files.sources import (
+    CAPTURE_MAGICS,
+    THROUGH_TERMINAL,
+    CaptureError,
+    CutOff,
+    Feed,
+    Source,
+    is_pipe,
+)
+
+__all__ = ["CaptureFile", "Source", "in_time"]
+
+_PCAPNG = CAPTURE_MAGICS[-1]
+
+
+class CaptureFile:
+    """The frames of one capture: an iterator and a context manager.
+
+    Raises CaptureError if the source cannot be opened or is no capture. If the capture is cut off or damaged, the
+    iterator raises it after the last frame that is whole.
+    """
+
+    def __init__(self, source: Source, before_waiting: Callable[[], None] | None = None) -> None:
+        """``before_waiting``: called before each read of a pipe, which may have to wait for the writer."""
+        self._feed = feed = Feed(source, before_waiting)
+        self.name = feed.name
+        self.size = feed.size
+        """The size of the file, also of a compressed one; None if the source is no file."""
+        try:
+            if not feed.start.startswith(CAPTURE_MAGICS):
+                _skip_text(feed)
+            self._frames = pcapng_frames(feed) if feed.start.startswith(_PCAPNG) else pcap_frames(feed)
+        except CaptureError:
+            feed.close()
+            raise
+
+    @property
+    def linktype(self) -> int | None:
+        """The link type of the first interface; None until the reader has come to it."""
+        return self._feed.linktype
+
+    def position(self) -> int:
+        """Return how many bytes of the capture file have been read, for a progress bar."""
+        return self._feed.position()
+
+    def close(self) -> None:
+        """Close the capture file, unless the caller opened it."""
+        self._feed.close()
+
+    def __enter__(self) -> CaptureFile:
+        return self
+
+    def __exit__(self, *exc: object) -> None:
+        self.close()
+
+    def __iter__(self) -> Iterator[Frame]:
+        return self._frames
+
+
+_TEXT_BEFORE = re.compile(rb"(?:[ -~]+\r?\n)+(?=" + b"|".join(map(re.escape, CAPTURE_MAGICS)) + b")")
+_TEXT = re.compile(rb"[\t\n\r -~\x80-\xff]+")
+_ARCHIVES = (b"PK\x03\x04", b"7z\xbc\xaf", b"Rar!")
+_TAR, _TAR_AT = b"ustar", 257
+"""The magic number of tar archives, and its offset."""
+
+
+def _skip_text(feed: Feed) -> None:
+    """Skip text before a capture, as tcpdump writes it after ``2>&1``. Raises CaptureError if no capture follows."""
+    feed.start = feed.more(feed.start, 4096)
+    text = _TEXT_BEFORE.match(feed.start)
+    if not text:
+        raise (CutOff if feed.size == 0 else CaptureError)(f"{feed.name}: {_why_no_capture(feed)}")
+    feed.start = feed.start[text.end() :]
+
+
+def _why_no_capture(feed: Feed) -> str:
+    """Return text that says what a file is instead of a capture, and what to do."""
+    start, none = feed.start, "no pcap or pcapng capture"
+    if feed.size == 0:
+        return f"{none}: the file is empty"
+    if start.startswith(_PCAPNG.replace(b"\n", b"\r\n")):
+        return THROUGH_TERMINAL
+    if start.startswith((b"\xff\xfe", "\N{REPLACEMENT CHARACTER}".encode())):
+        return "this capture was saved as text, which corrupted it (> in PowerShell): use > in cmd, or tcpdump -w"
+    if start.startswith(_ARCHIVES) or start.startswith(_TAR, _TAR_AT):
+        return f"{none}, but an archive: unpack it first"
+    if _TEXT.fullmatch(start):
+        return f"{none}, but text: let tcpdump or tshark write one with -w"
+    if not start:
+        return f"{none}: the compressed file {feed.trouble}" if feed.trouble else none
+    return f"{none}; editcap converts other formats"
+
+
+def in_time(
+    sources: Iterable[Source], read: Callable[[Source], Iterable[Frame]], *, as_given: bool = False
+) -> Iterator[Frame]:
+    """Yield the frames of several captures, merged by time. ``read``: returns the frames of a source.
+
+    Captures without a readable frame come last. ``as_given``: read one after the other, as is always done with open
+    streams of Python.
+    """
+    listed = list(sources)
+    if as_given or len(listed) < 2 or any(hasattr(source, "read") for source in listed):
+        return chain.from_iterable(_with_number(place, read(source)) for place, source in enumerate(listed))
+    # looking at a pipe would use up its first frames, so it is opened at once
+    first = {place: float("-inf") if is_pipe(source) else first_time(source) for place, source in enumerate(listed)}
+    return merged(first, lambda place: read(listed[place]))
+
+
+def merged(first: Mapping[int, float], read: Callable[[int], Iterable[Frame]]) -> Iterator[Frame]:
+    """Yield the frames of numbered captures, merged by time. Each capture keeps its own order.
+
+    ``first``: the time of each capture's first frame, in seconds since 1970. A capture is opened when the merged frames
+    reach this time. ``read``: returns the frames of a capture by its number.
+    """
+    waiting = deque(sorted(first, key=first.__getitem__))
+    open_: list[tuple[float, int, Frame, Iterator[Frame]]] = []  # sorted by the time of the next frame
+    while open_ or waiting:
+        while waiting and (not open_ or first[waiting[0]] <= open_[0][0]):
+            place = waiting.popleft()
+            frames = _with_number(place, read(place))
+            if (frame := next(frames, None)) is not None:
+                heappush(open_, (_time(frame), place, frame, frames))
+        if not open_:
+            continue
+        _, place, frame, frames = open_[0]
+        yield frame
+        if len(open_) == 1 and not waiting:
+            yield from frames
+            return
+        if (following := next(frames, None)) is None:
+            heappop(open_)
+        else:
+            heapreplace(open_, (_time(following), place, following, frames))
+
+
+def _with_number(place: int, frames: Iterable[Frame]) -> Iterator[Frame]:
+    """Yield the frames of a capture, each with ``place`` as the number of its capture."""
+    return iter(frames) if not place else _numbered(place, frames)
+
+
+def _numbered(place: int, frames: Iterable[Frame]) -> Iterator[Frame]:
+    new = tuple.__new__  # a fifth of the cost of _replace
+    for frame in frames:
+        numbered: Any = new(type(frame), (*frame[:-1], place))
+        if isinstance(frame, RemarkedFrame):
+            numbered.remarks, numbered.processes = frame.remarks, frame.processes
+        yield numbered
+
+
+def _time(frame: Frame) -> float:
+    return float(frame.time / 10**frame.decimals)
+
+
+def first_time(source: Source) -> float:
+    """Return the time of a capture's first frame in seconds since 1970, or infinity if it has none that can be read."""
+    try:
+        with CaptureFile(source) as frames:
+            return _time(next(iter(frames)))
+    except (CaptureError, StopIteration):
+        return float("inf")
+
+
+def as_sources(sources: Source | Iterable[Source]) -> list[Source]:
+    """Return one source or several sources as a list."""
+    one = isinstance(sources, str) or hasattr(sources, "__fspath__") or hasattr(sources, "read")
+    return [cast("str | IO[bytes]", sources)] if one else list(cast("Iterable[Source]", sources))

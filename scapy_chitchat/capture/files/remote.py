@@ -1,0 +1,92 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Reads files in remote storage: s3://, gs://, http:// and all other URLs that fsspec supports.
+
+Every error of a storage becomes an OSError with one line that says what is wrong.
+"""
+
+from __future__ import annotations
+
+import glob
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from scapy_chitchat.util import shell
+
+_SCHEME = re.compile(r"[a-z][a-z0-9+.-]+(::|://)")
+_OTHER_LINK = re.compile(r"https?://.*/([?#]|mailto:)")
+"""A link to something other than a file, such as Apache's ``?C=N;O=D``. fsspec lists every link of an index page."""
+
+
+def is_remote(source: object) -> bool:
+    """Return True if a source is the URL of a file, such as ``s3://bucket/capture.pcap``."""
+    return isinstance(source, str) and _SCHEME.match(source) is not None
+
+
+def remote_files(name: str) -> list[str]:
+    """Return the URLs of all files that match a URL with ``*``, or are in a folder. Return any other URL as it is.
+
+    Raises OSError if the storage cannot be listed.
+    """
+    if not name.endswith("/") and "*" not in name:
+        return [name]
+    with _errors_in_one_line():
+        files, path = _storage_and_path(name)
+        if "*" in path and not files.exists(path):
+            folder, _, _ = path.partition("*")[0].rpartition("/")
+            if glob.has_magic(folder) and files.exists(folder):  # as on a disk, a name that exists is no pattern
+                path = glob.escape(folder) + path.removeprefix(folder)
+            found = files.glob(path, detail=True).values()
+        else:
+            found = files.ls(path, detail=True)
+        return [files.unstrip_protocol(each) for each in sorted(each["name"] for each in found if _is_file(each))]
+
+
+def _is_file(listed: dict[str, Any]) -> bool:
+    """Return False for a folder, a hidden file, a link to no file, or the marker object of a folder in S3."""
+    if _OTHER_LINK.match(listed["name"]):
+        return False
+    name = listed["name"].rpartition("/")[2]
+    return listed["type"] != "directory" and name != "" and not name.startswith(".")
+
+
+class RemoteFile:
+    """A file in remote storage, open for reading. Raises OSError if it cannot be opened."""
+
+    def __init__(self, name: str) -> None:
+        with _errors_in_one_line():
+            files, path = _storage_and_path(name)
+            self._file = files.open(path, "rb")
+
+    def read1(self, size: int) -> bytes:
+        """Return at most ``size`` bytes, or none at the end. Raises OSError for all errors of the storage."""
+        with _errors_in_one_line():
+            found: bytes = self._file.read(size)
+        return found
+
+    read = read1
+
+
+def _storage_and_path(name: str) -> Any:
+    """Return the storage that a URL belongs to, as a file system of fsspec, and the path in it."""
+    try:
+        from fsspec.core import url_to_fs
+    except ImportError:
+        raise OSError(f"needs fsspec: {shell.install_command('fsspec[http]')}") from None
+    return url_to_fs(name)
+
+
+@contextmanager
+def _errors_in_one_line() -> Iterator[None]:
+    try:
+        yield
+    except FileNotFoundError:
+        raise OSError("No such file") from None
+    except Exception as error:
+        raise OSError(cause_of(error)) from None
+
+
+def cause_of(error: Exception) -> str:
+    """Return the text of a storage's error in one line. Such an error often has no ``strerror``."""
+    return " ".join(str(getattr(error, "strerror", None) or error).split()) or type(error).__name__

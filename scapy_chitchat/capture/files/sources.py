@@ -1,0 +1,213 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Finds the captures that a command line names, and reads their bytes: files, standard input, open streams.
+
+Reading never waits for more bytes than are needed, so messages from a live capture are shown as they arrive. If reading
+fails, the source ends there, and the error names the last frame before.
+"""
+
+from __future__ import annotations
+
+import glob
+import os
+import sys
+from collections.abc import Callable, Iterable
+from functools import partial
+from itertools import chain
+from pathlib import Path
+from typing import IO, TypeAlias
+
+from scapy_chitchat.capture.files.compression import Damaged, decompressed, magic_of
+from scapy_chitchat.capture.files.remote import RemoteFile, is_remote, remote_files
+from scapy_chitchat.util.shell import install_command
+
+Source: TypeAlias = "str | os.PathLike[str] | IO[bytes]"
+"""A path, ``-`` for standard input, or an open binary stream."""
+
+CHUNK = 1 << 18
+"""How many bytes are read at a time."""
+MOST_PACKINGS = 4
+"""How often a capture may be compressed: gzip in gzip, for example."""
+LONGEST_MAGIC = 6
+"""How many of the first bytes show the format of a file."""
+
+
+class CaptureError(Exception):
+    """A capture cannot be read, or not to its end. The message is one line with the name of the file."""
+
+
+class CutOff(CaptureError):
+    """A capture is empty, or ends within a frame, as one does that is still being written."""
+
+
+THROUGH_TERMINAL = "this capture went through a terminal, which corrupted it; leave out -t (docker exec, kubectl exec)"
+"""The error for a capture in which each LF was replaced by CR LF."""
+
+
+def name_of(source: Source) -> str:
+    """Return the name of a source for messages to the user."""
+    return "standard input" if source == "-" else str(getattr(source, "name", source))
+
+
+def is_pipe(source: Source) -> bool:
+    """Return True if a source can be read only once: standard input, an open stream, or a pipe with a path."""
+    if source == "-" or not isinstance(source, (str, os.PathLike)):
+        return True
+    return os.path.exists(source) and not (os.path.isfile(source) or os.path.isdir(source))
+
+
+class Feed:
+    """Reads the bytes of a file, a URL, standard input or an open stream, decompressed if needed.
+
+    Raises CaptureError if the source cannot be opened.
+    """
+
+    def __init__(self, source: Source, before_waiting: Callable[[], None] | None = None) -> None:
+        """``before_waiting``: called before each read of a pipe, which may have to wait for the writer."""
+        self.name = name_of(source)
+        self.linktype: int | None = None
+        """The link type of the first interface, once the reader of the format has found it."""
+        self._before_waiting = before_waiting if before_waiting and is_pipe(source) else None
+        self.size: int | None = None
+        """The size of the file, also of a compressed one; None if the source is no file."""
+        self.trouble = ""
+        """Why reading ended too early, or an empty text."""
+        self._opened: IO[bytes] | None = None
+        self._surplus = b""
+        """Bytes that were read behind those to skip."""
+        stream = self._open(source)
+        # an object that can only read to a given size is asked for no more than is needed: it may be a pipe
+        self._reads_ahead = hasattr(stream, "read1")
+        self._read = getattr(stream, "read1", stream.read)
+        self.start = self.more(b"", LONGEST_MAGIC)
+        """The first bytes, decompressed."""
+        self._decompress()
+
+    def _open(self, source: Source) -> IO[bytes] | RemoteFile:
+        if source == "-":
+            return sys.stdin.buffer
+        if not isinstance(source, (str, os.PathLike)):
+            return source
+        try:
+            if is_remote(source):
+                return RemoteFile(str(source))
+            self._opened = Path(source).open("rb")  # noqa: SIM115
+            self.size = os.fstat(self._opened.fileno()).st_size if self._opened.seekable() else None
+        except OSError as error:
+            raise CaptureError(f"{self.name}: {error.strerror or error}") from None
+        return self._opened
+
+    def _decompress(self) -> None:
+        """Decompress the source as often as its first bytes show that it is compressed."""
+        for _ in range(MOST_PACKINGS):
+            if not (magic := magic_of(self.start)):
+                return
+            pieces = decompressed(magic, self.start, partial(self._read, CHUNK))
+            self._read, self._reads_ahead = lambda _, pieces=pieces: next(pieces, b""), True
+            try:
+                self.start = self.more(b"", LONGEST_MAGIC)
+            except ImportError:
+                self.close()
+                raise CaptureError(
+                    f"{self.name}: the capture is compressed with lz4: {install_command('lz4')} to read it"
+                ) from None
+        if magic_of(self.start):
+            self.close()
+            raise CaptureError(f"{self.name}: compressed more than {MOST_PACKINGS} times over")
+
+    def more(self, rest: bytes, needed: int) -> bytes:
+        """Return ``rest``, the caller's unused bytes, and the next: at least ``needed`` in all, fewer at the end."""
+        if self._surplus:
+            rest, self._surplus = rest + self._surplus, b""
+        parts, have = [rest], len(rest)
+        if self._before_waiting and have < needed:
+            self._before_waiting()
+        try:
+            while have < needed:
+                got = self._read(max(CHUNK, needed - have) if self._reads_ahead else needed - have)
+                if not got:
+                    break
+                parts.append(got)
+                have += len(got)
+        except Damaged as error:
+            self.trouble = str(error)
+        except OSError:
+            self.trouble = "cannot be read"
+        return b"".join(parts)
+
+    def skip(self, count: int) -> bool:
+        """Skip ``count`` bytes of the source. Return False if it ends before that."""
+        while count > 0:
+            got = self.more(b"", min(count, CHUNK))
+            if not got:
+                return False
+            self._surplus = got[count:]
+            count -= len(got)
+        return True
+
+    def error(self, number: int, what: str = "") -> CaptureError:
+        """Return the error for a capture that ends after frame ``number``. ``what``: why, such as "is damaged"."""
+        if self.trouble or what:
+            return CaptureError(f"{self.name}: the capture {self.trouble or what} after frame {number}")
+        return CutOff(f"{self.name}: the capture is cut off after frame {number}")
+
+    def position(self) -> int:
+        """Return how many bytes of the capture file have been read, for a progress bar."""
+        return self._opened.tell() if self._opened and self.size else 0
+
+    def close(self) -> None:
+        """Close the capture file, unless the caller opened it."""
+        if self._opened:
+            self._opened.close()
+
+
+def expand(names: Iterable[str]) -> list[str]:
+    """Return the captures that the arguments of a command name: files, folders, URLs, and patterns such as ``*.pcap``.
+
+    Raises CaptureError for a folder without captures and a pattern that matches nothing.
+    """
+    found: list[str] = []
+    for name in names:
+        if not name:
+            raise CaptureError("the name of a capture is empty: a variable of the shell may not be set")
+        missing = "no file matches"
+        if is_remote(name):
+            try:
+                new = remote_files(name)
+            except OSError as error:
+                raise CaptureError(f"{name}: {error}") from None
+        elif name != "-" and os.path.isdir(name):
+            new, missing = _captures_in(name), "no captures in this folder"
+        elif glob.has_magic(name) and not os.path.lexists(name):
+            matched = sorted(glob.glob(name, recursive=True))
+            inside = (_captures_in(path) if os.path.isdir(path) else [path] for path in matched)
+            new = list(dict.fromkeys(chain.from_iterable(inside)))  # ** matches a folder and its files
+        else:
+            new = [name]
+        if not new:
+            raise CaptureError(f"{name}: {missing}")
+        found += new
+    return found
+
+
+CAPTURE_MAGICS = tuple(
+    bytes.fromhex(magic)
+    for magic in ("d4c3b2a1", "a1b2c3d4", "4d3cb2a1", "a1b23c4d", "34cdb2a1", "a1b2cd34", "0a0d0d0a")
+)
+"""The first bytes of captures: pcap in both byte orders with micro- and nanoseconds, modified pcap, pcapng."""
+
+
+def _captures_in(folder: str) -> list[str]:
+    inside = sorted(os.path.join(folder, file) for file in os.listdir(folder) if not file.startswith("."))
+    return list(filter(is_capture, inside))
+
+
+def is_capture(path: str) -> bool:
+    """Return True if ``path`` is an ordinary file that begins like a capture, also a compressed one."""
+    if not os.path.isfile(path):
+        return False
+    try:
+        feed = Feed(path)
+    except CaptureError:
+        return False
+    feed.close()
+    return feed.start.startswith(CAPTURE_MAGICS)

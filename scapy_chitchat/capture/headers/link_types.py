@@ -1,0 +1,365 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Finds the IP packet in frames of each link type, which is the number in captures for the first header of frames.
+
+Numbers, names and layouts are those of the IETF's list (draft-ietf-opsawg-pcaplinktype) and of tcpdump.org. UNREAD
+names link types that are not supported, with the reason.
+"""
+
+from __future__ import annotations
+
+import struct
+from functools import partial
+
+from scapy_chitchat.capture.files.frame import ETHERNET
+from scapy_chitchat.capture.headers.ethertypes import (
+    ETHERTYPES,
+    LEAST_ETHERTYPE,
+    MOST_STEPS,
+    NextHeader,
+    Opener,
+    after,
+    cisco_hdlc,
+    ethernet,
+    ethertype,
+    ip,
+    llc,
+    mpls,
+    ppp,
+    pppoe,
+    u16,
+    unknown,
+)
+
+USUAL_HEADERS = {1: (12, 14), 113: (14, 16), 276: (0, 20)}
+"""The offset of the EtherType in the first header of usual frames, and the size of this header, by link type."""
+
+
+def _linux_cooked(data: bytes, offset: int) -> NextHeader | None:
+    return _after_cooked_header(u16(data, offset + 14), offset + 16)
+
+
+def _linux_cooked_2(data: bytes, offset: int) -> NextHeader | None:
+    return _after_cooked_header(u16(data, offset), offset + 20)
+
+
+_COOKED_LLC = 4
+
+
+def _after_cooked_header(kind: int, offset: int) -> NextHeader | None:
+    """Return the header at ``offset``, after a Linux cooked header. ``kind``: EtherType, or Linux's number for LLC."""
+    if kind < LEAST_ETHERTYPE:
+        return NextHeader(llc, offset) if kind == _COOKED_LLC else None
+    opener = ETHERTYPES.get(kind)
+    return NextHeader(opener, offset) if opener else None
+
+
+_FAMILIES = frozenset({2, 10, 23, 24, 26, 28, 30})
+"""The numbers of the address families IPv4 and IPv6 on BSD, macOS, Linux, Windows and Solaris."""
+
+
+def _bsd_loopback(data: bytes, offset: int) -> NextHeader | None:
+    """Read a BSD loopback header: the address family in four bytes, in the byte order of the capturing machine."""
+    return NextHeader(ip, offset + 4) if (data[offset] or data[offset + 3]) in _FAMILIES else None
+
+
+def _enc(data: bytes, offset: int) -> NextHeader | None:
+    """Read the header of OpenBSD's IPsec device: address family, SPI and flags."""
+    return NextHeader(ip, offset + 12) if (data[offset] or data[offset + 3]) in _FAMILIES else None
+
+
+def _pflog(data: bytes, offset: int) -> NextHeader | None:
+    """Read the header of OpenBSD's packet filter log, whose first byte is its length."""
+    return NextHeader(ip, offset + (data[offset] + 3) // 4 * 4) if data[offset + 1] in _FAMILIES else None
+
+
+def _token_ring(data: bytes, offset: int) -> NextHeader | None:
+    """Read a Token Ring header. It contains a route if the first bit of the sender's address is set."""
+    routed = data[offset + 8] & 0x80
+    return NextHeader(llc, offset + 14 + (data[offset + 14] & 0x1F if routed else 0))
+
+
+def _ip_over_infiniband(data: bytes, offset: int) -> NextHeader | None:
+    """Read an IP-over-InfiniBand header: 40 bytes of global route, the EtherType, and two reserved bytes."""
+    opener = ETHERTYPES.get(u16(data, offset + 40))
+    return NextHeader(opener, offset + 44) if opener else None
+
+
+_NLPID_IP, _NLPID_IPV6, _NLPID_SNAP = 0xCC, 0x8E, 0x80
+
+
+def _frame_relay(data: bytes, offset: int) -> NextHeader | None:
+    """Read a Frame Relay header (RFC 2427): address, control byte, maybe padding, and the protocol."""
+    offset += 3
+    if data[offset] == 0:
+        offset += 1
+    if data[offset] in (_NLPID_IP, _NLPID_IPV6):
+        return NextHeader(ip, offset + 1)
+    return NextHeader(ethertype, offset + 4) if data[offset] == _NLPID_SNAP else None
+
+
+def _ppp_with_direction(data: bytes, offset: int) -> NextHeader | None:
+    """Read a PPP header as pppd captures it: the first byte is the direction."""
+    return ppp(data, offset + 2) if data[offset + 1] == 0x03 else ppp(data, offset + 1)
+
+
+# --- wireless ---
+
+_DATA_FRAME, _PROTECTED, _QOS = 2, 0x40, 8
+
+
+def _wireless(data: bytes, offset: int, alignment: int = 1) -> NextHeader | None:
+    """Read the header of an IEEE 802.11 frame. Return None if the frame is encrypted or has no data."""
+    control, flags = data[offset], data[offset + 1]
+    subtype = control >> 4
+    if control >> 2 & 3 != _DATA_FRAME or flags & _PROTECTED or subtype & 4:
+        return None
+    size = 30 if flags & 3 == 3 else 24
+    if subtype & _QOS:
+        size += 2 + (4 if flags & 0x80 else 0)
+    return NextHeader(llc, offset + size + -size % alignment)
+
+
+_wireless_padded = partial(_wireless, alignment=4)
+"""Reads the header of an IEEE 802.11 frame that is padded to a multiple of four bytes."""
+
+_RADIOTAP_TIME, _RADIOTAP_FLAGS, _RADIOTAP_MORE = 1, 2, 1 << 31
+_RADIOTAP_PADDED = 0x20
+
+
+def _radiotap(data: bytes, offset: int) -> NextHeader | None:
+    """Read a radiotap header. Its flags say whether the IEEE 802.11 header after it is padded."""
+    size, present = struct.unpack_from("<HI", data, offset + 2)
+    if not present & _RADIOTAP_FLAGS:
+        return NextHeader(_wireless, offset + size)
+    place, more = 8, present
+    while more & _RADIOTAP_MORE:
+        (more,) = struct.unpack_from("<I", data, offset + place)
+        place += 4
+    if present & _RADIOTAP_TIME:  # eight bytes, aligned to eight
+        place = (place + 7) // 8 * 8 + 8
+    return NextHeader(_wireless_padded if data[offset + place] & _RADIOTAP_PADDED else _wireless, offset + size)
+
+
+def _prism(data: bytes, offset: int) -> NextHeader | None:
+    little, big = struct.unpack_from("<I", data, offset + 4)[0], struct.unpack_from(">I", data, offset + 4)[0]
+    return NextHeader(_wireless, offset + min(little, big))
+
+
+# --- headers that say what is behind them ---
+
+_NFLOG_PAYLOAD = 9
+
+
+def _nflog(data: bytes, offset: int) -> NextHeader | None:
+    """Read a packet of Linux's netfilter log: a list of attributes, one of which is the IP packet.
+
+    Both byte orders are tried: only the right one leads to the end of the list. Raises IndexError if neither does.
+    """
+    for order in "<>":
+        place = offset + 4
+        while place + 4 <= len(data):
+            size, kind = struct.unpack_from(order + "HH", data, place)
+            if size < 4:
+                break
+            if kind == _NFLOG_PAYLOAD:
+                return NextHeader(ip, place + 4)
+            place += (size + 3) // 4 * 4
+        else:
+            if place >= len(data):
+                return None
+    raise IndexError
+
+
+def _pktap(data: bytes, offset: int) -> NextHeader | None:
+    """Read a header of Apple's packet tap, which has its own length and the link type of the frame after it."""
+    size, _, linktype = struct.unpack_from("<III", data, offset)
+    return NextHeader(LINKS[linktype], offset + size)
+
+
+def _ppi(data: bytes, offset: int) -> NextHeader | None:
+    size, linktype = struct.unpack_from("<HI", data, offset + 2)
+    return NextHeader(LINKS[linktype], offset + size)
+
+
+def _ipnet(data: bytes, offset: int) -> NextHeader | None:
+    """Read a header of Solaris' ipnet device: version, address family, and 22 bytes of zones and interfaces."""
+    return NextHeader(ip, offset + 24) if data[offset + 1] in _FAMILIES else None
+
+
+_ERF_ETHERNET = {2, 11, 16, 20}
+_ERF_HDLC = {1, 10, 15, 19}
+_ERF_IP = {22, 23}
+
+
+def _erf(data: bytes, offset: int) -> NextHeader | None:
+    """Read a record of Endace's capture cards: a header of 16 bytes, extension headers, and a frame."""
+    kind, place = data[offset + 8], offset + 16
+    more = kind & 0x80
+    while more:
+        more = data[place] & 0x80
+        place += 8
+    kind &= 0x7F
+    if kind in _ERF_ETHERNET:
+        return NextHeader(ethernet, place + 2)
+    if kind in _ERF_HDLC:
+        return NextHeader(cisco_hdlc, place)
+    return NextHeader(ip, place) if kind in _ERF_IP else None
+
+
+_JUNIPER_MAGIC = b"MGC"
+_JUNIPER_EXTENSIONS, _JUNIPER_WITHOUT_LINK = 0x80, 0x02
+_JUNIPER_IP = {2, 6}
+
+
+def _juniper(opener: Opener) -> Opener:
+    """Return a function that reads a Juniper header. An IP packet follows, or a frame that ``opener`` reads."""
+
+    def opened(data: bytes, offset: int) -> NextHeader | None:
+        if data[offset : offset + 3] != _JUNIPER_MAGIC:  # old releases write no header
+            return NextHeader(opener, offset)
+        flags, place = data[offset + 3], offset + 4
+        if flags & _JUNIPER_EXTENSIONS:
+            place += 2 + u16(data, place)
+        if not flags & _JUNIPER_WITHOUT_LINK:
+            return NextHeader(opener, place)
+        return NextHeader(ip, place + 4) if struct.unpack_from("<I", data, place)[0] in _JUNIPER_IP else None
+
+    return opened
+
+
+def tzsp(data: bytes, offset: int) -> NextHeader | None:
+    """Read a header of the TaZmen Sniffer Protocol. It has the type of the captured frame that follows, and tags."""
+    if data[offset] != 1 or data[offset + 1] > 1:
+        return None
+    kind, place = u16(data, offset + 2), offset + 4
+    while data[place] != _TZSP_END:
+        place += 1 if data[place] == _TZSP_PADDING else 2 + data[place + 1]
+    opener = _TZSP.get(kind)
+    if opener is None:
+        return NextHeader(unknown, place, f"TZSP with protocol {kind}")
+    return NextHeader(opener, place + 1, "tzsp")
+
+
+_TZSP_END, _TZSP_PADDING = 1, 0
+_TZSP = {1: ethernet, 2: _token_ring, 4: ppp, 5: after(13, llc), 7: ip, 18: _wireless, 119: _prism}
+
+LINKS: dict[int, Opener] = {
+    0: _bsd_loopback,
+    1: ethernet,
+    6: _token_ring,
+    9: ppp,
+    10: after(13, llc),  # FDDI
+    11: llc,
+    12: ip,
+    14: ip,
+    50: cisco_hdlc,
+    51: pppoe,
+    100: llc,
+    101: ip,
+    104: cisco_hdlc,
+    105: _wireless,
+    106: ip,
+    107: _frame_relay,
+    108: _bsd_loopback,
+    109: _enc,
+    112: cisco_hdlc,
+    113: _linux_cooked,
+    117: _pflog,
+    119: _prism,
+    122: after(16, llc),  # IP over Fibre Channel
+    123: after(4, llc),  # SunATM
+    127: _radiotap,
+    128: tzsp,
+    138: after(16, ethertype),  # IP over FireWire
+    149: _pktap,
+    166: _ppp_with_direction,
+    167: _juniper(ethernet),
+    178: _juniper(ethernet),
+    179: _juniper(ppp),
+    180: _juniper(_frame_relay),
+    181: _juniper(cisco_hdlc),
+    192: _ppi,
+    197: _erf,
+    204: _ppp_with_direction,
+    205: after(1, cisco_hdlc),  # the first byte is the direction
+    206: after(1, _frame_relay),
+    219: mpls,
+    226: _ipnet,
+    228: ip,
+    229: ip,
+    239: _nflog,
+    240: after(4, ethernet),  # netANALYZER
+    241: after(12, ethernet),
+    242: _ip_over_infiniband,
+    258: _pktap,
+    276: _linux_cooked_2,
+}
+"""The opener of the first header of a frame, by link type."""
+
+
+_PRIVATE = ("private use", "its meaning is known to the user who chose it")
+_JUNIPER_OTHER = ("Juniper Networks", "headers of line cards, which are not described in public")
+
+UNREAD: dict[int, tuple[str, str]] = {
+    3: ("AX.25", "amateur radio; IP is rare on it"),
+    7: ("ARCNET", "three header layouts, out of use"),
+    8: ("SLIP", "the header depends on the system that captured"),
+    99: ("Symantec Enterprise Firewall", "the header is not described in public"),
+    129: ("ARCNET of Linux", "as ARCNET"),
+    **dict.fromkeys((130, 131, 132, 133, 134, 135, 136, 137), _JUNIPER_OTHER),
+    143: ("DOCSIS", "cable modems: several headers before Ethernet"),
+    **dict.fromkeys((147, 148, *range(150, 163)), _PRIVATE),
+    163: ("802.11 with AVS header", "replaced by radiotap, which is supported"),
+    **dict.fromkeys((164, 168, 174, 183, 194, 200, 232, 233, 234, 238), _JUNIPER_OTHER),
+    189: ("USB", "IP only inside the protocols of network adapters"),
+    195: ("IEEE 802.15.4", "IP only as 6LoWPAN, which is compressed"),
+    220: ("USB of Linux", "as USB"),
+    230: ("IEEE 802.15.4 without checksum", "as IEEE 802.15.4"),
+    247: ("InfiniBand", "capture on the IPoIB device instead, which is supported"),
+    249: ("USB of Windows", "as USB"),
+    251: ("Bluetooth LE", "IP only as 6LoWPAN, which is compressed"),
+    252: ("Wireshark exported PDUs", "no IP packets: export the original frames"),
+    253: ("Linux netlink", "messages of the kernel, not of a network"),
+    265: ("Radio Data System", "text of radio stations, no IP"),
+    272: ("Nordic Bluetooth LE sniffer", "as Bluetooth LE"),
+    274: ("IEEE 802.3 mPackets", "Ethernet frames may be split in fragments"),
+    280: ("VPP graph dispatcher traces", "traces of packet processing; capture on the interface instead"),
+    281: ("Broadcom DSA tags", "frames inside a switch; capture on the switch's port instead"),
+    282: ("Broadcom DSA tags in front", "as Broadcom DSA tags"),
+    283: ("IEEE 802.15.4 with TAP header", "as IEEE 802.15.4"),
+    284: ("Marvell DSA tags", "as Broadcom DSA tags"),
+    285: ("Marvell EDSA tags", "as Broadcom DSA tags"),
+}
+"""Link types that are not supported: their names by the IETF's list, and the reason."""
+
+
+def link_name(linktype: int) -> str:
+    """Return text for a link type that is not supported: "189 (USB)", or only the number if its name is not known."""
+    name = UNREAD.get(linktype, ("", ""))[0]
+    return f"{linktype} ({name})" if name else str(linktype)
+
+
+def ip_offset(linktype: int, data: bytes) -> int | None:
+    """Return the offset of a frame's IP packet; None if it has none, or only in a tunnel.
+
+    Raises KeyError for an unknown link type, and IndexError or struct.error for a frame that is cut off.
+    """
+    opener, at = LINKS[linktype], 0
+    for _step in range(MOST_STEPS):
+        if opener is ip:
+            return at
+        if (step := opener(data, at)) is None or step.text:
+            break
+        opener, at, _, _ = step
+    return None
+
+
+def link_header(linktype: int, data: bytes) -> bytes:
+    """Return the Ethernet header before the IP packet of a frame, with VLAN tags.
+
+    The result is empty if the frame has no Ethernet header, or if its IP packet is missing or in a tunnel.
+    """
+    try:
+        return data[: ip_offset(linktype, data) or 0] if linktype == ETHERNET else b""
+    except IndexError:
+        return b""

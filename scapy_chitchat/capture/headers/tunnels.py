@@ -1,0 +1,280 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Opens tunnels: packets in IP packets or UDP datagrams. ethertypes.py explains openers.
+
+A UDP datagram is a tunnel if port and header say so. VXLAN is found on any port, because its header is proof enough.
+What is in a tunnel and cannot be read is counted by name.
+"""
+
+from __future__ import annotations
+
+import struct
+from functools import partial
+
+from scapy_chitchat.capture.headers.ethertypes import (
+    ETHERTYPES,
+    NextHeader,
+    Opener,
+    after,
+    ethernet,
+    fits_ip,
+    ip,
+    leads_to_ip,
+    mpls,
+    nsh,
+    ppp,
+    u16,
+    unknown,
+)
+from scapy_chitchat.capture.headers.link_types import tzsp
+
+
+def _inner_ip(data: bytes, offset: int, text: str, versions: tuple[int, ...] = (4, 6)) -> NextHeader | None:
+    """Return the IP packet in the tunnel ``text`` as the next header, or None if ``versions`` lacks its IP version."""
+    return NextHeader(ip, offset, text) if data[offset] >> 4 in versions else None
+
+
+_CHECKSUM, _ROUTING, _KEY, _SEQUENCE, _ACKNOWLEDGEMENT = 0x8000, 0x4000, 0x2000, 0x1000, 0x0080
+_ERSPAN_2, _ERSPAN_3, _TRANSPARENT_ETHERNET, _PPTP, _WCCP = 0x88BE, 0x22EB, 0x6558, 0x880B, 0x883E
+
+
+def gre(data: bytes, offset: int) -> NextHeader | None:
+    """Read a GRE header (RFC 2784 and 2890), also with PPP in it (PPTP)."""
+    flags, kind = u16(data, offset), u16(data, offset + 2)
+    version, place = flags & 7, offset + 4
+    if version > 1 or flags & _ROUTING or (version == 1 and kind != _PPTP):
+        return None
+    if flags & _CHECKSUM:
+        place += 4
+    key = None
+    if flags & _KEY:
+        (key,) = struct.unpack_from(">I", data, place)
+        place += 4
+    if flags & _SEQUENCE:
+        place += 4
+    if version == 1:
+        return NextHeader(ppp, place + (4 if flags & _ACKNOWLEDGEMENT else 0), "pptp")
+    if kind == _ERSPAN_2:
+        return NextHeader(_erspan_2, place) if flags & _SEQUENCE else NextHeader(ethernet, place, "erspan")
+    if kind == _ERSPAN_3:
+        return NextHeader(_erspan_3, place)
+    if kind == _TRANSPARENT_ETHERNET and key is not None:
+        text = f"nvgre {key >> 8}"
+        return NextHeader(ethernet, place, text, text)
+    if kind == _WCCP:
+        return NextHeader(ip, place if data[place] >> 4 == 4 else place + 4, "gre")
+    opener = ETHERTYPES.get(kind)
+    if opener is None:
+        return NextHeader(unknown, place, f"GRE with protocol 0x{kind:04x}") if kind else None
+    return NextHeader(opener, place, "gre" if key is None else f"gre {key}")
+
+
+def _erspan_2(data: bytes, offset: int) -> NextHeader | None:
+    return NextHeader(ethernet, offset + 8, f"erspan {u16(data, offset + 2) & 0x3FF}")
+
+
+def _erspan_3(data: bytes, offset: int) -> NextHeader | None:
+    """Read an ERSPAN header of type III. A mirrored Ethernet frame or IP packet follows."""
+    size = 20 if data[offset + 11] & 1 else 12
+    is_ip = data[offset + 10] >> 2 & 0x1F == 2
+    return NextHeader(ip if is_ip else ethernet, offset + size, f"erspan {u16(data, offset + 2) & 0x3FF}")
+
+
+def _ether_ip(data: bytes, offset: int) -> NextHeader | None:
+    """Read an EtherIP header (RFC 3378)."""
+    return NextHeader(ethernet, offset + 2, "etherip") if data[offset] == 0x30 else None
+
+
+def _l2tp_over_ip(data: bytes, offset: int) -> NextHeader | None:
+    """Read an L2TP version 3 header directly over IP. Return None for session 0, which is for control messages."""
+    session = int.from_bytes(data[offset : offset + 4], "big")
+    return _l2tp_3(data, offset + 4, session) if session else None
+
+
+OVER_IPV4: dict[int, Opener] = {
+    4: partial(_inner_ip, text="ipip", versions=(4,)),
+    41: partial(_inner_ip, text="6in4", versions=(6,)),
+    47: gre,
+    50: after(0, unknown, "encrypted IPsec (ESP)"),
+    97: _ether_ip,
+    115: _l2tp_over_ip,
+    137: mpls,
+    143: after(0, ethernet, "ethernet"),
+}
+"""Tunnels over IPv4, by IP protocol."""
+
+OVER_IPV6: dict[int, Opener] = {
+    **OVER_IPV4,
+    4: partial(_inner_ip, text="4in6", versions=(4,)),
+    41: partial(_inner_ip, text="ip6ip6", versions=(6,)),
+}
+"""Tunnels over IPv6, by IP protocol."""
+
+
+# --- over UDP ---
+
+
+def _vxlan(data: bytes, offset: int) -> NextHeader | None:
+    """Read a VXLAN header (RFC 7348), also with a group policy."""
+    if not data[offset] & 0x08 or data[offset] & 0x04:
+        return None
+    text = f"vxlan {int.from_bytes(data[offset + 4 : offset + 7], 'big')}"
+    return NextHeader(ethernet, offset + 8, text, text)
+
+
+def vxlan_on_any_port(data: bytes, offset: int) -> NextHeader | None:
+    """Read a VXLAN header on an unusual port. Return None if no whole IP packet follows: then it is no VXLAN."""
+    if data[offset : offset + 4] != VXLAN_START or data[offset + 7] or not leads_to_ip(ethernet, data, offset + 8):
+        return None
+    return _vxlan(data, offset)
+
+
+VXLAN_START = b"\x08\0\0\0"
+"""How a VXLAN header begins: the flag of a valid identifier, and what is reserved."""
+
+_GPE = {1: ip, 2: ip, 3: ethernet, 4: nsh, 5: mpls}
+
+
+def _vxlan_gpe(data: bytes, offset: int) -> NextHeader | None:
+    """Read a VXLAN-GPE header, which names the protocol of the data in the tunnel."""
+    if not data[offset] & 0x04:
+        return _vxlan(data, offset)
+    opener = _GPE.get(data[offset + 3])
+    if opener is None:
+        return NextHeader(unknown, offset, f"VXLAN-GPE with protocol {data[offset + 3]}")
+    text = f"vxlan-gpe {int.from_bytes(data[offset + 4 : offset + 7], 'big')}"
+    return NextHeader(opener, offset + 8, text, text)
+
+
+def _geneve(data: bytes, offset: int) -> NextHeader | None:
+    """Read a Geneve header (RFC 8926) with its options."""
+    if data[offset] >> 6:
+        return None
+    kind = u16(data, offset + 2)
+    opener = ETHERTYPES.get(kind)
+    if opener is None:
+        return NextHeader(unknown, offset, f"Geneve with protocol 0x{kind:04x}")
+    text = f"geneve {int.from_bytes(data[offset + 4 : offset + 7], 'big')}"
+    return NextHeader(opener, offset + 8 + (data[offset] & 0x3F) * 4, text, text)
+
+
+def _named(name: str, header: NextHeader | None) -> NextHeader | None:
+    """Return a header with ``name`` as the name of its tunnel. None and unreadable headers are returned unchanged."""
+    return header if header is None or header.then is unknown else header._replace(text=name)
+
+
+_GUE_CONTROL = 0x20
+
+
+def _gue(data: bytes, offset: int) -> NextHeader | None:
+    """Read a Generic UDP Encapsulation header. Version 1 has no header, but begins with an IP packet."""
+    version = data[offset] >> 6
+    if version == 1:
+        return _inner_ip(data, offset, "gue")
+    if version or data[offset] & _GUE_CONTROL:
+        return None
+    opener, place = OVER_IPV4.get(data[offset + 1]), offset + 4 + (data[offset] & 0x1F) * 4
+    if opener is None:
+        return NextHeader(unknown, place, f"GUE with IP protocol {data[offset + 1]}")
+    return _named("gue", opener(data, place))
+
+
+def _fou(data: bytes, offset: int) -> NextHeader | None:
+    """Read a Foo-over-UDP tunnel, which has no header of its own: an IP packet or a GRE header follows directly."""
+    if fits_ip(data, offset):
+        return NextHeader(ip, offset, "fou")
+    inside = gre(data, offset)
+    if inside is None or not leads_to_ip(inside.then, data, inside.at):
+        return None
+    return _named("fou", inside)
+
+
+_L2TP_CONTROL, _L2TP_LENGTH, _L2TP_SEQUENCE, _L2TP_OFFSET = 0x80, 0x40, 0x08, 0x02
+
+
+def _l2tp(data: bytes, offset: int) -> NextHeader | None:
+    """Read an L2TP header of version 2 with PPP in it, or of version 3. Return None for control messages."""
+    flags, version = data[offset], data[offset + 1] & 15
+    if flags & _L2TP_CONTROL:
+        return None
+    if version == 3:
+        return _l2tp_3(data, offset + 8, int.from_bytes(data[offset + 4 : offset + 8], "big"))
+    if version != 2:
+        return None
+    place = offset + (4 if flags & _L2TP_LENGTH else 2)
+    text = f"l2tp {u16(data, place)}/{u16(data, place + 2)}"
+    place += 4 + (4 if flags & _L2TP_SEQUENCE else 0)
+    if flags & _L2TP_OFFSET:
+        place += 2 + u16(data, place)
+    return NextHeader(ppp, place, text)
+
+
+def _l2tp_3(data: bytes, offset: int, session: int) -> NextHeader | None:
+    """Read the data of an L2TP version 3 session: try all sizes of its cookie and types of frames until IP follows."""
+    for size in (0, 4, 8, 12):
+        for opener in (ethernet, ppp):
+            if leads_to_ip(opener, data, offset + size):
+                return NextHeader(opener, offset + size, f"l2tp {session}")
+    return NextHeader(unknown, offset, "L2TPv3 with a cookie or a payload that is not known")
+
+
+_GTP_DATA, _GTP_MORE, _GTP_EXTENSION = 0xFF, 0x07, 0x04
+
+
+def _gtp_u(data: bytes, offset: int) -> NextHeader | None:
+    """Read a GTP-U header (user data in mobile networks) with its extension headers."""
+    flags = data[offset]
+    if flags >> 4 != 3 or data[offset + 1] != _GTP_DATA:
+        return None
+    place, following = offset + 8, 0
+    if flags & _GTP_MORE:
+        following = data[offset + 11] if flags & _GTP_EXTENSION else 0
+        place = offset + 12
+    while following:
+        size = data[place] * 4
+        if not size:
+            return None
+        place += size
+        following = data[place - 1]
+    return _inner_ip(data, place, f"gtp-u 0x{int.from_bytes(data[offset + 4 : offset + 8], 'big'):08x}")
+
+
+def _teredo(data: bytes, offset: int) -> NextHeader | None:
+    """Read a Teredo packet (RFC 4380): IPv6, maybe after an authentication and an origin header."""
+    if data[offset : offset + 2] == b"\0\1":
+        offset += 4 + data[offset + 2] + data[offset + 3] + 9
+    if data[offset : offset + 2] == b"\0\0":
+        offset += 8
+    return NextHeader(ip, offset, "teredo") if data[offset] >> 4 == 6 else None
+
+
+_LISP_INSTANCE = 0x08
+
+
+def _lisp(data: bytes, offset: int) -> NextHeader | None:
+    """Read a LISP header (RFC 9300). It may have the number of an instance, which is a virtual network."""
+    instance = int.from_bytes(data[offset + 4 : offset + 7], "big") if data[offset] & _LISP_INSTANCE else 0
+    return _inner_ip(data, offset + 8, f"lisp {instance}")
+
+
+def _wireguard(data: bytes, offset: int) -> NextHeader | None:
+    return NextHeader(unknown, offset, "encrypted WireGuard") if data[offset : offset + 4] == b"\4\0\0\0" else None
+
+
+PORTS: dict[int, Opener] = {
+    1701: _l2tp,
+    2152: _gtp_u,
+    3544: _teredo,
+    4341: _lisp,
+    4754: gre,
+    4789: _vxlan,
+    4790: _vxlan_gpe,
+    5555: _fou,
+    6080: _gue,
+    6081: _geneve,
+    6635: mpls,
+    6784: _vxlan,
+    8472: _vxlan,
+    37008: tzsp,
+    51820: _wireguard,
+}
+"""Tunnels by UDP port."""

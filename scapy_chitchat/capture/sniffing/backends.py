@@ -1,0 +1,92 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Chooses what captures live frames: a packet socket (packet_socket.py), or dumpcap or tcpdump (dumpcap_tcpdump.py)."""
+
+from __future__ import annotations
+
+import socket
+import subprocess
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+
+from scapy_chitchat.capture.files.sources import CaptureError
+from scapy_chitchat.capture.sniffing import privileges
+from scapy_chitchat.capture.sniffing.dumpcap_tcpdump import PROGRAMS, CapturingProgram, commands
+from scapy_chitchat.capture.sniffing.packet_socket import ANY, PacketSocket
+from scapy_chitchat.util.programs import find_program
+
+WAYS = ("auto", "socket", *PROGRAMS)
+"""The ways to capture. ``auto`` takes the first of the others that works."""
+
+
+@dataclass(frozen=True)
+class LiveSettings:
+    """What to capture, for how long, and where to save it."""
+
+    interfaces: Sequence[str]
+    ports: Collection[int] = ()
+    """Empty for all UDP ports."""
+    tunnels: bool = False
+    promiscuous: bool = True
+    way: str = "auto"
+    user: str = ""
+    seconds: float = 0
+    path: str = ""
+    file_size: int = 0
+    """Bytes after which the next file begins; 0 for one file."""
+    file_count: int = 0
+
+
+def _has_sockets(way: str) -> bool:
+    return way in ("auto", "socket") and hasattr(socket, "AF_PACKET")
+
+
+def interface_name(word: str, way: str) -> str:
+    """Return the name of an interface, which may be given by its number in ``interface_list``."""
+    listed = dict(socket.if_nameindex()) if word.isdecimal() and _has_sockets(way) else {}
+    return word if word in listed.values() or not listed else listed.get(int(word), word)
+
+
+def open_backend(settings: LiveSettings, names: Sequence[str]) -> PacketSocket | CapturingProgram:
+    """Begin to capture in the first way that works. Raises CaptureError with the reasons, and with advice."""
+    how = {"tunnels": settings.tunnels, "promiscuous": settings.promiscuous}
+    reasons = []
+    if _has_sockets(settings.way):
+        with suppress(PermissionError):
+            return PacketSocket(names, settings.ports, **how)
+    elif settings.way == "socket":
+        raise CaptureError("only Linux has packet sockets: leave out --capture-with")
+    for name in (name for name in PROGRAMS if settings.way in ("auto", name)):
+        try:
+            *others, last = commands(name, names, settings.ports, **how)
+            for command in others:
+                with suppress(CaptureError):
+                    return CapturingProgram(name, command, names[0])
+            return CapturingProgram(name, last, names[0])
+        except CaptureError as error:
+            reasons.append(str(error).rstrip("."))
+    if _has_sockets(settings.way):
+        special = [reason for reason in reasons if not _is_about_rights(reason)]
+        raise CaptureError(
+            "; ".join([f"capturing needs root or CAP_NET_RAW: {privileges.how_to_get_the_right()}", *special])
+        )
+    is_forbidden = all(map(_is_about_rights, reasons)) and (settings.way == "auto" or "installed" not in reasons[0])
+    if is_forbidden:
+        reasons.append(privileges.how_to_get_the_right(on_any=ANY in names))
+    raise CaptureError("; ".join(reasons))
+
+
+def _is_about_rights(reason: str) -> bool:
+    return any(word in reason.lower() for word in ("permission", "permitted", "not installed", "npcap"))
+
+
+def interface_list(way: str) -> str:
+    """Return the interfaces that can be named, one per line and with its number. Raises CaptureError."""
+    if _has_sockets(way):
+        return "".join(f"{number}. {name}\n" for number, name in socket.if_nameindex()) + f"{ANY} (all of them)"
+    for path in filter(None, (find_program(name) for name in PROGRAMS if way in ("auto", name))):
+        listed = subprocess.run([path, "-D"], capture_output=True, encoding="utf-8", errors="replace", check=False)
+        if listed.returncode:
+            raise CaptureError(" ".join(listed.stderr.split()))
+        return listed.stdout.rstrip()
+    raise CaptureError("neither dumpcap nor tcpdump was found: install Wireshark")

@@ -1,0 +1,144 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The filter of a live capture, in two forms: a program for Linux's packet sockets, and an expression for libpcap.
+
+Only the first fragment of a datagram has ports, so both accept all fragments. userspace_filter.py sorts them
+afterwards.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Collection
+
+from scapy_chitchat.capture.files.frame import LARGEST_FRAME
+from scapy_chitchat.capture.headers.ethertypes import ETHERTYPES
+from scapy_chitchat.capture.headers.tunnels import OVER_IPV4, OVER_IPV6, PORTS, VXLAN_START
+from scapy_chitchat.net.interfaces import LOOPBACK_HARDWARE
+from scapy_chitchat.net.packets import PROTOCOL_UDP
+
+_LOAD_WORD, _LOAD_HALF, _LOAD_BYTE, _LOAD_WORD_AT_X, _LOAD_HALF_AT_X = 0x20, 0x28, 0x30, 0x40, 0x48
+_AND, _SHIFT_LEFT, _TO_X, _RETURN, _IF_EQUAL, _IF_SET = 0x54, 0x64, 0x07, 0x06, 0x15, 0x45
+_PROTOCOL, _PACKET_TYPE, _INTERFACE, _HARDWARE = 0xFFFFF000, 0xFFFFF004, 0xFFFFF008, 0xFFFFF01C  # beside the bytes
+_IP = 0xFFF00000  # offsets from here count from the IP header, whatever the link layer
+_OUTGOING = 4
+_VLANS = (0x8100, 0x88A8)
+_IPV4, _IPV6 = 0x0800, 0x86DD
+_FRAGMENT, _AUTHENTICATION = 44, 51
+_OTHER_EXTENSIONS = (0, 43, _AUTHENTICATION, 60)
+_IS_FRAGMENT = 0x3FFF
+_MOST_PORTS = 50
+"""With more ports than this, all UDP passes the kernel, because jumps would be too long."""
+
+
+class _FilterProgram:
+    """A program for Linux's packet filter (BPF), in which jumps go to labels. They skip at most 255 instructions."""
+
+    def __init__(self) -> None:
+        self.code: list[tuple[int, int, str, str]] = []
+        self.labels: dict[str, int] = {}
+
+    def add(self, operation: int, value: int = 0, then: str = "", otherwise: str = "") -> None:
+        """Add an instruction. A true comparison jumps to the label ``then``, a false one to ``otherwise``, if set."""
+        self.code.append((operation, value, then, otherwise))
+
+    def label(self, name: str) -> None:
+        """Give a label to the next instruction, so that other instructions can jump there."""
+        self.labels[name] = len(self.code)
+
+    def compare(self, values: Collection[int], then: str) -> None:
+        """Jump to the label ``then`` if the value that was loaded last is one of ``values``."""
+        for value in values:
+            self.add(_IF_EQUAL, value, then)
+
+    def program(self) -> bytes:
+        """Return the filter program in the binary form that the kernel reads."""
+        out = b""
+        for place, (operation, value, *targets) in enumerate(self.code):
+            jumps = [self.labels[name] - place - 1 if name else 0 for name in targets]
+            out += struct.pack("@HBBI", operation, *jumps, value)
+        return out
+
+
+def udp_filter(ports: Collection[int] = (), *, tunnels: bool = False, interfaces: Collection[int] = ()) -> bytes:
+    """Return a Linux packet filter (BPF) that accepts UDP datagrams from or to ``ports``, or all if ``ports`` is empty.
+
+    It also accepts fragments of UDP, and packets with a VLAN tag that the kernel has not removed. ``tunnels``: accept
+    all tunnels, too. ``interfaces``: if any, accept only packets of the interfaces with these indexes.
+    """
+    if len(ports) > _MOST_PORTS:
+        ports = ()
+    announced = set(_VLANS)
+    if tunnels:
+        announced |= set(ETHERTYPES) - {_IPV4, _IPV6}
+    code = _FilterProgram()
+    if interfaces:
+        code.add(_LOAD_WORD, _INTERFACE)
+        code.compare(interfaces, "named")
+        code.add(_RETURN, 0)
+        code.label("named")
+    code.add(_LOAD_WORD, _HARDWARE)
+    code.add(_IF_EQUAL, LOOPBACK_HARDWARE, "", "any way")
+    code.add(_LOAD_WORD, _PACKET_TYPE)
+    code.add(_IF_EQUAL, _OUTGOING, "drop IPv4")
+    code.label("any way")
+    code.add(_LOAD_WORD, _PROTOCOL)
+    code.compare([_IPV6], "IPv6")
+    code.compare(sorted(announced), "take IPv4")
+    code.add(_IF_EQUAL, _IPV4, "", "drop IPv4")
+    code.add(_LOAD_BYTE, _IP + 9)
+    code.compare(sorted({*OVER_IPV4, _AUTHENTICATION}) if tunnels else (), "take IPv4")
+    code.add(_IF_EQUAL, PROTOCOL_UDP, "", "drop IPv4")
+    code.add(_LOAD_HALF, _IP + 6)
+    code.add(_IF_SET, _IS_FRAGMENT, "take IPv4")
+    code.add(_LOAD_BYTE, _IP)
+    code.add(_AND, 15)
+    code.add(_SHIFT_LEFT, 2)
+    code.add(_TO_X)
+    _compare_datagram(code, "IPv4", (_LOAD_HALF_AT_X, _LOAD_WORD_AT_X), _IP, ports, tunnels)
+    code.label("IPv6")
+    code.add(_LOAD_BYTE, _IP + 6)
+    code.compare((_FRAGMENT, *_OTHER_EXTENSIONS), "take IPv6")
+    code.compare(sorted(OVER_IPV6) if tunnels else (), "take IPv6")
+    code.add(_IF_EQUAL, PROTOCOL_UDP, "", "drop IPv6")
+    _compare_datagram(code, "IPv6", (_LOAD_HALF, _LOAD_WORD), _IP + 40, ports, tunnels)
+    return code.program()
+
+
+def _compare_datagram(
+    code: _FilterProgram, name: str, loads: tuple[int, int], place: int, ports: Collection[int], tunnels: bool
+) -> None:
+    """Append instructions that accept only UDP datagrams from or to ``ports``, or all if ``ports`` is empty.
+
+    ``name``: "IPv4" or "IPv6", for the labels. ``loads``: the codes of the instructions that load 16 and 32 bits.
+    ``place``: the offset of the UDP header, but for IPv4 that of the IP header, whose length the kernel adds.
+    ``tunnels``: accept tunnels over UDP, too.
+    """
+    half, word = loads
+    wanted = {*ports, *(PORTS if tunnels else ())}
+    for offset in (0, 2) if ports else ():
+        code.add(half, place + offset)
+        code.compare(sorted(wanted), f"take {name}")
+    if not ports:
+        code.add(_RETURN, LARGEST_FRAME)
+    elif tunnels:
+        code.add(word, place + 8)
+        code.compare([int.from_bytes(VXLAN_START, "big")], f"take {name}")
+    code.label(f"drop {name}")
+    code.add(_RETURN, 0)
+    code.label(f"take {name}")
+    code.add(_RETURN, LARGEST_FRAME)
+
+
+def udp_expression(ports: Collection[int] = (), *, tunnels: bool = False) -> str:
+    """Return the filter of ``udp_filter`` in the language of pcap-filter(7)."""
+    ports = () if len(ports) > _MOST_PORTS else ports
+    terms = [f"udp port {port}" for port in sorted({*ports, *(PORTS if tunnels else ())})] if ports else ["udp"]
+    terms.append(f"(ip proto {PROTOCOL_UDP} and ip[6:2] & {_IS_FRAGMENT} != 0)")
+    terms += [f"ip6[6] = {header}" for header in (_FRAGMENT, *_OTHER_EXTENSIONS)]
+    # not the word "vlan", which is an error on links without VLANs, such as loopback
+    terms += [f"ether proto {kind}" for kind in sorted(set(ETHERTYPES) - {_IPV4, _IPV6} if tunnels else _VLANS)]
+    if tunnels:
+        vxlan = int.from_bytes(VXLAN_START, "big")
+        terms += [f"udp[8:4] = {vxlan}", f"(ip6[6] = {PROTOCOL_UDP} and ip6[48:4] = {vxlan})"]
+        terms += [f"proto {protocol}" for protocol in sorted({*OVER_IPV4, *OVER_IPV6, _AUTHENTICATION})]
+    return " or ".join(terms)

@@ -1,0 +1,196 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Captures frames through dumpcap or tcpdump, where there are no packet sockets or the user may not open one."""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+import sys
+import time
+from collections import deque
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import suppress
+from threading import Thread
+from typing import IO, cast
+
+from scapy_chitchat.capture.files.frame import Frame, Processes, RemarkedFrame, Remarks
+from scapy_chitchat.capture.files.reader import CaptureFile
+from scapy_chitchat.capture.files.sources import CaptureError
+from scapy_chitchat.capture.sniffing import supervisor
+from scapy_chitchat.capture.sniffing.bpf import udp_expression
+from scapy_chitchat.capture.sniffing.packet_socket import ANY
+from scapy_chitchat.capture.writing import name_option
+from scapy_chitchat.util.programs import find_program
+
+PROGRAMS = {"dumpcap": 0.4, "tcpdump": 1.2}
+"""The programs in the order in which they are tried, each with the seconds for which it may hold a frame back.
+
+They give libpcap a timeout of 0.25 s and 1 s. tcpdump's ``--immediate-mode`` would leave room for few frames on Linux.
+"""
+BUFFER_MIB = 64
+"""The size of the program's buffer in the kernel, and of the frames that wait here."""
+POLL_SECONDS = 0.02
+"""How long to wait for frames before None is yielded."""
+PATIENCE = 30.0
+"""Seconds for the program to start. On Windows, the user may be asked for permission."""
+
+_FRAME_COST = 400
+_DROPS = re.compile(r"(\d+) packets? dropped by kernel|^Packets received/dropped on interface .*: \d+/(\d+) ")
+_ROUTINE = re.compile(
+    r"Capturing on |File: |Packets captured|dropped privs|(tcpdump: )?(listening on |data link type |\d+ packets? )"
+)
+"""The lines that the programs print if nothing is wrong."""
+
+
+def commands(
+    name: str, interfaces: Sequence[str], ports: Collection[int], *, tunnels: bool, promiscuous: bool
+) -> list[list[str]]:
+    """Return the command lines to try for the program ``name``. Raises CaptureError if it cannot do the job."""
+    path, expression = find_program(name), udp_expression(ports, tunnels=tunnels)
+    if path is None:
+        raise CaptureError(f"{name} is not installed")
+    options = ["-w", "-", *([] if promiscuous and [*interfaces] != [ANY] else ["-p"])]  # any has no such mode
+    if name == "tcpdump":
+        if len(interfaces) > 1:
+            raise CaptureError("tcpdump takes one interface: name one, or install Wireshark's dumpcap")
+        return [[path, *options, "-U", "-n", "-B", str(BUFFER_MIB * 1024), "-i", interfaces[0], expression]]
+    each = [word for interface in interfaces for word in ("-i", interface)]
+    if len(interfaces) > 1:  # it then queues the frames of its threads, by default only 1,000
+        options += ["-C", str(BUFFER_MIB << 20), "-N", str((BUFFER_MIB << 20) // _FRAME_COST)]
+    plain = [path, *options, "-q", "-B", str(BUFFER_MIB), "-f", expression, *each]
+    # only this link type says on which interface a frame was; libpcap has it since 1.10
+    return [[*plain, "-y", "LINUX_SLL2"], plain] if sys.platform == "linux" and [*interfaces] == [ANY] else [plain]
+
+
+class CapturingProgram:
+    """A running dumpcap or tcpdump: an iterator over its frames, which yields None while none arrives.
+
+    Raises CaptureError with the program's own words if it does not start, or if it ends by itself.
+    """
+
+    def __init__(self, name: str, command: Sequence[str], interface: str) -> None:
+        """``interface``: the name for frames that come without one."""
+        self.program = name
+        self.delay = int(PROGRAMS[name] * 10**9)
+        self.is_drained = False
+        self._remarks = Remarks(b"", name_option(interface), b"")
+        self._frames: deque[Frame] = deque()
+        self._read_bytes = self._taken_bytes = self._no_room = self._dropped = 0
+        self._lines: deque[str] = deque(maxlen=10)
+        self._capture: CaptureFile | None = None
+        self._trouble = ""
+        self._is_listening = False
+        self.taken: list[str] = []
+        """What dumpcap calls the interfaces that it has taken."""
+        self._process = subprocess.Popen(
+            [sys.executable, "-I", "-S", supervisor.__file__, *command],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            env={**os.environ, "LC_ALL": "C"},
+            start_new_session=True,  # Ctrl-C must not end it before the last frames have come
+            creationflags=getattr(subprocess, "CREATE_NEW_PROCESS_GROUP", 0),
+        )
+        self._orders = cast("IO[bytes]", self._process.stdin)
+        self._threads = [Thread(target=read, daemon=True) for read in (self._read_frames, self._read_lines)]
+        for thread in self._threads:
+            thread.start()
+        try:
+            self._wait_for_start()
+        except BaseException:
+            self.close()
+            raise
+
+    @property
+    def linktype(self) -> int | None:
+        """The link type of the first interface; None if the program has not written it yet."""
+        return self._capture.linktype if self._capture else None
+
+    def _wait_for_start(self) -> None:
+        until = time.monotonic() + PATIENCE
+        while self.linktype is None and time.monotonic() < until:
+            if not self._threads[0].is_alive():
+                raise self._failure()
+            if self._is_listening:  # an old tcpdump writes its header with the first frame
+                until = min(until, time.monotonic() + 1)
+            time.sleep(POLL_SECONDS)
+        if self.linktype is None and not self._is_listening:
+            raise CaptureError(f"{self.program} has not begun to capture after {PATIENCE:g} s")
+        until = time.monotonic() + 0.5  # it has printed that line by now, but another thread reads it
+        while self.program == "dumpcap" and not self.taken and time.monotonic() < until:
+            time.sleep(POLL_SECONDS)
+
+    def _failure(self) -> CaptureError:
+        self.close()
+        said = " ".join(self.news()[:2]) or self._trouble or f"{self.program} ended without an error message"
+        return CaptureError(said)
+
+    def _read_frames(self) -> None:
+        """Move frames from the pipe to the queue. Those that have no room are counted, as dumpcap counts too late."""
+        processes = Processes()
+        try:
+            self._capture = CaptureFile(cast("IO[bytes]", self._process.stdout))
+            for frame in self._capture:
+                if self._read_bytes - self._taken_bytes > BUFFER_MIB << 20:
+                    self._no_room += 1
+                    continue
+                if not isinstance(frame, RemarkedFrame):
+                    frame = RemarkedFrame(*frame)
+                    frame.remarks, frame.processes = self._remarks, processes
+                self._read_bytes += len(frame.data) + _FRAME_COST
+                self._frames.append(frame)
+        except CaptureError:
+            self._trouble = f"{self.program} wrote no whole capture"
+
+    def _read_lines(self) -> None:
+        for raw in cast("IO[bytes]", self._process.stderr):
+            line = raw.decode(errors="replace").strip()
+            self._is_listening |= "listening on " in line
+            if line.startswith("Capturing on "):
+                self.taken = re.findall(r"'(.*?)'(?=,| and|$)", line)
+            if drops := _DROPS.search(line):  # tcpdump gives the total so far, dumpcap each interface at the end
+                self._dropped = int(drops[1]) if drops[1] else self._dropped + int(drops[2])
+            elif line and not _ROUTINE.match(line):
+                self._lines.append(line)
+
+    def __iter__(self) -> Iterator[Frame | None]:
+        frames, idle, asked = self._frames, 0.0, time.monotonic()
+        while True:
+            has_ended = not self._threads[0].is_alive()
+            for _ in range(len(frames)):
+                frame, idle = frames.popleft(), 0.0
+                self._taken_bytes += len(frame.data) + _FRAME_COST
+                yield frame
+            if has_ended:
+                raise self._failure()
+            if self.program == "tcpdump" and os.name == "posix" and time.monotonic() > asked + 2:
+                asked = time.monotonic()
+                with suppress(OSError):
+                    os.write(self._orders.fileno(), b"\n")
+            if not frames:
+                self.is_drained = idle >= PROGRAMS[self.program]  # in polls: the clock also runs during Ctrl-Z
+                yield None
+                time.sleep(POLL_SECONDS)
+                idle += POLL_SECONDS
+
+    def dropped(self) -> int:
+        """Return how many frames were dropped since the start. dumpcap tells of its own only when it is closed."""
+        return self._dropped + self._no_room
+
+    def news(self) -> list[str]:
+        """Return the program's warnings and errors since the last call."""
+        lines = [self._lines.popleft() for _ in range(len(self._lines))]
+        prefix = f"{self.program}: "
+        return [line if line.startswith((prefix, "(")) else prefix + line for line in lines]
+
+    def close(self) -> None:
+        """Stop the program, and wait for its last words."""
+        with suppress(OSError):
+            self._orders.close()
+        with suppress(subprocess.TimeoutExpired):
+            self._process.wait(3)
+        for thread, pipe in zip(self._threads, (self._process.stdout, self._process.stderr), strict=True):
+            thread.join(0.5)
+            if pipe and not thread.is_alive():
+                pipe.close()

@@ -1,0 +1,269 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The one source of live frames for all commands: it opens, drops privileges, filters, saves, counts losses and ends.
+
+Frames come from a backend (backends.py) until a deadline (deadline.py). Signals only move that deadline or a timer
+(timers.py), and the loop over the frames does the work, so a signal never interrupts a message or a write.
+"""
+
+from __future__ import annotations
+
+import socket
+import time
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack
+from itertools import repeat
+from math import inf
+
+from scapy_chitchat.capture.counters import Counters, notes
+from scapy_chitchat.capture.datagrams import DatagramReader
+from scapy_chitchat.capture.files.frame import Frame
+from scapy_chitchat.capture.files.sources import CaptureError
+from scapy_chitchat.capture.messages import CapturedMessage, read_datagrams
+from scapy_chitchat.capture.settings import ReadingSettings
+from scapy_chitchat.capture.sniffing import privileges
+from scapy_chitchat.capture.sniffing.backends import LiveSettings, interface_name, open_backend
+from scapy_chitchat.capture.sniffing.deadline import CaptureDeadline
+from scapy_chitchat.capture.sniffing.decompression_budget import without_oversized
+from scapy_chitchat.capture.sniffing.dumpcap_tcpdump import CapturingProgram
+from scapy_chitchat.capture.sniffing.packet_socket import ANY, PacketSocket
+from scapy_chitchat.capture.sniffing.recording import Recording
+from scapy_chitchat.capture.sniffing.timers import ChoreTimer, LossReports
+from scapy_chitchat.capture.sniffing.userspace_filter import OwnPackets
+from scapy_chitchat.capture.writing import WriteError
+from scapy_chitchat.net.interfaces import LinkWatch
+from scapy_chitchat.util.signals import end_at_once, on_ctrl_c, on_signals
+from scapy_chitchat.util.text import counted
+
+FRAGMENTS_WAIT = 5.0
+"""Seconds after which a datagram that lacks fragments counts as lost."""
+SHOW_AFTER_END = 1.5
+"""Seconds for which frames from before the end are still yielded. The rest of them are only saved."""
+_FRAMES_PER_TICK = 64
+_NANOSECOND_DECIMALS = 9
+
+
+class LiveSource:
+    """A live capture, and a context manager that ends it. Create it in the main thread, which gets the signals.
+
+    ``say``: gets each line for the user. Raises CaptureError or OSError if the capture cannot begin. Later errors end
+    the frames, and are in ``failure``.
+    """
+
+    def __init__(self, settings: LiveSettings, say: Callable[[str], None]) -> None:
+        self.settings = settings
+        self._say = say
+        self.names = [*dict.fromkeys(interface_name(name, settings.way) for name in settings.interfaces)]
+        self.failure = ""
+        self.is_interrupted = False
+        self.unread = 0
+        """Frames from before the end that were saved, but not yielded."""
+        self._reader = DatagramReader()
+        """The reader that gets the frames. Its losses are reported."""
+        self._timer = ChoreTimer()
+        self._loss_reports = LossReports()
+        self._is_over = False
+        """True once the chores have noticed that the deadline has passed."""
+        account = privileges.account_for(settings.user)
+        with ExitStack() as opened:
+            self._backend = open_backend(settings, self.names)
+            opened.callback(self._backend.close)
+            self._recording = None
+            if settings.path:
+                self._recording = Recording(settings.path, settings.file_size, settings.file_count, account)
+                opened.callback(self._recording.close)
+            if warning := privileges.drop(account):
+                say(warning)
+            if self._recording:
+                self._recording.begin(self._backend.linktype, self.names)
+                if earlier := self._recording.earlier:
+                    say(f"{counted(len(earlier), 'file')} of an earlier run will stay until reused: {earlier[0]} …")
+            self._deadline = CaptureDeadline(settings.seconds)
+            opened.enter_context(on_ctrl_c(self._interrupted))
+            opened.enter_context(on_signals(["SIGUSR1", "SIGINFO"], self._timer.counts_requested))
+            opened.enter_context(on_signals(["SIGUSR2"], self._timer.flush_requested))
+            self._opened = opened.pop_all()
+        self._links = LinkWatch([] if ANY in self.names or not hasattr(socket, "AF_PACKET") else self.names)
+        self._own = OwnPackets(settings.ports, tunnels=settings.tunnels)
+        self._incoming = self._own.of(self._backend) if settings.ports else iter(self._backend)
+
+    @property
+    def delay(self) -> int:
+        """Nanoseconds that a frame may take to arrive."""
+        return self._backend.delay
+
+    def _interrupted(self) -> None:
+        if self.is_interrupted:  # the second Ctrl-C
+            end_at_once()
+        self.is_interrupted = True
+        self.stop()
+
+    def stop(self) -> None:
+        """End the capture now. Frames that have been captured already are still yielded, or at least saved."""
+        self._deadline.expire()
+
+    def reading_failed(self, error: CaptureError) -> None:
+        """Count the capture as failed, because the caller could not read the messages in its frames."""
+        self.failure = str(error)
+
+    # --- frames and messages ---
+
+    def messages(
+        self, frames: Iterable[Frame | None], reading: ReadingSettings, counters: Counters, *, keep_frames: bool = False
+    ) -> Iterator[CapturedMessage]:
+        """Yield the messages in this source's ``frames``, as ``reading.messages`` does for files.
+
+        Losses are reported while the capture runs, and messages that take too long to decode are only counted.
+        """
+        self._reader = DatagramReader(counters, drop_duplicates=reading.drop_duplicates, keep_frames=keep_frames)
+        datagrams = read_datagrams(filter(None, frames), self._reader, reading.message_filter())
+        return map(CapturedMessage, without_oversized(datagrams, counters), repeat(reading.limit))
+
+    def frames(self, on_tick: Callable[[int], None] | None = None) -> Iterator[Frame | None]:
+        """Yield the frames until the end of the capture, and None while none arrives. Each is saved first.
+
+        ``on_tick``: is called when no frame waits, and every few frames, with the time up to which all were yielded.
+        """
+        until = inf
+        for frame in self._saved_frames(on_tick):
+            yield frame
+            if self._is_over:
+                until = min(until, time.monotonic() + SHOW_AFTER_END)
+                if time.monotonic() >= until:
+                    return
+
+    def _saved_frames(self, on_tick: Callable[[int], None] | None = None) -> Iterator[Frame | None]:
+        backend, recording, deadline = self._backend, self._recording, self._deadline
+        countdown = _FRAMES_PER_TICK
+        try:
+            for frame in self._incoming:
+                if frame is None:
+                    now = (self._own.skipped_at or time.time_ns()) - backend.delay
+                    if deadline.is_late(now) and (backend.is_drained or self._own.skipped_at):
+                        break
+                else:
+                    now = frame.time if frame.decimals == _NANOSECOND_DECIMALS else frame.nanoseconds
+                    if now >= deadline.frame_time and deadline.has_passed:
+                        if now >= deadline.frame_time + backend.delay:
+                            break
+                        continue  # dumpcap mixes its interfaces in batches
+                    if recording:
+                        recording.frame(frame)
+                    yield frame
+                countdown -= 1
+                if countdown and (frame or self._own.skipped_at):
+                    continue
+                countdown = _FRAMES_PER_TICK
+                if self._timer.start_if_due(time.monotonic()):
+                    yield from self._chores(now)
+                if on_tick:
+                    on_tick(now)
+                if frame is None:
+                    if recording:
+                        recording.flush()
+                    yield None
+        except (CaptureError, WriteError) as error:
+            if not (self.is_interrupted and isinstance(error, CaptureError)):  # systemd signals dumpcap, too
+                self.failure = str(error)
+        self._incoming = iter(())
+
+    def _chores(self, now: int) -> Iterator[Frame]:
+        """Report links and losses, flush the file, and yield fragments that wait no longer."""
+        clock = time.monotonic()
+        self._is_over = self._deadline.has_passed
+        self._deadline.synchronize()
+        for frame in self._own.overdue(now):
+            if self._recording:
+                self._recording.frame(frame)
+            yield frame
+        self._reader.give_up_before(now / 10**9 - FRAGMENTS_WAIT)
+        self._check_links()
+        if self._timer.take_counts_request():
+            self._say(self._counts())
+        if self._loss_reports.is_due(clock) and not self._is_over:
+            self._report_losses(clock)
+        if self._recording:
+            self._recording.flush()
+
+    def _check_links(self) -> None:
+        went_down = isinstance(self._backend, PacketSocket) and self._backend.take_link_down()
+        for line in (*self._backend.news(), *self._links.news(went_down=went_down)):
+            self._say(line)
+        if self._links.are_gone and not self.failure:
+            self.failure = f"{', '.join(self.names)}: the interface was removed"
+            self.stop()
+
+    # --- losses ---
+
+    @property
+    def counters(self) -> Counters:
+        """What was read and lost after the frames were yielded."""
+        return self._reader.counters
+
+    def dropped(self) -> int:
+        """Return how many frames were dropped before they could be read."""
+        return self._backend.dropped()
+
+    def losses(self) -> list[str]:
+        """Return a line for each kind of frame that was never yielded."""
+        lines = []
+        if dropped := self.dropped():
+            where = f"the kernel or {self._backend.program}'s pipe" if self._backend.program else "the kernel"
+            lines.append(f"{where} dropped {counted(dropped, 'frame')}: they came faster than they could be read")
+        if self.unread:
+            saved = "saved, but " if self._recording else ""
+            lines.append(f"{counted(self.unread, 'frame')} {saved}not read: they came faster than they could be shown")
+        return lines
+
+    def _report_losses(self, clock: float) -> None:
+        lines = [*self.losses(), *notes(self.counters, duplicates=False)]
+        for line in self._loss_reports.update(lines, clock):
+            self._say(f"so far, {line}")
+        if self._recording:
+            self._recording.note_dropped(self.dropped())
+
+    def _counts(self) -> str:
+        counters = self.counters
+        messages = counted(counters.datagrams - counters.other, "message")
+        return f"{counted(counters.frames, 'frame')} captured, {messages}, {counted(self.dropped(), 'frame')} dropped"
+
+    # --- texts ---
+
+    @property
+    def place(self) -> str:
+        """The interfaces in words, such as "eth0, eth1"."""
+        taken = self._backend.taken if isinstance(self._backend, CapturingProgram) else []
+        if taken and not {*self.names} <= {*taken, *(each.rpartition(": ")[2] for each in taken)}:
+            return ", ".join(taken)  # dumpcap also accepts a number, or the start of a description
+        return "all interfaces" if ANY in self.names else ", ".join(self.names)
+
+    @property
+    def title(self) -> str:
+        """The interfaces and the program that captures, such as "en0 through dumpcap"."""
+        return f"{self.place} through {self._backend.program}" if self._backend.program else self.place
+
+    def listening(self) -> str:
+        """Return the line that says that the capture has begun: ``listening on eth0, UDP port 7280``."""
+        ports = sorted(self.settings.ports)
+        noun = "ports" if len(ports) > 1 else "port"
+        which = f"UDP {noun} {', '.join(map(str, ports))}" if ports else "all UDP ports"
+        return f"listening on {self.title}, {which}"
+
+    # --- the end ---
+
+    def __enter__(self) -> LiveSource:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        """Save the frames from before the end that were not yielded, and close everything."""
+        with self._opened:
+            if self._deadline.has_passed:
+                self.unread = sum(frame is not None for frame in self._saved_frames())
+            self._backend.close()
+            for line in self._backend.news():
+                self._say(line)
+            try:
+                if self._recording:
+                    self._recording.note_dropped(self.dropped())
+                    self._recording.close()
+            except WriteError as failed:
+                self.failure = self.failure or str(failed)

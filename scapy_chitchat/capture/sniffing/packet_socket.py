@@ -1,0 +1,217 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Captures frames from network interfaces through one packet socket of Linux (packet(7)).
+
+The kernel filters the frames, adds their times, and counts those that it drops. Its buffer is as large as allowed, for
+bursts. On loopback every packet passes twice, out and in: like libpcap, only the second is captured.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import errno
+import socket
+import struct
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+from scapy_chitchat.capture.files.frame import ETHERNET, LARGEST_FRAME, Frame, Processes, RemarkedFrame, Remarks
+from scapy_chitchat.capture.files.sources import CaptureError
+from scapy_chitchat.capture.sniffing.bpf import udp_filter
+from scapy_chitchat.capture.writing import direction_option, name_option
+from scapy_chitchat.net.interfaces import ETHERNET_HARDWARE, LOOPBACK_HARDWARE, hardware
+
+ANY = "any"
+"""The name for all interfaces, as in tcpdump."""
+RECEIVE_BUFFER = 128 * 1024 * 1024
+"""The requested size of the kernel's buffer in bytes. A small message takes about 1 kB of it."""
+IDLE_SECONDS = 0.1
+"""How many seconds to wait for a frame before None is yielded."""
+
+_COOKED = 113
+"""The link type for interfaces of different kinds. Its header has the direction, and the sender's address."""
+_COOKED_HEADER = struct.Struct("!HHH8sH")
+
+# --- what Python's socket module has no names for ---
+
+_SO_RCVBUFFORCE = 33
+_SO_ATTACH_FILTER = 26
+_SO_TIMESTAMPNS = 35
+_SOL_PACKET = 263
+_PACKET_ADD_MEMBERSHIP, _PACKET_STATISTICS, _PACKET_AUXDATA = 1, 6, 8
+_ALL_PROTOCOLS = 0x0003
+_OUTGOING = 4
+_TIMESPEC = struct.Struct("@ll")
+_MEMBERSHIP = struct.Struct("@iHH8x")
+_PROMISCUOUS = 1
+_AUXDATA = struct.Struct("@I10xHHH")
+"""Of a packet's auxiliary data: the status, the offset of IP, and the VLAN tag that the kernel removed (TCI, TPID)."""
+_HAS_TAG = 0x10
+"""The bit of the status that is set if the frame had a VLAN tag."""
+_TAG = struct.Struct("!HH")
+_MOST_SENDERS = 4096
+
+
+class _Common(NamedTuple):
+    """What the frames with one address of a packet socket have in common."""
+
+    header: bytes
+    start: int | None
+    """The offset from which a frame's bytes follow the header; None for that of IP."""
+    interface: int
+    attributes: dict[str, object]
+    """Those of a RemarkedFrame."""
+
+
+class PacketSocket:
+    """A live capture of UDP datagrams on interfaces: an endless iterator over frames, and None while none arrives.
+
+    ``ports``: only datagrams from or to these UDP ports. ``tunnels``: packets of all tunnels as well. ``promiscuous``:
+    frames for other machines as well, but not on ``any``.
+
+    Raises CaptureError if an interface does not exist, and PermissionError without the right to capture.
+    """
+
+    program = ""
+    """The other program that captures: none."""
+    delay = 0
+    """Nanoseconds that a frame may take to arrive here."""
+    is_drained = True
+    """True if, after a None, all frames up to now have been yielded."""
+
+    def __init__(
+        self, names: Sequence[str], ports: Collection[int] = (), *, tunnels: bool = False, promiscuous: bool = True
+    ) -> None:
+        kinds = {_hardware(name) for name in names if name != ANY}
+        named = [] if ANY in names else [socket.if_nametoindex(name) for name in names]
+        self.linktype = ETHERNET if named and kinds <= {ETHERNET_HARDWARE, LOOPBACK_HARDWARE} else _COOKED
+        self._went_down = False
+        """True if the kernel has reported that the only interface went down. The caller resets it."""
+        self._numbers = {name: number for number, name in enumerate(names)}
+        self._dropped = 0
+        is_bound = len(named) == 1
+        # of no protocol until it is bound, so that nothing comes before the filter; all interfaces cannot be bound to
+        self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0 if is_bound else socket.htons(_ALL_PROTOCOLS))
+        try:
+            self._prepare(udp_filter(ports, tunnels=tunnels, interfaces=() if is_bound else named))
+            if is_bound:
+                self._socket.bind((names[0], _ALL_PROTOCOLS))
+            else:
+                self._forget_what_came()
+            for index in named if promiscuous else ():  # the kernel ends it with the socket
+                self._socket.setsockopt(_SOL_PACKET, _PACKET_ADD_MEMBERSHIP, _MEMBERSHIP.pack(index, _PROMISCUOUS, 0))
+        except BaseException:
+            self._socket.close()
+            raise
+
+    def _prepare(self, program: bytes) -> None:
+        receiver = self._socket
+        kept = ctypes.create_string_buffer(program)
+        count = len(program) // 8
+        receiver.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, struct.pack("@HP", count, ctypes.addressof(kept)))
+        receiver.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMPNS, 1)
+        receiver.setsockopt(_SOL_PACKET, _PACKET_AUXDATA, 1)
+        receiver.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, struct.pack("@ll", 0, int(IDLE_SECONDS * 1_000_000)))
+        try:
+            receiver.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, RECEIVE_BUFFER)
+        except PermissionError:
+            receiver.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BUFFER)
+
+    def _forget_what_came(self) -> None:
+        with suppress(BlockingIOError):
+            for _ in range(_MOST_SENDERS):  # more than fit into the small buffer from before the filter
+                self._socket.recv(1, socket.MSG_DONTWAIT)
+        self.dropped()
+        self._dropped = 0
+
+    def __iter__(self) -> Iterator[Frame | None]:
+        buffer = memoryview(bytearray(LARGEST_FRAME))
+        room = socket.CMSG_SPACE(_TIMESPEC.size) + socket.CMSG_SPACE(_AUXDATA.size)
+        receive, into = self._socket.recvmsg_into, [buffer]
+        seconds_and_rest, tag_of, linktype, new = _TIMESPEC.unpack, _AUXDATA.unpack, self.linktype, tuple.__new__
+        tag_at = 12 if linktype == ETHERNET else 14
+        # as plain numbers: sums of Python's named flags cost more than the rest of a turn
+        wait, at_once = int(socket.MSG_TRUNC), int(socket.MSG_TRUNC | socket.MSG_DONTWAIT)
+        senders: dict[Any, _Common] = {}
+        number, flags = 0, at_once
+        while True:
+            try:
+                size, notes, _, sender = receive(into, room, flags)
+            except BlockingIOError:
+                yield None  # and then wait for a moment
+                flags = wait
+                continue
+            except OSError as error:
+                if error.errno != errno.ENETDOWN:
+                    raise CaptureError(f"{', '.join(self._numbers)}: {error.strerror}") from None
+                self._went_down = True  # the kernel goes on when the link is up again
+                continue
+            flags = at_once
+            number += 1
+            if sender not in senders:
+                if len(senders) >= _MOST_SENDERS:
+                    senders.clear()
+                senders[sender] = self._describe(*sender)
+            header, start, interface, attributes = senders[sender]
+            (_, _, timestamp), (_, _, auxdata) = notes
+            seconds, rest = seconds_and_rest(timestamp)
+            status, ip_at, tag, tag_type = tag_of(auxdata)
+            start = ip_at if start is None else start
+            data = header + buffer[start:size]
+            size += len(header) - start
+            if status & _HAS_TAG:
+                data = b"".join((data[:tag_at], _TAG.pack(tag_type, tag), data[tag_at:]))
+                size += _TAG.size
+            frame = new(RemarkedFrame, (number, seconds * 1_000_000_000 + rest, 9, linktype, data, size, interface, 0))
+            frame.__dict__ = attributes
+            yield frame
+
+    def _describe(self, name: str, protocol: int, direction: int, kind: int, address: bytes) -> _Common:
+        """Return what frames have in common that come with this address of a packet socket."""
+        remarks = Remarks(direction_option(outgoing=direction == _OUTGOING), name_option(name), b"")
+        number = self._numbers.setdefault(name, len(self._numbers))
+        attributes: dict[str, object] = {"remarks": remarks, "processes": _NO_PROCESSES}
+        if self.linktype == ETHERNET:
+            return _Common(b"", 0, number, attributes)
+        header = _COOKED_HEADER.pack(direction, kind, len(address), address, protocol)
+        if kind in (ETHERNET_HARDWARE, LOOPBACK_HARDWARE):  # with its own EtherType, which may be that of a VLAN tag
+            return _Common(header[:-2], 12, number, attributes)
+        return _Common(header, None, number, attributes)
+
+    def take_link_down(self) -> bool:
+        """Return True if a link has gone down since the last call."""
+        went_down = self._went_down
+        self._went_down = False
+        return went_down
+
+    def dropped(self) -> int:
+        """Return how many frames a full buffer has dropped since the start."""
+        if self._socket.fileno() >= 0:  # the kernel counts from the last request on
+            self._dropped += struct.unpack("@II", self._socket.getsockopt(_SOL_PACKET, _PACKET_STATISTICS, 8))[1]
+        return self._dropped
+
+    def news(self) -> list[str]:
+        """Return the warnings since the last call: a socket has none."""
+        return []
+
+    def close(self) -> None:
+        """Stop capturing."""
+        self.dropped()
+        self._socket.close()
+
+
+_NO_PROCESSES = Processes()
+
+
+def _hardware(name: str) -> int:
+    """Return the type of an interface as an ARP hardware number. Raises CaptureError if it does not exist."""
+    try:
+        socket.if_nametoindex(name)  # the ioctl would cut a long name
+        return hardware(name)
+    except OSError:
+        raise CaptureError(f"{name}: no such interface; there are {interface_names()}") from None
+
+
+def interface_names() -> str:
+    """Return the names of this machine's interfaces as part of a sentence, such as "eth0, lo, and any for all"."""
+    return f"{', '.join(sorted(name for _, name in socket.if_nameindex()))}, and {ANY} for all"

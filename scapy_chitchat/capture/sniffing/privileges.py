@@ -1,0 +1,202 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Drops the privileges of root before input from the network is read, and says how to get the right to capture."""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import shlex
+import shutil
+import stat
+import struct
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from scapy_chitchat.capture.files.sources import CaptureError
+
+_NOBODY = 65534
+_CAPSET_VERSION_3, _CAP_DAC_READ_SEARCH, _PR_SET_KEEPCAPS = 0x20080522, 2, 8
+
+
+class Account(NamedTuple):
+    """The user as whom a live capture continues."""
+
+    name: str
+    uid: int
+    gid: int
+    groups: list[int]
+
+
+def is_root() -> bool:
+    """Return True if this process runs as root, also as that of a container or a user namespace."""
+    return hasattr(os, "geteuid") and os.geteuid() == 0
+
+
+def account_for(user: str) -> Account | None:
+    """Return the account to change to; None if there is no change. Raises CaptureError.
+
+    ``user``: a name, ``UID`` or ``UID:GID``. If empty, it is the user who called sudo, or else ``nobody``.
+    """
+    if not is_root():
+        if user and (not hasattr(os, "geteuid") or _account(user).uid != os.geteuid()):
+            raise CaptureError("--user works for root only")
+        return None
+    sudo = os.environ.get("SUDO_UID", "")
+    account = _account(user or (sudo if sudo.isdecimal() else "nobody"))
+    if not any(account.uid in each for each in _user_ids()):
+        if user:
+            raise CaptureError(f"this user namespace has no user {user}: leave out --user")
+        return None  # as after unshare -r: outside, this root is an ordinary user
+    return account
+
+
+def _account(user: str) -> Account:
+    import pwd  # which not every system has
+
+    name, _, group = user.partition(":")
+    try:
+        entry = pwd.getpwuid(int(name)) if name.isdecimal() else pwd.getpwnam(name)
+        uid, gid, groups = entry.pw_uid, entry.pw_gid, os.getgrouplist(entry.pw_name, entry.pw_gid)
+    except (KeyError, OverflowError):
+        if not (name.isdecimal() or name == "nobody"):
+            raise CaptureError(f"there is no user {user}: name one with --user") from None
+        uid = gid = int(name) if name.isdecimal() else _NOBODY  # containers often have no entry for their user
+        groups = [gid]
+    if (group and not group.isdecimal()) or max(uid, int(group or 0)) >= 2**32 - 1:
+        raise CaptureError(f"--user {user}: write a name, UID or UID:GID")
+    return Account(name, uid, int(group), [int(group)]) if group else Account(name, uid, gid, groups)
+
+
+def _user_ids() -> list[range]:
+    """Return the user ids that exist for this process: all, unless it is in a user namespace (user_namespaces(7))."""
+    try:
+        rows = [[*map(int, line.split())] for line in Path("/proc/self/uid_map").read_text().splitlines()]
+    except OSError:
+        return [range(2**32)]
+    return [range(first, first + count) for first, _, count in rows]
+
+
+def _set_groups(groups: list[int]) -> None:
+    """Set as many groups as a process may have. macOS takes 16, but reports more for an account (xnu, syslimits.h)."""
+    os.setgroups(groups[: os.sysconf("SC_NGROUPS_MAX")])
+
+
+@contextmanager
+def _changing() -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        why = f"cannot drop root privileges ({error.strerror})"
+        raise CaptureError(f"{why}: --user root keeps them, as in a container without CAP_SETUID") from None
+
+
+@contextmanager
+def acting_as(account: Account | None) -> Iterator[None]:
+    """Open files as ``account`` during the ``with`` block. Raises CaptureError if that is not allowed."""
+    if account is None or not account.uid:
+        yield
+        return
+    gid, groups = os.getegid(), os.getgroups()
+    with _changing():
+        _set_groups(account.groups)
+        os.setegid(account.gid)
+        os.seteuid(account.uid)
+    try:
+        yield
+    finally:
+        os.seteuid(0)
+        os.setegid(gid)
+        _set_groups(groups)
+
+
+def drop(account: Account | None) -> str:
+    """Continue as ``account`` and without capabilities. Return a warning, or an empty text. Raises CaptureError.
+
+    Python and libraries import modules when they first need them, perhaps hours later, from folders that the new user
+    may not reach, such as those in root's home. So these folders are opened now, and Python finds them by /proc.
+    """
+    if account and not account.uid:
+        return ""
+    folders = _open_module_folders() if hasattr(os, "O_DIRECTORY") else {}
+    with _changing():
+        if account:
+            if sys.platform == "linux":
+                ctypes.CDLL(None).prctl(_PR_SET_KEEPCAPS, 1, 0, 0, 0)
+            _set_groups(account.groups)
+            os.setgid(account.gid)
+            os.setuid(account.uid)
+    unreadable = _reach_modules_by_descriptor(folders)
+    advice = f"the user {account.name if account else os.environ.get('USER', '')} cannot read {unreadable}"
+    if not _keep_capabilities(1 << _CAP_DAC_READ_SEARCH if unreadable else 0):
+        raise CaptureError(f"{advice}: make it readable with chmod -R o+rX, or add --user root")
+    return unreadable and f"{advice}, so the process keeps the right to read all files; chmod -R o+rX avoids that"
+
+
+def _search_paths() -> list[list[str]]:
+    """Return the lists of folders in which Python looks for modules: ``sys.path``, and those of loaded packages."""
+    paths = (getattr(module, "__dict__", {}).get("__path__") for module in [*sys.modules.values()])
+    return [sys.path, *(path for path in paths if isinstance(path, list))]
+
+
+def _open_module_folders() -> dict[str, int]:
+    """Return a descriptor for each folder that Python imports from, so that imports still work without root.
+
+    A folder needs none if its parent is such a folder, too, and every user may enter that.
+    """
+    folders, opened = {folder for path in _search_paths() for folder in path}, {}
+    for folder in folders:
+        with suppress(OSError):  # it may not exist, or be a zip file
+            if (parent := os.path.dirname(folder)) not in folders or not os.stat(parent).st_mode & stat.S_IXOTH:
+                opened[folder] = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
+    return opened
+
+
+def _reach_modules_by_descriptor(folders: dict[str, int]) -> str:
+    """Let Python import through /proc/self/fd from the ``folders`` that this user cannot reach.
+
+    Return the folder of a package that is still unreadable, or an empty text.
+    """
+    unreadable, instead = [], {}
+    for folder, descriptor in folders.items():
+        if os.access(folder, os.R_OK | os.X_OK):
+            os.close(descriptor)
+        else:
+            instead[folder] = f"/proc/self/fd/{descriptor}"
+    for path in _search_paths():
+        for place, folder in enumerate(path):
+            root = max((root for root in instead if f"{folder}/".startswith(f"{root}/")), key=len, default="")
+            path[place] = instead.get(root, "") + folder.removeprefix(root)
+            try:
+                if path is not sys.path:  # that may have a private working folder, from which nothing more is needed
+                    Path(path[place], "__init__.py").read_bytes()
+            except OSError as error:
+                if isinstance(error, PermissionError) or (root and not os.path.isdir(path[place])):
+                    unreadable.append(folder)
+    return min(unreadable, key=len, default="")
+
+
+def _keep_capabilities(mask: int) -> bool:
+    """Drop all capabilities except those in ``mask``. Return False if these cannot be kept."""
+    if sys.platform != "linux":
+        return not mask
+    header, sets = struct.pack("=Ii", _CAPSET_VERSION_3, 0), struct.pack("=6I", mask, mask, 0, 0, 0, 0)
+    return not ctypes.CDLL(None).capset(header, sets)
+
+
+def how_to_get_the_right(*, on_any: bool = False) -> str:
+    """Return what this user can do to be allowed to capture. ``on_any``: on the interface ``any``."""
+    if sys.platform == "win32":
+        return "install Wireshark with Npcap"
+    if is_root():
+        if sum(map(len, _user_ids())) < 2**32 - 1:
+            return "root of a user namespace may capture only in a network namespace of its own: capture on the host"
+        return "this root lacks CAP_NET_RAW: add it to the container, as with docker run --cap-add NET_RAW"
+    as_root = f"run sudo {shlex.join(sys.argv)}" if shutil.which("sudo") else "run it as root"
+    if sys.platform == "darwin":
+        # for any, libpcap creates an interface, which only root may (Apple's libpcap, pcap-darwin.c)
+        one_interface = " and name one interface, such as en0" if on_any else ""
+        return f"{as_root}, or install Wireshark with ChmodBPF{one_interface}"
+    return f"{as_root}, or install Wireshark and join the group wireshark, whose members may run dumpcap"

@@ -1,0 +1,112 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Saves a live capture: to one file, or to rotated files with the names and sizes of tcpdump's ``-C`` and ``-W``."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from itertools import count, takewhile
+
+from scapy_chitchat.capture.files.frame import Frame
+from scapy_chitchat.capture.files.sources import CaptureError
+from scapy_chitchat.capture.sniffing.privileges import Account, acting_as
+from scapy_chitchat.capture.writing import CaptureWriter, WriteError
+
+
+class Recording:
+    """The files of a live capture. Create it before privileges are dropped. Raises OSError and CaptureError.
+
+    They belong to ``account``. A file which that user could not write is opened by root now, and stays open.
+    """
+
+    def __init__(self, path: str, size: int, files: int, account: Account | None) -> None:
+        """``size``: bytes after which the next file begins; 0: never. ``files``: how many are used in turn; 0: any."""
+        self._path, self._size, self._files = path, size, files
+        self._number = self._dropped = 0
+        self._linktype: int | None = None
+        self._interfaces: Sequence[str] = ()
+        self._held: dict[str, CaptureWriter] = {}
+        later = [*map(self._name, range(1, files))] if size else []
+        with acting_as(account):
+            closed_to_user = [name for name in later if not _may_write(name)]
+            if size and not files and not _may_write(self._name(1)):
+                raise CaptureError(
+                    f"{self._name(1)} could not be created after dropping privileges: add -W, or choose a folder "
+                    "that the user may write in"
+                )
+            writer = None
+            with suppress(PermissionError):
+                writer = CaptureWriter(self._name(0))
+        if size and not files:
+            later = [*takewhile(os.path.exists, map(self._name, count(1)))]
+        self.earlier = [name for name in later if os.path.exists(name) and os.path.getsize(name)]
+        """The files of an earlier run, which stay until it is their turn."""
+        if writer is None:
+            writer = self._held[self._name(0)] = CaptureWriter(self._name(0))
+        self._held.update((name, CaptureWriter(name)) for name in closed_to_user)
+        self._writer = writer
+
+    def _name(self, number: int) -> str:
+        if self._size and self._files:
+            return f"{self._path}{number % self._files:0{len(str(self._files - 1))}}"
+        return f"{self._path}{number or ''}"
+
+    def begin(self, linktype: int | None, interfaces: Sequence[str]) -> None:
+        """Make the first file, and those that were just created, valid captures without frames."""
+        self._linktype, self._interfaces = linktype, interfaces
+        for writer in {self._writer, *(held for name, held in self._held.items() if name not in self.earlier)}:
+            self._begin(writer)
+
+    def _begin(self, writer: CaptureWriter) -> None:
+        writer.begin()
+        if self._linktype is not None:  # libpcap refuses a file without an interface
+            writer.name_interfaces(self._linktype, self._interfaces)
+        writer.flush()
+
+    def frame(self, frame: Frame) -> None:
+        """Save a frame. If the file is full, begin the next one first."""
+        if self._size and self._writer.size >= self._size:
+            self._next_file()
+        self._writer.frame(frame)
+
+    def _next_file(self) -> None:
+        self._end_file()
+        self._number += 1
+        name = self._name(self._number)
+        if name in self._held:
+            self._writer = self._held[name]
+            self._writer.empty()
+        else:
+            try:
+                self._writer = CaptureWriter(name)
+            except OSError as error:
+                raise WriteError(error.errno, error.strerror, name) from None
+        self._begin(self._writer)
+
+    def _end_file(self) -> None:
+        if self._writer in self._held.values():
+            self._writer.flush()
+        else:
+            self._writer.close()
+
+    def note_dropped(self, dropped: int) -> None:
+        """Record in the file how many frames were dropped since the capture began, if that number has risen."""
+        if dropped > self._dropped:
+            self._dropped = dropped
+            self._writer.statistics(dropped, time.time_ns())
+
+    def flush(self) -> None:
+        """Write the frames that are still in a buffer."""
+        self._writer.flush()
+
+    def close(self) -> None:
+        """Close all files."""
+        for writer in {self._writer, *self._held.values()}:
+            writer.close()
+
+
+def _may_write(path: str) -> bool:
+    place = path if os.path.exists(path) else os.path.dirname(path) or os.curdir
+    return os.access(place, os.W_OK, effective_ids=os.access in os.supports_effective_ids)

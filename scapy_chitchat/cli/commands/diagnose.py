@@ -1,0 +1,228 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``scapy-chitchat diagnose``: print the problems of the clusters in captures, or on an interface."""
+
+from __future__ import annotations
+
+import sys
+import time
+from dataclasses import dataclass
+from glob import escape
+from textwrap import wrap
+from typing import ClassVar, NamedTuple
+
+import msgspec
+
+from scapy_chitchat.analysis.formatting.nodes import lacks
+from scapy_chitchat.analysis.formatting.times import TimeRange
+from scapy_chitchat.analysis.verdict import Part, PartVerdict
+from scapy_chitchat.capture import Counters, notes
+from scapy_chitchat.cli.common import BAD_INPUT, WrongUsage, complain, console, exit_code, stop_writing
+from scapy_chitchat.cli.declarations import Command, words_of
+from scapy_chitchat.cli.options.clusters import DetectorOptions, Times
+from scapy_chitchat.cli.options.live import LiveOptions
+from scapy_chitchat.cli.options.probe import ProbeOptions
+from scapy_chitchat.cli.options.shared import ClusterId, FileOptions, Files, Json, Period, Seconds
+from scapy_chitchat.cli.printing.problems import StyledLine, capture_words, problem_lines
+from scapy_chitchat.cli.reading.file_input import FileInput, explain_no_messages
+from scapy_chitchat.cli.reading.live_input import LiveInput, closing_lines
+from scapy_chitchat.cluster import Cluster
+from scapy_chitchat.diagnosis import Problem
+from scapy_chitchat.util import shell
+from scapy_chitchat.util.output_files import is_stream
+
+_FOUND_PROBLEMS = 3  # an exit code
+_MOST_LINES = 20
+_MOST_REMARKS = 5
+"""The most lines about what the captures lack, and the most about what was corrected."""
+_INTERRUPTED = "interrupted: this is the result for what was read so far"
+
+
+@dataclass(frozen=True)
+class ForAMinute(LiveOptions):
+    """The options for a capture on an interface, which ends by itself."""
+
+    PANEL: ClassVar[str] = "Capture"
+    seconds: Seconds = 60
+
+
+@dataclass(frozen=True)
+class DiagnoseOptions(FileOptions, Times, DetectorOptions, Period):
+    """The options that say how captures are read, and how problems are printed."""
+
+    cluster: ClusterId = ()
+    json: Json = False
+
+
+def diagnose(
+    live: ForAMinute,
+    options: DiagnoseOptions,
+    files: Files = [],  # noqa: B006
+    probing: ProbeOptions = ProbeOptions(),
+) -> int:
+    """Print the problems of the clusters in ``files``, or on the interfaces of ``live``. Return the exit code."""
+    if live.lists_interfaces():
+        return 0
+    live.check_arguments(files, takes_files=True, reads_pipe="diagnose")
+    options.check_order()
+    if live.interface and (options.since or options.until):
+        raise WrongUsage("--since and --until select a part of files; with -i, use --seconds")
+    outcome = _read_live(live, options, probing) if live.interface else _read_files(files, options, probing)
+    if outcome.part.reader.messages and not options.json:
+        outcome = outcome._replace(remarks=outcome.remarks[:_MOST_REMARKS])
+    verdict = outcome.part.verdict(outcome.problems, options.cluster, options.zone)
+    try:
+        _show(verdict, outcome, options)
+    except BrokenPipeError:
+        stop_writing()
+    return _finish(verdict, outcome)
+
+
+class _ReadOutcome(NamedTuple):
+    """What the files or the live capture have shown, and how the reading ended."""
+
+    part: Part
+    problems: list[Problem]
+    counters: Counters
+    remarks: list[str]
+    """Lines for standard error: what a live capture has lost, and what was corrected."""
+    failed: bool
+    interrupted: bool = False
+    """True if Ctrl-C has left files unread. For a live capture, it is a normal end."""
+    ended_at: int = 0
+    """When a live capture ended, in nanoseconds since 1970."""
+
+
+def _read_files(files: list[str], options: DiagnoseOptions, probing: ProbeOptions) -> _ReadOutcome:
+    source = FileInput(files, options)
+    probing.check(is_possible=False, needs="-i")
+    captures = source.captures
+    period = TimeRange(options.since, options.until, captures.files)
+    part = Part(source, Cluster(options.settings()), period, capture_words(files, options))
+    with source.until_ctrl_c(_INTERRUPTED):
+        part.read()
+    return _ReadOutcome(
+        part, part.problems(), captures.counters, part.reader.corrections, captures.failed, source.interrupted
+    )
+
+
+def _read_live(live: LiveOptions, options: DiagnoseOptions, probing: ProbeOptions) -> _ReadOutcome:
+    reading = options.reading_settings()
+    cluster = Cluster(options.settings())
+    probe = probing.start(complain)
+    saved = _saved_files(live)
+    with live.open(options) as source:
+        limit = f" for {live.seconds:g} s" if live.seconds else ""
+        complain(f"{source.listening()}{limit}; Ctrl-C prints the result at once")
+        part = Part(
+            LiveInput(source, reading),
+            cluster,
+            TimeRange(),
+            capture_words(saved, options),
+            is_rotated=bool(live.file_size),
+            poll=probe.poll if probe else None,
+        )
+        part.read()
+        ended_at = time.time_ns()
+    if source.is_interrupted:
+        complain(_INTERRUPTED)
+    problems = part.problems()
+    if not saved:  # the usual advice needs a capture to read
+        command = _watch_command(live, options, probing)
+        problems = [msgspec.structs.replace(each, next=command) for each in problems]
+    lacks_answer = probe is not None and not probe.has_answer and part.reader.messages > 0
+    failed = bool(source.failure) or lacks_answer
+    remarks = [*closing_lines(source), *part.reader.corrections]
+    return _ReadOutcome(part, problems, source.counters, remarks, failed, ended_at=ended_at)
+
+
+def _saved_files(live: LiveOptions) -> list[str]:
+    """Return the arguments with which another command reads what ``-w`` has saved; none if it cannot."""
+    if not live.write or is_stream(live.write):
+        return []
+    return [f"{escape(live.write)}*" if live.file_size else live.write]
+
+
+def _watch_command(live: LiveOptions, options: DiagnoseOptions, probing: ProbeOptions) -> str:
+    """Return the command line that watches the same traffic."""
+    words = [word for name in live.interface for word in ("-i", name)]
+    words += words_of(probing, ["probe", "allow_remote"])
+    words += words_of(live, ["any_port", "tunnels", "capture_with"])
+    words += words_of(options, ["ports"])
+    return f"scapy-chitchat watch {shell.join(words)}"
+
+
+def _show(verdict: PartVerdict, outcome: _ReadOutcome, options: DiagnoseOptions) -> None:
+    """Print the problems as JSON, or as text that begins with what the captures lack, and the all-clear if any."""
+    part = outcome.part
+    reader = part.reader
+    if not reader.messages:
+        return
+    problems, all_clear = verdict.problems, verdict.all_clear
+    caveats = [*verdict.caveats, *filter(None, [part.shortfall(options.zone, outcome.ended_at)])]
+    if options.json:
+        for problem in problems:
+            sys.stdout.buffer.write(problem.as_json() + b"\n")
+        sys.stdout.flush()
+        for caveat in caveats:
+            complain(caveat)
+        return
+    out, is_terminal = console(), sys.stdout.isatty()
+    width = out.width if is_terminal else 100
+
+    def styled(text: str, style: str = "") -> list[StyledLine]:
+        return [StyledLine(line, style) for line in wrap(text, max(width, 60), break_on_hyphens=False)]
+
+    lacking = lacks(reader.cluster.coverage(), options.cluster)
+    above = [line for text in lacking for line in styled(text)][:_MOST_REMARKS]
+    above += styled(" ".join((all_clear, *caveats)).strip(), "" if caveats else "green")
+    on_stderr = len([*notes(outcome.counters), *outcome.remarks]) + outcome.failed + bool(reader.undecoded())
+    room = _MOST_LINES - len(above) - on_stderr
+    for line in (*above, *problem_lines(problems, part.clock(options.zone), width, room, wraps=is_terminal)):
+        line.print(out)
+
+
+def _finish(verdict: PartVerdict, outcome: _ReadOutcome) -> int:
+    """Print what could not be read. Return the exit code: 3 if there are problems or warnings."""
+    reader = outcome.part.reader
+    code = exit_code(interrupted=outcome.interrupted, failed=outcome.failed)
+    if code == 0 and not reader.messages:
+        explain_no_messages(reader)
+    for line in (*reader.warnings(), *outcome.remarks):
+        complain(line)
+    has_problems = any(problem.severity != "note" for problem in verdict.problems) and not outcome.interrupted
+    why = verdict.why_not_judged if reader.messages else ""
+    if line := why or reader.undecoded():
+        complain(line)
+    if has_problems:
+        return _FOUND_PROBLEMS  # also if the end of a capture is cut off, which happens often
+    return code or (0 if reader.messages and not why else BAD_INPUT)
+
+
+COMMAND = Command(
+    diagnose,
+    more="""
+Prints at most 20 lines, the worst problem first, and also those that are over. Below each problem is a command that
+shows more. If parts of the traffic are missing, the first line says so.
+
+If you have captures of several hosts, give them all to one command: together they show more.
+
+With --since and --until, it prints the problems that overlap that part. The messages before and after it show how they
+began and ended. Rotated files that are more than two minutes away are not read.
+
+Exit codes: 0 no problem found (notes do not count), 1 the input could not be read completely or is too short to judge,
+2 wrong usage, 3 problems or warnings found.
+
+With -i it first captures, in the same way as sniff. Add --seconds 130: the default of 60 s is too short to judge a node
+that died before the capture began. Nodes do not repeat their keys, so add --probe to learn which Quickwit nodes were
+NOT_READY before.
+""",
+    bare=True,
+    examples=(
+        "scapy-chitchat diagnose capture.pcap",
+        "scapy-chitchat diagnose host-a.pcap host-b.pcap",
+        "scapy-chitchat diagnose --since -10m ring/",
+        "scapy-chitchat diagnose --json capture.pcap | jq -r .text",
+        "sudo scapy-chitchat diagnose -i eth0 --seconds 130 -w gossip.pcapng",
+        "sudo scapy-chitchat diagnose -i eth0 --probe searcher-0:7280 --allow-remote",
+    ),
+)

@@ -1,0 +1,174 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``scapy-chitchat export``: write the messages and events of captures as tables."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Annotated, ClassVar
+
+from scapy_chitchat.capture import notes
+from scapy_chitchat.capture.files.remote import is_remote
+from scapy_chitchat.cli.common import WrongUsage, complain, counted, exit_code, want_extra, worker_errors
+from scapy_chitchat.cli.declarations import Command, Option
+from scapy_chitchat.cli.options.clusters import DetectorOptions
+from scapy_chitchat.cli.options.shared import DEFAULT_JOBS, OUTPUT, FileOptions, Files, Jobs, check_names
+from scapy_chitchat.cli.printing.summary import show_tables
+from scapy_chitchat.cli.reading.file_input import FileInput
+from scapy_chitchat.cluster import Cluster
+from scapy_chitchat.export.folders import clear
+from scapy_chitchat.export.schema import TABLES
+from scapy_chitchat.util.cpus import cores
+from scapy_chitchat.util.text import one_line
+
+if TYPE_CHECKING:
+    from scapy_chitchat.capture import CapturedMessage
+    from scapy_chitchat.export.exporting import TableExporter
+    from scapy_chitchat.export.writer import Writer
+
+
+WORKERS_FROM = 4 * 1024 * 1024
+"""The smallest size of the captures, in bytes, for which workers save more time than their start takes."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ExportOptions(FileOptions, DetectorOptions):
+    """The options of the command ``export``."""
+
+    PANEL: ClassVar[str] = OUTPUT
+    output: Annotated[
+        str, Option("-o, --output DIR", "A new or empty folder for the tables, or its URL.", role="folder")
+    ]
+    tables: Annotated[
+        list[str],
+        Option(
+            "--tables TABLE,...",
+            f"Only these tables: {', '.join(TABLES)}.",
+            callback=check_names("table", TABLES),
+            autocompletion=list(TABLES).copy,
+        ),
+    ] = field(default_factory=list)
+    jsonl: Annotated[bool, Option("--jsonl", "Write JSON Lines instead of Parquet.")] = False
+    csv: Annotated[bool, Option("--csv", "Write CSV instead of Parquet.")] = False
+    exact: Annotated[
+        bool,
+        Option(
+            "--exact",
+            "With --csv: write text exactly as it was sent. By default, an apostrophe is put before text that a "
+            "spreadsheet would run as a formula.",
+        ),
+    ] = False
+    jobs: Jobs = DEFAULT_JOBS
+    scheduler: Annotated[
+        str,
+        Option(
+            "--scheduler ADDRESS",
+            "Use this Dask cluster, such as tcp://10.0.0.1:8786; local for --jobs processes on this machine. If "
+            "it is interrupted, run the same command again to continue.",
+        ),
+    ] = ""
+    force: Annotated[bool, Option("--force", "Replace the tables of an earlier export in the folder.")] = False
+
+    def __post_init__(self) -> None:
+        if self.jsonl and self.csv:
+            raise WrongUsage("choose one of --jsonl and --csv")
+        if self.exact and not self.csv:
+            raise WrongUsage("--exact needs --csv: the other formats are always exact")
+
+    @property
+    def file_format(self) -> str:
+        """Return the format of the tables: "parquet", "jsonl", "csv", or "exact.csv" for CSV with ``--exact``."""
+        return "jsonl" if self.jsonl else "exact.csv" if self.exact else "csv" if self.csv else "parquet"
+
+
+def export(files: Files, options: ExportOptions) -> int:
+    """Write the messages and events in captures as tables. Return the exit code."""
+    want_extra("an export", "export", "pyarrow")
+    from scapy_chitchat.cli.commands.export_distributed import export_in_steps
+
+    code, has_deleted = None, False
+
+    def on_deleting() -> None:
+        nonlocal has_deleted
+        has_deleted = True
+
+    try:
+        is_in_steps = options.scheduler or is_remote(options.output)
+        code = (export_in_steps if is_in_steps else _export_here)(files, options, on_deleting)
+    finally:
+        if has_deleted and code != 0:
+            complain(f"{one_line(options.output)}: the tables of the earlier export are gone, or a part of them")
+    return code
+
+
+def _export_here(files: Sequence[str], options: ExportOptions, on_deleting: Callable[[], None]) -> int:
+    """Export to a local folder, without Dask. ``on_deleting``: is called before earlier tables are deleted."""
+    source = FileInput(files, options)
+    os.makedirs(options.output, exist_ok=True)
+    if not options.force and os.listdir(options.output):
+        shown = one_line(options.output)
+        raise WrongUsage(f"{shown} is not empty: choose another folder, or --force to replace its tables")
+    from scapy_chitchat.export.writer import Writer
+
+    with worker_errors(), ExitStack() as opened, Writer(options.output, options.file_format) as writer:
+        exporter = _exporter(writer, source.captures.files, options, opened)
+
+        def take(message: CapturedMessage) -> None:
+            if not exporter.messages:
+                clear(options.output, on_deleting)  # not earlier: without a message, the tables in the folder stay
+            exporter.take(message)
+
+        with source.until_ctrl_c():
+            for _ in source.map(take):
+                pass
+            exporter.finish()
+        if source.interrupted:
+            exporter.stop()
+    if source.interrupted:
+        complain(f"interrupted: the tables have the first {counted(exporter.messages, 'message')}")
+    show_tables(writer.files, writer.rows, options.output)
+    code = exit_code(interrupted=source.interrupted, failed=source.captures.failed)
+    if code == 0 and not exporter.messages:
+        complain(source.why_empty())
+    for line in (*notes(source.captures.counters), *exporter.corrections):
+        complain(line)
+    return code
+
+
+def _exporter(writer: Writer, files: Sequence[str], options: ExportOptions, exit_stack: ExitStack) -> TableExporter:
+    """Return the exporter that writes tables with ``writer``. Closing ``exit_stack`` ends the worker processes."""
+    from scapy_chitchat.export.exporting import TableExporter
+    from scapy_chitchat.export.parallel import ExportTarget, SharingExporter
+
+    tables = options.tables or tuple(TABLES)
+    jobs = options.jobs
+    if not jobs:
+        is_small = all(map(os.path.isfile, files)) and sum(map(os.path.getsize, files)) < WORKERS_FROM
+        jobs = 1 if is_small else min(2, cores())  # the rows of messages take about as long as the events
+    if jobs == 1 or set(tables) == {"events"}:
+        return TableExporter(writer, tables, Cluster(options.settings()), files)
+    target = ExportTarget(options.output, options.file_format, options.stream_bytes, tuple(files))
+    return exit_stack.enter_context(SharingExporter(writer, tables, jobs, target, options.settings()))
+
+
+COMMAND = Command(
+    export,
+    more="""
+Each table is a folder, divided by cluster and hour, which DuckDB, Polars and Spark read as one table.
+
+The tables are: messages (one row per message), digest_entries (per node in a digest), operations (per key-value or
+other part of a delta), findings (per refused or unusual message part), and events (as 'scapy-chitchat timeline' prints
+them).
+
+Large captures are read by two processes, unless --jobs is given. After Ctrl-C, the tables have what was read so far.
+The command needs the extra 'export'.
+""",
+    examples=(
+        "scapy-chitchat export capture.pcap -o tables",
+        "scapy-chitchat export gossip-*.pcap.gz -o tables --force",
+        "scapy-chitchat export --scheduler tcp://10.0.0.1:8786 's3://captures/*.pcap.gz' -o s3://tables/monday",
+        "scapy-chitchat export --tables operations,events --csv capture.pcap -o tables",
+    ),
+)

@@ -1,0 +1,128 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``export`` in steps that can be continued: by the workers of a Dask cluster, or by this process to a URL."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
+from math import inf
+from typing import TYPE_CHECKING
+
+from scapy_chitchat import __version__
+from scapy_chitchat.capture import notes
+from scapy_chitchat.capture.files.reader import first_time
+from scapy_chitchat.capture.files.remote import is_remote
+from scapy_chitchat.capture.files.sources import is_pipe, name_of
+from scapy_chitchat.cli.common import BAD_INPUT, INTERRUPTED, CommandFailed, complain, want_extra
+from scapy_chitchat.cli.printing.summary import show_tables
+from scapy_chitchat.cli.reading.file_input import FileInput
+from scapy_chitchat.export.schema import TABLES
+from scapy_chitchat.util.cpus import cores
+from scapy_chitchat.util.file_formats import NewerFormat
+from scapy_chitchat.util.text import one_line
+
+if TYPE_CHECKING:
+    from scapy_chitchat.cli.commands.export import ExportOptions
+    from scapy_chitchat.export.distributed.plan import ExportOutcome
+    from scapy_chitchat.export.distributed.tasks import Work
+
+OPENED_AT_ONCE = 16
+"""The number of captures that are opened at the same time to find their first frames."""
+
+
+def export_in_steps(files: Sequence[str], options: ExportOptions, on_deleting: Callable[[], None]) -> int:
+    """Read the files and write the tables, on the Dask cluster of ``--scheduler`` if any. Return the exit code.
+
+    ``on_deleting``: is called before earlier tables are deleted.
+    """
+    want_extra("--scheduler" if options.scheduler else "an export to a URL", "distributed", "distributed", "fsspec")
+    captures = FileInput(files, options).captures
+    try:
+        outcome = _run(_work(captures.files, options), options, on_deleting)
+    except KeyboardInterrupt:
+        from scapy_chitchat.export.distributed.dask import CONTINUE
+
+        complain(f"interrupted: {CONTINUE}")
+        return INTERRUPTED
+    place = outcome.place
+    counters = place.reader.counters
+    for trouble in place.troubles:
+        complain(trouble)
+    show_tables(outcome.files, outcome.rows, options.output)
+    if not (place.messages or place.troubles):
+        complain(captures.nothing_found(options.ports, counters))
+    for line in (*notes(counters), *outcome.corrections):
+        complain(line)
+    return BAD_INPUT if place.troubles else 0
+
+
+def _work(files: Sequence[str], options: ExportOptions) -> Work:
+    """Return the description of the export for the workers: what to read, where to write, and which tables."""
+    from scapy_chitchat.export.distributed.capture_parts import Captures
+    from scapy_chitchat.export.distributed.tasks import Work
+
+    if pipe := next(filter(is_pipe, files), None):
+        raise CommandFailed(
+            f"this export reads each capture several times, so it cannot read {name_of(pipe)}: name files"
+        )
+    paths = tuple(map(_full_path, files))
+    with ThreadPoolExecutor(OPENED_AT_ONCE) as threads:
+        begins = () if options.as_given else tuple(threads.map(first_time, paths))
+    if options.force and all(first_time(path) == inf for path in paths):
+        raise CommandFailed(f"none of the captures has a frame that can be read: {options.output} is unchanged")
+    captures = Captures(
+        paths,
+        begins,
+        tuple(options.ports),
+        options.dedup,
+        options.skip_bytes,
+        options.stream_bytes,
+        options.unwrapper,
+    )
+    tables = tuple(table for table in TABLES if table in options.tables or not options.tables)
+    return Work(captures, _full_path(options.output), options.file_format, tables, options.settings())
+
+
+def _full_path(path: str) -> str:
+    return path if is_remote(path) else os.path.abspath(path)
+
+
+def _run(work: Work, options: ExportOptions, on_deleting: Callable[[], None]) -> ExportOutcome:
+    """Run the export, and return what was written. Raises CommandFailed for every error."""
+    from distributed.scheduler import KilledWorker
+
+    from scapy_chitchat.export.distributed.dask import NoCluster, dask
+    from scapy_chitchat.export.distributed.plan import ExportPlan, InlineExecutor, NotOurs
+    from scapy_chitchat.export.distributed.tasks import ReadOtherwise
+
+    shown = one_line(options.output)
+    try:
+        workers = (
+            dask(options.scheduler, options.jobs or cores())
+            if options.scheduler
+            else nullcontext((InlineExecutor(), lambda: 1))
+        )
+        with workers as (executor, room):  # first, so that nothing is deleted if the scheduler cannot be reached
+            plan = ExportPlan(work, anew=options.force, on_deleting=on_deleting)
+            earlier = f"{shown}: an earlier version of scapy-chitchat began this export"
+            if plan.is_started_over:
+                complain(f"{earlier}; it is started over")
+            if plan.is_carried_over:
+                complain(f"{earlier}; the events are calculated again")
+            return plan.run(executor, room)
+    except NotOurs as error:
+        raise CommandFailed(f"{shown}: {error}: choose another folder, or --force to replace what is there") from None
+    except NewerFormat as error:
+        raise CommandFailed(f"{shown}: {error}, choose another folder, or --force to replace what is there") from None
+    except (NoCluster, ReadOtherwise) as error:
+        raise CommandFailed(str(error)) from None
+    except ImportError as error:
+        raise CommandFailed(
+            f"install scapy-chitchat {__version__} with its extra 'distributed' on the workers, too: {error}"
+        ) from None
+    except KilledWorker:
+        raise CommandFailed(
+            "several workers died during the same step: give them more memory, and run the command again"
+        ) from None

@@ -1,0 +1,148 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``scapy-chitchat follow``: show how the versions of a key spread through the cluster."""
+
+from __future__ import annotations
+
+import sys
+from collections import Counter
+from dataclasses import dataclass
+from typing import Annotated, ClassVar
+
+from scapy_chitchat.analysis.feed import EngineFeed
+from scapy_chitchat.analysis.formatting.events import quoted
+from scapy_chitchat.analysis.formatting.nodes import EARLIER, gaps, start_text
+from scapy_chitchat.analysis.formatting.times import SECOND, Clock
+from scapy_chitchat.analysis.formatting.views import WHY_BEHIND
+from scapy_chitchat.analysis.reader import EngineReader
+from scapy_chitchat.cli.common import complain, console, counted
+from scapy_chitchat.cli.declarations import Argument, Command, Option
+from scapy_chitchat.cli.options.clusters import DetectorOptions, Times
+from scapy_chitchat.cli.options.shared import FILTERS, OUTPUT, ClusterId, FileOptions, Files, Json, Node
+from scapy_chitchat.cli.printing.terminal_width import PAGER, SHORTEST_TEXT, cut, terminal_width, wrapped
+from scapy_chitchat.cli.reading.file_input import FileInput, finish
+from scapy_chitchat.cluster import Cluster, Step
+from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.util.text import literal, matches, printable
+
+_SHORTEST_BAR, _LONGEST_BAR = 4, 40
+_BESIDE_NAME = 16  # the delay, and the blanks in a row
+
+Key = Annotated[str, Argument("KEY", "The key to follow; * and ? are wildcards.")]
+
+
+@dataclass(frozen=True)
+class FollowOptions(FileOptions, Times, DetectorOptions):
+    """The options of the command ``follow``."""
+
+    PANEL: ClassVar[str] = FILTERS
+    node: Node = ()
+    cluster: ClusterId = ()
+    last: Annotated[int, Option("--last N", "Only the last N versions.", min=1, panel=OUTPUT)] = 1000
+    json: Json = False
+
+
+def follow(key: Key, files: Files, options: FollowOptions) -> int:
+    """Read the files and print when each node had each version of the key. Return the exit code."""
+    nodes = tuple(map(literal, options.node or ["*"]))
+    settings = options.settings(follow=(literal(key), nodes), follow_limit=options.last + 1)
+    source = FileInput(files, options)
+    reader = EngineReader(source, EngineFeed(Cluster(settings)))
+    with source.until_ctrl_c("interrupted: this is the state at the last message that was read"):
+        reader.read()
+    steps = [step for step in reader.cluster.followed() if not options.cluster or step.cluster_id in options.cluster]
+    is_shortened = False
+    for step in steps[-options.last :]:
+        if options.json:
+            sys.stdout.buffer.write(step.as_json() + b"\n")
+        else:
+            is_shortened |= print_step(step, reader.clock(options.zone))
+    if is_shortened:
+        console().print(f"Some rows are shortened. For the full rows, add {PAGER}", style="dim")
+    sys.stdout.flush()
+    if len(steps) > options.last:
+        complain(f"only the last {counted(options.last, 'version')}; --last shows more")
+    code = finish(source, reader, "" if steps else f"no match for key {key!r}", options.node)
+    for state in reader.states(options.cluster):
+        for gap in gaps([node for node in state.nodes if matches(options.node or "*", node.node_id)]):
+            complain(f"there may be later versions: {gap}")
+    return code
+
+
+def print_step(step: Step, clock: Clock) -> bool:
+    """Print ``step``, a version of a key, and for each observer how long after the owner it had this version.
+
+    Return True if rows were shortened to fit the terminal.
+    """
+    out, columns = console(), terminal_width()
+    status = "" if step.status == "Set" else f" ({step.status})"
+    heading = (
+        f"{_full_name(step.subject)}: {printable(step.key)} = {quoted(step.value)}{status}, version {step.version}, "
+        f"first seen at {clock.text(step.owner_time)}"
+    )
+    out.print(wrapped(heading, columns, 4), style="bold", soft_wrap=True)
+    names = full_names = _observer_names(step)
+    reason = max((len(WHY_BEHIND[rung.why]) for rung in step.rungs if rung.time is None), default=0)
+    if 0 < columns < max(map(len, names), default=0) + _BESIDE_NAME + max(reason, SHORTEST_TEXT):
+        names = _brief_observer_names(step)
+    width = max(map(len, names), default=0)
+    room = max(columns - width - _BESIDE_NAME, _SHORTEST_BAR) if columns else sys.maxsize
+    bar = min(room, _LONGEST_BAR)
+    delays = [rung.time - step.owner_time for rung in step.rungs if rung.time is not None]
+    longest = max(delays, default=0)
+    for name, rung in zip(names, step.rungs, strict=True):
+        if rung.time is None:
+            delay, explanation, style = "behind", cut(WHY_BEHIND[rung.why], room), "red"
+        else:
+            nanoseconds = rung.time - step.owner_time
+            delay, style = f"{nanoseconds / SECOND:+.3f} s", "green"
+            explanation = "━" * max(1, round(bar * max(nanoseconds, 0) / longest)) if longest > 0 else "━"
+        out.print(f"  {name:<{width}}  {delay:>10}  {explanation}", style=style, soft_wrap=True)
+    behind = len(step.rungs) - len(delays)
+    if not step.rungs:
+        total = "no other node was there to receive it"
+    elif behind:
+        total = f"{counted(len(delays), 'observer')} had it, {behind} did not"
+    else:
+        total = f"{counted(len(delays), 'observer')}, all had it after {longest / SECOND:.3f} s"
+    out.print(f"  {total}\n")
+    return names != full_names or reason > room
+
+
+def _observer_names(step: Step) -> list[str]:
+    """Return the node_id of each observer in ``step``, with its generation if several generations have this node_id."""
+    observers = [rung.observer for rung in step.rungs]
+    counts = Counter(generation.node_id for generation in (step.subject, *observers))
+    return [_full_name(each) if counts[each.node_id] > 1 else printable(each.node_id) for each in observers]
+
+
+def _brief_observer_names(step: Step) -> list[str]:
+    """Return the node_id of each observer in ``step``, with a remark if the node has a later generation."""
+    observers = [rung.observer for rung in step.rungs]
+    latest = dict(sorted((each.node_id, each.generation_id) for each in (step.subject, *observers)))
+    names = []
+    for observer in observers:
+        name = printable(observer.node_id)
+        if observer.generation_id < latest[observer.node_id]:
+            name += EARLIER
+        names.append(name)
+    return names
+
+
+def _full_name(generation: ChitchatId) -> str:
+    return f"{printable(generation.node_id)} (generation {start_text(generation.generation_id)})"
+
+
+COMMAND = Command(
+    follow,
+    more="""
+Prints each version of the key: its value, when the node that owns the key set it, and how many seconds later each other
+node had it. Nodes that do not have it at the end of the capture are last, with the reason.
+
+A change becomes visible with the owner's next message, so the real times can be longer by up to one gossip interval.
+""",
+    examples=(
+        "scapy-chitchat follow readiness capture.pcap",
+        "scapy-chitchat follow readiness --node indexer-0 --last 3 capture.pcap",
+        "scapy-chitchat follow 'indexer.task:*' --json capture.pcap | jq '.observers[] | select(.time == null)'",
+    ),
+)

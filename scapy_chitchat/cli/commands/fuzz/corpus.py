@@ -1,0 +1,71 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``scapy-chitchat fuzz corpus``: makes a corpus smaller."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from pathlib import Path
+from typing import Annotated
+
+from scapy_chitchat.cli.commands.fuzz.options import Spawn, StartTimeout, address_of, open_corpus, with_own_exit_code
+from scapy_chitchat.cli.common import MOST, StatusLine, WrongUsage, counted
+from scapy_chitchat.cli.declarations import Argument, Command, Option
+from scapy_chitchat.cli.options.shared import To
+from scapy_chitchat.fuzz.coverage.corpus import minimize_on
+from scapy_chitchat.fuzz.coverage.reached import CodeCoverage
+from scapy_chitchat.fuzz.targets.launcher import START_SECONDS
+from scapy_chitchat.fuzz.targets.target import Target
+
+
+@with_own_exit_code
+def corpus(
+    folder: Annotated[str, Argument("FOLDER", "Folder of cases, as 'fuzz run --corpus' writes it.", role="updated")],
+    to: To,
+    spawn: Spawn = None,
+    seconds: Annotated[
+        float, Option("--seconds SECONDS", "Time to spend on shortening cases.", min=0.0, max=MOST, former="--time")
+    ] = 60.0,
+    start_timeout: StartTimeout = START_SECONDS,
+) -> int:
+    """Remove the cases in ``folder`` that reach no new code of a node, and shorten the others. Return the exit code.
+
+    ``spawn``: the command that starts the node. ``to``: the address at which the node then listens. ``seconds``: the
+    time for shortening all cases together.
+    """
+    if not spawn:
+        raise WrongUsage("each try needs a fresh node: give the command that starts it with --spawn")
+    opened = open_corpus(folder)
+    if not opened.cases:
+        raise WrongUsage(f"{folder}: no cases there")
+    tries = 0
+    status = StatusLine(lambda: f"{counted(len(opened.cases), 'case')}, try {tries}")
+
+    def count_try() -> None:
+        nonlocal tries
+        tries += 1
+        status.update()
+
+    with closing(CodeCoverage()) as coverage, closing(Target(address_of(to, False), spawn)) as target:
+        target.start_timeout = start_timeout
+        minimized, kept_back = minimize_on(target, coverage, opened.cases, seconds, count_try)
+    before = len(opened.cases)
+    opened.replace([*minimized, *kept_back])
+    status.clear()
+    print(f"{counted(before, 'case')} became {len(opened.cases)}, in {Path(folder)}")
+    if kept_back:
+        print(f"{counted(len(kept_back), 'case')} unchanged, because of addresses of other machines")
+    return 0
+
+
+COMMAND = Command(
+    corpus,
+    more="""
+Which cases are needed depends on the node, so cases that only help with another version are removed, too. Captures
+that you added stay. Build the node with RUSTFLAGS="-C instrument-coverage -C llvm-args=-runtime-counter-relocation".
+
+Exit codes: 0 done, 2 wrong usage, 3 the node did not start or answer, 4 an error of scapy-chitchat itself.
+""",
+    examples=(
+        'scapy-chitchat fuzz corpus cases/ --to 127.0.0.1:7280 \\\n    --spawn "my-node --listen 127.0.0.1:7280"',
+    ),
+)

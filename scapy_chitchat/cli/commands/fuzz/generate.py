@@ -1,0 +1,84 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``scapy-chitchat fuzz generate``: writes cases without sending them."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterable
+from itertools import islice
+from typing import Annotated
+
+from scapy_chitchat.capture.writing import CaptureWriter
+from scapy_chitchat.cli.commands.fuzz.options import CaseOptions, with_own_exit_code
+from scapy_chitchat.cli.common import MOST, StatusLine, WrongUsage, counted
+from scapy_chitchat.cli.declarations import Command, Option
+from scapy_chitchat.cli.options.shared import Json, Write
+from scapy_chitchat.fuzz import Case, cases
+from scapy_chitchat.fuzz.workflows.case_files import as_json_line, write_cases
+
+
+@with_own_exit_code
+def generate(
+    options: CaseOptions,
+    count: Annotated[int, Option("-c, --count N", "Number of cases.", min=1, max=MOST, former="-n")] = 1000,
+    write: Write = "",
+    json: Json = False,
+    receiver: Annotated[
+        str, Option("--receiver ID,GENERATION,ADDR", "Identity of the node that the cases are for.")
+    ] = "",
+) -> int:
+    """Write ``count`` cases to the capture ``write`` or, with ``json``, as JSON Lines to standard output.
+
+    ``receiver``: the node that they are for, as ID,GENERATION,IP:PORT; empty for a default. Return the exit code.
+    """
+    if bool(write) == json:
+        raise WrongUsage("choose one of -w FILE and --json")
+    chosen = islice(cases(options.seed, options.strategies, options.context(receiver)), count)
+    done = 0
+    status = StatusLine(lambda: f"{done:,} of {counted(count, 'case')}")
+
+    def with_status() -> Iterable[Case]:
+        nonlocal done
+        for case in chosen:
+            yield case
+            done += 1
+            status.update()
+
+    try:
+        if write:
+            _write_capture(with_status(), write)
+        else:
+            _write_json(with_status())
+    finally:
+        status.clear()
+    return 0
+
+
+def _write_capture(cases: Iterable[Case], path: str) -> None:
+    try:
+        writer = CaptureWriter(path)
+    except OSError as error:
+        raise WrongUsage(f"{path}: {error.strerror}") from None
+    with writer as out:
+        write_cases(cases, out)
+
+
+def _write_json(cases: Iterable[Case]) -> None:
+    for case in cases:
+        sys.stdout.buffer.write(as_json_line(case))
+    sys.stdout.buffer.flush()
+
+
+COMMAND = Command(
+    generate,
+    more="""
+The same seed, number and strategies always give the same bytes.
+
+Exit codes: 0 done, 2 wrong usage, 4 an error of scapy-chitchat itself.
+""",
+    examples=(
+        "scapy-chitchat fuzz generate --seed 1 -c 1000000 -w cases.pcapng",
+        "scapy-chitchat fuzz generate --seed 7 -c 100 --strategy order --json",
+        "scapy-chitchat fuzz generate -c 1000 --strategy mutation \\\n    --capture real.pcap -w mutated.pcapng",
+    ),
+)

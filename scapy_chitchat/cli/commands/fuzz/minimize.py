@@ -1,0 +1,74 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``scapy-chitchat fuzz minimize``: reduces the case of a finding further."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from scapy_chitchat.cli.commands.fuzz.options import (
+    EXIT_CODES,
+    RETRY_HELP,
+    FindingFolder,
+    RetryOptions,
+    with_own_exit_code,
+)
+from scapy_chitchat.cli.common import BAD_INPUT, INTERRUPTED, MOST, StatusLine, WrongUsage, counted
+from scapy_chitchat.cli.declarations import Command, Option
+from scapy_chitchat.fuzz.findings.trial import (
+    require_reproduced,
+)
+from scapy_chitchat.fuzz.workflows.minimization import Minimization
+from scapy_chitchat.util.text import printable
+
+
+@with_own_exit_code
+def minimize(
+    folder: FindingFolder,
+    options: RetryOptions,
+    seconds: Annotated[
+        float, Option("--seconds SECONDS", "Stop after this time.", min=1.0, max=MOST, former="--time")
+    ] = 120.0,
+) -> int:
+    """Make the case of the finding in ``folder`` smaller for at most ``seconds``, and save it. Return the exit code."""
+    finding = options.read(folder)
+    target = options.target(finding)
+    if not target.command:
+        target.close()
+        raise WrongUsage("each try needs a fresh node: give the command that starts it with --spawn")
+    minimization = Minimization(finding, target)
+    activity = ""
+    status = StatusLine(lambda: printable(activity))
+
+    def show(text: str) -> None:
+        nonlocal activity
+        activity = text
+        status.update()
+
+    code = 0
+    try:
+        minimization.run(seconds, show)
+    except KeyboardInterrupt:
+        code = INTERRUPTED
+    finally:
+        target.close()
+        status.clear()
+        minimization.save()
+    stored, finding = minimization.stored, minimization.finding
+    if not (code or finding.reproduced):
+        print(printable(stored.title), f"failed 0 of {counted(finding.tries, 'time')}", sep="\n")
+        require_reproduced(stored)
+        return 0
+    print(printable(finding.title), *finding.details, f"{stored.extent} became {finding.extent}", sep="\n")
+    print(f"failed {finding.reproduced} of {counted(finding.tries, 'time')}" if finding.tries else finding.repetitions)
+    if finding.unfinished and minimization.lacks_control:
+        print("the case has no plain member as a control: let fuzz run find this failure again")
+    elif finding.unfinished:
+        print("the case is not fully reduced: run this again, or with a longer --seconds")
+    return code or BAD_INPUT
+
+
+COMMAND = Command(
+    minimize,
+    more=RETRY_HELP + EXIT_CODES,
+    examples=("scapy-chitchat fuzz minimize findings/20260101-120000/01-main.rs-27 --trust --seconds 300",),
+)

@@ -1,0 +1,261 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""What several ``fuzz`` commands share: options, and exit codes that tell errors of the node from our own."""
+
+from __future__ import annotations
+
+import secrets
+import traceback
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from functools import wraps
+from pathlib import Path
+from typing import Annotated, ParamSpec
+
+from scapy_chitchat.capture import CaptureError, notes
+from scapy_chitchat.cli.common import MOST, CommandFailed, NoTarget, WrongUsage, complain
+from scapy_chitchat.cli.declarations import Argument, Option
+from scapy_chitchat.cli.options.shared import CLUSTER_ID, AllowRemote, AsGiven, ReadingOptions, To, target_address
+from scapy_chitchat.cli.reading.captures import Sources
+from scapy_chitchat.fuzz import STRATEGIES, Context
+from scapy_chitchat.fuzz.coverage.corpus import Corpus
+from scapy_chitchat.fuzz.coverage.profile import ProfileError
+from scapy_chitchat.fuzz.findings.finding import CampaignFinding, read_finding
+from scapy_chitchat.fuzz.process import TargetDownError
+from scapy_chitchat.fuzz.strategies.messages import entry
+from scapy_chitchat.fuzz.targets.launcher import START_SECONDS
+from scapy_chitchat.fuzz.targets.prober import PATIENCE
+from scapy_chitchat.fuzz.targets.target import Target
+from scapy_chitchat.fuzz.workflows.reproduction import target_for
+from scapy_chitchat.net.udp import Address
+from scapy_chitchat.records.codec import item_bytes
+from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.replay.rewrite import canonical_address
+from scapy_chitchat.util import shell
+from scapy_chitchat.util.workers import WorkerDied
+from scapy_chitchat.wire.protocol import ProtocolVersion
+
+# --- exit codes ---
+
+TOOL_FAILED = 4
+"""The exit code of an error of scapy-chitchat itself, such as a full disk or a bug."""
+
+EXIT_CODES = """
+
+Exit codes: 0 the node did not fail, 1 it failed, 2 wrong usage, 3 the node could not be tested, 4 an error of
+scapy-chitchat itself.
+"""
+"""The end of the help of all commands that test a node."""
+
+Arguments = ParamSpec("Arguments")
+
+
+class ToolFailed(CommandFailed):
+    """The command stopped because of an error of scapy-chitchat itself."""
+
+    code = TOOL_FAILED
+
+
+def explain_error(error: Exception) -> str:
+    """Return a line about an error that stopped the command, but was not caused by the tested node.
+
+    Also print the traceback, except for an OSError, such as a full disk, and for a worker process that died.
+    """
+    if isinstance(error, OSError):
+        why = error.strerror or type(error).__name__
+        return f"stopped by an error that is not the node's: {f'{error.filename}: ' if error.filename else ''}{why}"
+    if not isinstance(error, WorkerDied):
+        traceback.print_exception(error)
+    return f"stopped by an error of scapy-chitchat, not of the node: {type(error).__name__}: {error}"
+
+
+def with_own_exit_code(run: Callable[Arguments, int]) -> Callable[Arguments, int]:
+    """Wrap a command so that errors have their own exit codes, because 1 means that the node failed the test."""
+
+    @wraps(run)
+    def guarded(*args: Arguments.args, **kwargs: Arguments.kwargs) -> int:
+        try:
+            return run(*args, **kwargs)
+        except (TargetDownError, ProfileError) as error:
+            raise NoTarget(str(error)) from None
+        except Exception as error:
+            if isinstance(error, CommandFailed | WrongUsage | BrokenPipeError):
+                raise
+            raise ToolFailed(explain_error(error)) from error
+
+    return guarded
+
+
+# --- options ---
+
+
+def known_strategies(names: list[str] | None) -> list[str]:
+    """Check the values of ``--strategy``, and return them. Raises WrongUsage if there is no such strategy."""
+    for name in names or ():
+        if name not in STRATEGIES:
+            raise WrongUsage(f"no strategy {name!r}; there are {', '.join(STRATEGIES)}")
+    return names or []
+
+
+def _parse_seed(word: str) -> int:
+    """Return the seed that a word stands for. Print a random one, so that the run can be repeated."""
+    if word == "random":
+        seed = secrets.randbits(32)
+        complain(f"random seed: repeat this run with --seed {seed}")
+        return seed
+    try:
+        return int(word)
+    except ValueError:
+        raise WrongUsage(f"{word!r} is not a whole number, nor the word random") from None
+
+
+def _strategy_names() -> list[str]:
+    return list(STRATEGIES)
+
+
+FindingFolder = Annotated[str, Argument("FOLDER", "The folder of a finding.", role="updated")]
+Spawn = Annotated[
+    str | None, Option("--spawn COMMAND", "Command that starts the node, again after each failure; no shell is used.")
+]
+Check = Annotated[
+    str | None,
+    Option("--check COMMAND", "Command that exits with 0 if the application at {listen} is ready and works."),
+]
+Timeout = Annotated[
+    float,
+    Option(
+        "--timeout SECONDS",
+        "The node has failed if it does not answer for this long.",
+        min=0.1,
+        max=MOST,
+        former="--patience",
+    ),
+]
+TIMEOUT = PATIENCE
+"""The default of ``--timeout``."""
+StartTimeout = Annotated[
+    float, Option("--start-timeout SECONDS", "How long a node may take to start and answer.", min=0.1, max=MOST)
+]
+
+
+def address_of(target: str, allow_remote: bool) -> Address:
+    """Return the socket address of the node ``target``, given as HOST:PORT. Raises NoTarget if the host has no address.
+
+    ``allow_remote``: accept other machines, too. Otherwise their addresses raise WrongUsage.
+    """
+    try:
+        return target_address(target, allow_remote)
+    except CommandFailed as error:
+        raise NoTarget(str(error)) from None
+
+
+def open_corpus(folder: str) -> Corpus:
+    """Return the corpus in ``folder``; an empty one if there is no folder. Raises WrongUsage if it cannot be read."""
+    if folder and Path(folder).exists() and not Path(folder).is_dir():
+        raise WrongUsage(f"{folder}: is not a folder")
+    try:
+        return Corpus(Path(folder) if folder else None)
+    except (CaptureError, ValueError) as error:
+        raise WrongUsage(str(error)) from None
+
+
+@dataclass(frozen=True)
+class CaseOptions:
+    """The options that decide which cases are made."""
+
+    seed: Annotated[
+        int,
+        Option(
+            "--seed N", "Another seed makes other cases; 'random' draws one.", min=0, max=2**32 - 1, parser=_parse_seed
+        ),
+    ] = 1
+    strategies: Annotated[
+        list[str],
+        Option(
+            "--strategy NAME",
+            "Only use this strategy; can be repeated. 'fuzz list' prints all.",
+            callback=known_strategies,
+            autocompletion=_strategy_names,
+        ),
+    ] = field(default_factory=list)
+    captures: Annotated[
+        list[str],
+        Option("--capture FILE", "Also make cases from this capture or folder; can be repeated.", role="captures"),
+    ] = field(default_factory=list)
+    as_given: AsGiven = False
+    cluster_id: Annotated[str | None, CLUSTER_ID] = None
+
+    def _captured(self) -> tuple[bytes, ...]:
+        """Return the messages of ``--capture``, and print what could not be read. Raises WrongUsage for no capture."""
+        try:
+            sources = Sources(self.captures, as_given=self.as_given)
+        except CommandFailed as error:  # whose exit code would say that the node failed
+            raise WrongUsage(str(error)) from None
+        captured = tuple(
+            each.data for each in ReadingOptions().reading_settings().datagrams(sources.frames(), sources.counters)
+        )
+        for line in notes(sources.counters):
+            complain(line)
+        if self.captures and not captured:
+            raise WrongUsage(f"--capture: no chitchat messages in {', '.join(self.captures)}")
+        return captured
+
+    def context(self, receiver: str = "") -> Context:
+        """Return what strategies know of the node. ``receiver``: its identity as ID,GENERATION,IP:PORT, or empty."""
+        default, captured = Context(), self._captured()
+        identity = default.receiver
+        if receiver:
+            try:
+                node_id, generation_id, address = receiver.rsplit(",", 2)
+                identity = ChitchatId(node_id, int(generation_id), canonical_address(address))
+                item_bytes(entry(identity), ProtocolVersion.V0)  # raises if it cannot be sent
+            except ValueError:
+                raise WrongUsage(f"{receiver!r} is not ID,GENERATION,IP:PORT") from None
+        return Context(default.cluster_id if self.cluster_id is None else self.cluster_id, identity, captured)
+
+
+RETRY_HELP = """
+The folder of a finding contains the commands that started and checked the node. They are only run with --trust, because
+the folder may come from somebody else. Use --spawn and --check for another build. With --to alone, the case goes to a
+node that runs already, such as one in a debugger.
+"""
+"""The help of the commands with RetryOptions."""
+
+
+@dataclass(frozen=True)
+class RetryOptions:
+    """The options for testing a finding's case again: which node gets the case, and which command starts the node."""
+
+    to: To = ""
+    spawn: Spawn = None
+    check: Check = None
+    trust: Annotated[bool, Option("--trust", "Start and check the node with the commands in the folder.")] = False
+    allow_remote: AllowRemote = False
+    cluster_id: Annotated[str | None, CLUSTER_ID] = None
+    start_timeout: StartTimeout = START_SECONDS
+
+    def read(self, folder: str | Path) -> CampaignFinding:
+        """Return the finding in ``folder``. Raises WrongUsage if there is none, or if its command may not be run."""
+        try:
+            finding = read_finding(Path(folder))
+        except ValueError as error:
+            raise WrongUsage(str(error)) from None
+        if not self.trust and finding.spawn and self.spawn is None and not self.to:
+            raise WrongUsage(
+                f"the folder would run this command: {finding.spawn}; add --trust to allow it, or use --spawn, or --to "
+                "for a node that runs already"
+            )
+        if not self.trust and finding.check and self.check is None:
+            raise WrongUsage(
+                f"the folder would run this check: {finding.check}; add --trust to allow it, or use --check, or "
+                f"--check {shell.quote('')} for no check"
+            )
+        return finding
+
+    def target(self, finding: CampaignFinding, timeout: float = TIMEOUT) -> Target:
+        """Return the node to test. ``timeout``: how many seconds without an answer count as its failure."""
+        command = self.spawn if self.spawn is not None else finding.spawn if self.trust else ""
+        address = address_of(self.to or finding.to, self.allow_remote)
+        target = target_for(finding, address, command, self.cluster_id, timeout, allow_remote=self.allow_remote)
+        target.start_timeout = self.start_timeout
+        target.check = finding.check if self.check is None else self.check
+        return target

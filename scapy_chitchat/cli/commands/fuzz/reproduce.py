@@ -1,0 +1,113 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``scapy-chitchat fuzz reproduce``: tries the cases of findings again."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from pathlib import Path
+from typing import Annotated
+
+from scapy_chitchat.cli.commands.fuzz.options import (
+    EXIT_CODES,
+    RETRY_HELP,
+    TIMEOUT,
+    RetryOptions,
+    Timeout,
+    with_own_exit_code,
+)
+from scapy_chitchat.cli.common import BAD_INPUT, MOST, NO_TARGET, StatusLine, WrongUsage, complain, counted
+from scapy_chitchat.cli.declarations import Argument, Command, Option
+from scapy_chitchat.fuzz.failures.failure import Failure
+from scapy_chitchat.fuzz.failures.titles import title_of
+from scapy_chitchat.fuzz.findings.finding import CampaignFinding, finding_folders
+from scapy_chitchat.fuzz.findings.trial import require_reproduced
+from scapy_chitchat.fuzz.log import last_lines
+from scapy_chitchat.fuzz.process import TargetDownError
+from scapy_chitchat.fuzz.targets.target import Target
+from scapy_chitchat.fuzz.workflows.reproduction import try_again
+from scapy_chitchat.util.text import one_line, printable
+
+
+@with_own_exit_code
+def reproduce(
+    folders: Annotated[
+        list[str], Argument("FOLDER...", "The folder of a finding, of a run, or of all runs.", role="updated")
+    ],
+    options: RetryOptions,
+    tries: Annotated[
+        int,
+        Option(
+            "--tries N", "Number of tries; a node without a start command is tried once.", min=1, max=MOST, former="-n"
+        ),
+    ] = 5,
+    timeout: Timeout = TIMEOUT,
+) -> int:
+    """Send the case of each finding in ``folders`` again, ``tries`` times, and print whether the node fails.
+
+    ``timeout``: how many seconds without an answer count as a failure. Return the exit code: 1 if the node failed.
+    """
+    findings = [finding for folder in folders for finding in _findings_in(Path(folder), options)]
+    failing = unchecked = 0
+    for finding in findings:
+        print(f"{printable(finding.title)} ({one_line(finding.folder)})", flush=True)
+        try:
+            with closing(options.target(finding, timeout)) as target:
+                failing += _fails(target, finding, tries if target.command else 1)
+        except TargetDownError as error:
+            complain(str(error))
+            unchecked += 1
+    if len(findings) > 1:
+        rest = f", {unchecked} could not be checked" if unchecked else ""
+        print(
+            f"{counted(len(findings), 'finding')}: {failing} failed, {len(findings) - failing - unchecked} passed{rest}"
+        )
+    return BAD_INPUT if failing else NO_TARGET if unchecked else 0
+
+
+def _findings_in(folder: Path, options: RetryOptions) -> list[CampaignFinding]:
+    """Return the finding in a folder. For the folder of a run, return those that have failed the run."""
+    inside = list(map(options.read, finding_folders(folder)))
+    failing = [finding for finding in inside if finding.fails]
+    if inside and not failing:
+        raise WrongUsage(f"{folder}: all its findings are known or allowed; to try one, name its own folder")
+    if left_out := len(inside) - len(failing):
+        complain(f"{folder}: skipped {counted(left_out, 'known or allowed finding')}")
+    return failing or [options.read(folder)]
+
+
+def _fails(target: Target, finding: CampaignFinding, tries: int) -> bool:
+    """Try a finding's case, and print each result. Raises TargetDownError if passing proves nothing."""
+    status = StatusLine(lambda: "  waiting for timers of the application")
+    failed = 0
+    log = ""
+    for number, failure in enumerate(try_again(target, finding, tries, status.update), 1):
+        status.clear()
+        print(f"  {number} of {tries}: {printable(_describe_try(failure, finding, target))}", flush=True)
+        if failure:
+            failed += 1
+            log = failure.stderr
+    print(f"  failed {failed} of {counted(tries, 'time')}", flush=True)
+    if log.strip():
+        print("  the node's log:", *(f"    {printable(line)}" for line in last_lines(log)), sep="\n", flush=True)
+    if not failed:
+        require_reproduced(finding)
+    return bool(failed)
+
+
+def _describe_try(failure: Failure | None, finding: CampaignFinding, target: Target) -> str:
+    if failure is None:
+        return "passed"
+    if failure.kind == "silence" and not target.command:
+        return "failed: the node no longer answers, as after a crash or at a breakpoint"
+    return "failed" if finding.is_like(failure.group) else f"failed in another way: {title_of(failure.group)}"
+
+
+COMMAND = Command(
+    reproduce,
+    more=RETRY_HELP + EXIT_CODES,
+    examples=(
+        "scapy-chitchat fuzz reproduce --trust findings/20260101-120000/01-main.rs-27",
+        "scapy-chitchat fuzz reproduce --to 127.0.0.1:7280 findings/*/01-main.rs-27",
+        'scapy-chitchat fuzz reproduce findings/20260101-120000 \\\n    --spawn "my-fixed-node --listen {listen}"',
+    ),
+)

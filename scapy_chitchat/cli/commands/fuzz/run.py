@@ -1,0 +1,238 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``scapy-chitchat fuzz run``: sends cases to a node, and reports what makes it fail."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Annotated, ClassVar
+
+import msgspec
+
+from scapy_chitchat.cli.commands.fuzz.options import (
+    EXIT_CODES,
+    TIMEOUT,
+    TOOL_FAILED,
+    CaseOptions,
+    Check,
+    Spawn,
+    StartTimeout,
+    Timeout,
+    address_of,
+    explain_error,
+    open_corpus,
+    with_own_exit_code,
+)
+from scapy_chitchat.cli.commands.fuzz.summary import lines_reached, status_line, summary
+from scapy_chitchat.cli.common import BAD_INPUT, INTERRUPTED, MOST, NO_TARGET, StatusLine, WrongUsage, complain
+from scapy_chitchat.cli.declarations import Command, Option
+from scapy_chitchat.cli.options.shared import OUTPUT, AllowRemote, To
+from scapy_chitchat.fuzz.coverage.corpus import Corpus
+from scapy_chitchat.fuzz.coverage.explorer import Explorer
+from scapy_chitchat.fuzz.coverage.profile import ProfileError
+from scapy_chitchat.fuzz.coverage.reached import CodeCoverage
+from scapy_chitchat.fuzz.findings.finding import new_campaign_folder
+from scapy_chitchat.fuzz.findings.known import CRATE, Known
+from scapy_chitchat.fuzz.oracles import watched_target
+from scapy_chitchat.fuzz.process import TargetDownError
+from scapy_chitchat.fuzz.reports.junit import as_junit
+from scapy_chitchat.fuzz.reports.report import Report
+from scapy_chitchat.fuzz.reports.sarif import as_sarif
+from scapy_chitchat.fuzz.targets.launcher import START_SECONDS
+from scapy_chitchat.fuzz.targets.target import Target
+from scapy_chitchat.fuzz.workflows.campaign import Campaign, Plan
+from scapy_chitchat.util.file_formats import text_of
+from scapy_chitchat.util.output_files import write_whole
+from scapy_chitchat.util.text import harmless_json
+
+
+@dataclass(frozen=True)
+class TargetOptions:
+    """The options of ``fuzz run`` about the node, the speed and the duration."""
+
+    to: To
+    spawn: Spawn = ""
+    check: Check = ""
+    seconds: Annotated[
+        float,
+        Option("--seconds SECONDS", "Stop after this time; by default, on Ctrl-C.", min=0.0, max=MOST, former="--time"),
+    ] = 0.0
+    count: Annotated[int, Option("-c, --count N", "Stop after N cases.", min=0, max=MOST, former="-n")] = 0
+    rate: Annotated[float, Option("--rate N", "Send at most N messages per second.", min=1.0, max=MOST)] = 20_000.0
+    timeout: Timeout = TIMEOUT
+    start_timeout: StartTimeout = START_SECONDS
+    stop_on_first: Annotated[bool, Option("--stop-on-first", "Stop after the first finding.")] = False
+    findings: Annotated[str, Option("-o, --findings FOLDER", "Folder for the findings.", role="folder")] = "findings"
+    allow_remote: AllowRemote = False
+    nodes: Annotated[
+        int,
+        Option(
+            "--nodes N",
+            "Start a cluster of 1 to 5 nodes; --spawn then needs {listen}, {node_id} and {seed}.",
+            min=1,
+            max=5,
+        ),
+    ] = 1
+
+    def __post_init__(self) -> None:
+        if self.nodes > 1 and not all(name in (self.spawn or "") for name in ("{listen}", "{node_id}", "{seed}")):
+            raise WrongUsage("--nodes needs a --spawn with {listen}, {node_id} and {seed}")
+
+
+@dataclass(frozen=True)
+class CorpusOptions:
+    """The options about the node's code coverage, and about the corpus: the cases that reached new code."""
+
+    coverage: Annotated[
+        bool, Option("--coverage", "Prefer cases that reach new code; needs a node built with -C instrument-coverage.")
+    ] = False
+    corpus: Annotated[
+        str,
+        Option(
+            "--corpus FOLDER",
+            "Also make cases from those in this folder; with --coverage, add cases that reach new code.",
+            role="captures",
+        ),
+    ] = ""
+
+    def explorer(self, target: Target, corpus: Corpus) -> Explorer | None:
+        """Return an explorer, which adds cases that reach new code to ``corpus``; None without ``--coverage``.
+
+        Call ``coverage.close()`` of the explorer at the end: it removes temporary files. Raises WrongUsage if the node
+        is not started with ``--spawn``.
+        """
+        if self.coverage and not target.command:
+            raise WrongUsage("--coverage needs --spawn, because the node must be started with special settings")
+        return Explorer(target, CodeCoverage(), corpus) if self.coverage else None
+
+
+@dataclass(frozen=True)
+class ResultOptions:
+    """The options for the results: known findings, and reports for other programs."""
+
+    PANEL: ClassVar[str] = OUTPUT
+    known: Annotated[
+        str,
+        Option(
+            "--known FILE",
+            "Findings that do not fail the run: 'crate' for those of the chitchat crate, or a file with one per line.",
+            panel="Options",
+            role="input",
+        ),
+    ] = ""
+    json: Annotated[bool, Option("--json", "Print the final report as one JSON object instead of as text.")] = False
+    junit: Annotated[str, Option("--junit FILE", "Also write a JUnit XML report.", role="result")] = ""
+    sarif: Annotated[str, Option("--sarif FILE", "Also write a SARIF report.", role="result")] = ""
+
+    def known_findings(self) -> Known:
+        """Return the findings that ``--known`` lists. Raises WrongUsage if the file cannot be read."""
+        if not self.known:
+            return Known()
+        if self.known == CRATE and not Path(CRATE).is_file():
+            return Known([CRATE])
+        try:
+            return Known.of(text_of(Path(self.known).read_bytes()))
+        except (OSError, ValueError) as error:
+            why = error.strerror if isinstance(error, OSError) else error
+            raise WrongUsage(f"{self.known}: {why}") from None
+
+    def write(self, report: Report) -> None:
+        """Write the report to the files of ``--junit`` and ``--sarif``."""
+        for path, convert in ((self.junit, as_junit), (self.sarif, as_sarif)):
+            if path:
+                write_whole(path, convert(report))
+
+
+@with_own_exit_code
+def run(cases: CaseOptions, options: TargetOptions, corpus_options: CorpusOptions, reports: ResultOptions) -> int:
+    """Send cases to a node, and print what makes it fail. Return the exit code."""
+    captured = cases.context().captured
+    corpus = open_corpus(corpus_options.corpus)
+    plan = Plan(
+        seed=cases.seed,
+        strategies=tuple(cases.strategies),
+        cases=options.count or None,
+        seconds=options.seconds or None,
+        rate=options.rate,
+        stop_on_first=options.stop_on_first,
+        known=reports.known_findings(),
+    )
+    target = watched_target(
+        address_of(options.to, options.allow_remote),
+        options.spawn or "",
+        cases.cluster_id,
+        options.timeout,
+        options.nodes,
+        allow_remote=options.allow_remote,
+    )
+    target.start_timeout, target.check = options.start_timeout, options.check or ""
+    folder = new_campaign_folder(Path(options.findings))
+    status = StatusLine(lambda: status_line(campaign))
+    explorer = corpus_options.explorer(target, corpus)
+    campaign = Campaign(target, plan, folder, status.update, captured, corpus, explorer, complain)
+    code, trouble = _run_to_end(campaign, explorer)
+    text = "\n".join([*summary(campaign), *(lines_reached(explorer) if explorer else ())])
+    if not campaign.progress.findings:
+        with suppress(OSError):  # the folder may contain other files by now
+            folder.rmdir()
+    report = Report.of(campaign, trouble)
+    try:  # write the files first, because the terminal may be gone
+        reports.write(report)
+        if campaign.progress.findings:
+            write_whole(folder / "report.txt", f"{text}\n".encode())
+    except OSError as error:
+        code, trouble = TOOL_FAILED, explain_error(error)
+    status.clear()
+    if reports.json:
+        print(harmless_json(msgspec.json.encode(report)).decode())
+    elif report.cases or not trouble:
+        print(text)
+    if trouble:
+        complain(trouble)
+    if code == 0 and any(finding.fails for finding in report.findings):
+        return BAD_INPUT
+    return code or (NO_TARGET if trouble else 0)
+
+
+def _run_to_end(campaign: Campaign, explorer: Explorer | None) -> tuple[int, str]:
+    """Run a campaign, and clean up. Return the exit code of an early end or else 0, and the text of an error."""
+    code = 0
+    trouble = ""
+    try:
+        campaign.run()
+    except KeyboardInterrupt:
+        code = INTERRUPTED
+    except (TargetDownError, ProfileError) as error:
+        trouble = str(error)
+    except Exception as error:
+        code, trouble = TOOL_FAILED, explain_error(error)
+    finally:
+        campaign.target.close()
+        if explorer:
+            explorer.coverage.close()
+    return code, trouble
+
+
+COMMAND = Command(
+    run,
+    more="""
+Test only a node of your own that you can lose. With --spawn, the fuzzer starts the node, reads panics from both of its
+output streams, and starts it again after each failure. It learns the cluster_id and the application's keys from the
+node. With --check, it waits until that command passes, and it is a finding if the command later keeps failing.
+
+Each finding gets a folder with the messages as pcapng and as Python, the node's log, and the command that reproduces
+it.
+
+A node sends gossip to every address that it reads in a message, and its application may connect to one in a value.
+Messages with addresses of other machines are therefore not sent, unless you add --allow-remote.
+"""
+    + EXIT_CODES,
+    examples=(
+        'scapy-chitchat fuzz run --to 127.0.0.1:7280 --seconds 600 \\\n    --spawn "my-node --listen 127.0.0.1:7280"',
+        "scapy-chitchat fuzz run --to 127.0.0.1:7280 --seconds 60 \\\n"
+        '    --spawn "my-node --listen 127.0.0.1:7280" \\\n'
+        "    --known crate --junit fuzz.xml --sarif fuzz.sarif",
+        "scapy-chitchat fuzz run --to 127.0.0.1:7280 -c 100000 --seed 2 \\\n    --strategy sequences --stop-on-first",
+    ),
+)

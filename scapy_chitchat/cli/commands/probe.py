@@ -1,0 +1,285 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``scapy-chitchat probe HOST:PORT``: ask one node about its cluster."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from typing import Annotated
+
+import msgspec
+
+from scapy_chitchat.analysis.formatting.nodes import EARLIER
+from scapy_chitchat.cli.common import BAD_INPUT, MOST, CommandFailed, WrongUsage, complain, console, counted
+from scapy_chitchat.cli.declarations import Argument, Command, Option
+from scapy_chitchat.cli.options.shared import CLUSTER_ID, AllowRemote, Json, Key, Node
+from scapy_chitchat.cli.printing.tables import KEYS_FIT, print_table
+from scapy_chitchat.cli.printing.terminal_width import Fit, Row
+from scapy_chitchat.deprecated import untold
+from scapy_chitchat.diagnosis.problem import names
+from scapy_chitchat.net.targets import TargetError
+from scapy_chitchat.node.members import FORMAT, KeyValue
+from scapy_chitchat.node.probe import Answer, ProbeError
+from scapy_chitchat.node.probe import probe as ask
+from scapy_chitchat.node.probe_answers import ToldMember
+from scapy_chitchat.node.requests import VERSIONS
+from scapy_chitchat.util.text import harmless_json, matches, printable
+from scapy_chitchat.wire.protocol import ProtocolVersion
+
+MOST_CHARACTERS = 200
+"""The length at which keys and values in tables are cut."""
+
+MOST_NAMES = 5
+"""The members that a line on standard error names."""
+
+
+PROTOCOLS = ["auto", *(str(version.value) for version in ProtocolVersion)]
+"""The values of ``--protocol``."""
+
+_TRIED = ", then ".join(str(version.value) for version in reversed(VERSIONS))
+
+
+def check_protocol(value: str) -> str:
+    """Return the value of ``--protocol`` unchanged. Raises ValueError if it is unknown."""
+    if value not in PROTOCOLS:
+        raise ValueError(f"{value!r} is not one of {', '.join(PROTOCOLS)}")
+    return value
+
+
+@dataclass(frozen=True)
+class Asking:
+    """The options that say how to ask a node."""
+
+    cluster: Annotated[str, CLUSTER_ID]
+    protocol: Annotated[
+        str,
+        Option(
+            f"--protocol {'|'.join(PROTOCOLS)}",
+            f"Protocol version; auto tries {_TRIED} for nodes before 0.12.",
+            callback=check_protocol,
+            autocompletion=PROTOCOLS.copy,
+        ),
+    ] = "auto"
+    timeout: Annotated[float, Option("--timeout SECONDS", "Time to wait for each answer.", min=0.001, max=MOST)] = 0.5
+    tries: Annotated[int, Option("--tries N", "Send each request at most N times.", min=1, max=MOST)] = 4
+    watch: Annotated[
+        float,
+        Option(
+            "--watch SECONDS",
+            "Ask once more after this time: members whose heartbeat has risen are alive. 0 skips the second request.",
+            min=0,
+            max=MOST,
+        ),
+    ] = 1.0
+    allow_remote: AllowRemote = False
+
+    @property
+    def version(self) -> int | None:
+        """Return the version of the protocol in which the node is asked; None to try all."""
+        return None if self.protocol == "auto" else int(self.protocol)
+
+
+def probe(
+    target: Annotated[str, Argument("HOST:PORT", "Gossip address of the node; the default port is 7280.")],
+    how: Asking,
+    json: Json = False,
+    node: Node = (),
+    key: Key = (),
+    limit: Annotated[
+        int,
+        Option(
+            "--limit ROWS",
+            "Print at most this many rows per table, and shorten long values; 0: no limit.",
+            min=0,
+            max=MOST,
+        ),
+    ] = 200,
+) -> int:
+    """Ask the node at ``target`` about its cluster, and print the members and keys that match ``node`` and ``key``.
+
+    ``limit``: print at most this many rows per table; 0 for all. Return the exit code.
+    """
+    try:
+        answer = ask(
+            target,
+            how.cluster,
+            version=how.version,
+            timeout=how.timeout,
+            tries=how.tries,
+            watch=how.watch,
+            allow_remote=how.allow_remote,
+        )
+    except TargetError as error:
+        raise WrongUsage(str(error)) from None
+    except ProbeError as error:
+        raise CommandFailed(printable(str(error))) from None
+    chosen = [member for member in answer.members if not node or matches(node, member.node_id)]
+    shown = _with_key(chosen, key) if key else chosen
+    if json:
+        _print_json(answer, shown)
+    else:
+        _print_tables(answer, shown, limit)
+    if answer.members and not shown:
+        known = names(sorted({member.node_id for member in answer.members}), most=20)
+        complain(f"no member or key matches --node and --key; the members are {known}")
+    return _report_missing(answer, [member for member in chosen if not member.complete])
+
+
+def _with_key(members: Sequence[ToldMember], pattern: Sequence[str]) -> list[ToldMember]:
+    """Return the cluster members with keys that match ``pattern``, each with only these keys."""
+    found = []
+    for member in members:
+        key_values = [key_value for key_value in member.keys if matches(pattern, key_value.key)]
+        if key_values:
+            found.append(msgspec.structs.replace(member, key_values=key_values))
+    return found
+
+
+def _print_json(answer: Answer, members: Sequence[ToldMember]) -> None:
+    content = {
+        "format": str(FORMAT),
+        "address": answer.address,
+        "version": answer.version,
+        "seconds": round(answer.seconds, 6),
+        "answers": answer.answers,
+        "size": answer.size,
+        "watched": round(answer.watched, 6),
+        "complete": answer.is_complete,
+        "trouble": answer.trouble,
+        "cluster_id": answer.cluster.cluster_id,
+        "members": members,
+        "untold": untold(answer.members),  # deprecated
+    }
+    sys.stdout.buffer.write(harmless_json(msgspec.json.encode(content)) + b"\n")
+
+
+# --- tables ---
+
+_OPTIONAL_COLUMNS = (
+    "gossip_advertise_addr",
+    "keys",
+    "max_version",
+    "heartbeat",
+    "generation_id",
+    "told_up_to",
+    "last_gc_version",
+)
+
+
+def _print_tables(answer: Answer, members: Sequence[ToldMember], limit: int) -> None:
+    out = console()
+    keys = sum(len(member.keys) for member in members)
+    out.print(
+        f"{answer.address} answered in {answer.seconds * 1000:.1f} ms, V{answer.version}, "
+        f"{counted(answer.size, 'byte')} in {counted(answer.answers, 'answer')}: "
+        f"{counted(len(members), 'member')}, {counted(keys, 'key')}\n",
+    )
+    most = limit or max(len(members), keys)
+    words = ["node_id", "gossip_advertise_addr"]
+    numbers = ["generation_id", "heartbeat", "last_gc_version", "max_version", "told_up_to", "keys"]
+    if answer.watched:
+        words.append(f"in {answer.watched:.1f} s")
+    if_hidden = {"generation_id": _marker_of_earlier(answer.members)}
+    fit = Fit(_OPTIONAL_COLUMNS, if_hidden=if_hidden)
+    print_table(out, "Members", words, numbers, [_member_row(member) for member in members[:most]], fit)
+    _print_omitted(out.print, len(members) - most, "member")
+    if keys:
+        rows: list[list[str]] = []
+        for member in members:
+            rows += [_key_row(member, key_value, cut=bool(limit)) for key_value in member.keys[: most - len(rows)]]
+        fit = replace(KEYS_FIT, if_hidden={**KEYS_FIT.if_hidden, **if_hidden})
+        print_table(out, "Keys", ["node_id", "key", "value", "status"], ["generation_id", "version"], rows, fit)
+        _print_omitted(out.print, keys - most, "key")
+
+
+def _marker_of_earlier(members: Sequence[ToldMember]) -> Callable[[Row], Row]:
+    """Return a function that marks the node_id in a row if ``members`` has a later generation of that node."""
+    latest = dict(sorted((printable(member.node_id), member.generation_id) for member in members))
+
+    def mark(row: Row) -> Row:
+        node_id = row["node_id"]
+        if int(row["generation_id"]) < latest[node_id]:
+            node_id += EARLIER
+        return {"node_id": node_id}
+
+    return mark
+
+
+def _member_row(member: ToldMember) -> list[str]:
+    state = [] if member.state is None else [_STATES[member.state].format(member.heartbeat_rise)]
+    numbers = (
+        member.generation_id,
+        member.heartbeat,
+        member.last_gc_version,
+        member.max_version,
+        member.told_up_to,
+        len(member.keys),
+    )
+    return [printable(member.node_id), member.gossip_advertise_addr, *state, *map(str, numbers)]
+
+
+_STATES = {"alive": "alive (+{})", "silent": "silent", "ghost": "ghost of another generation"}
+
+
+def _key_row(member: ToldMember, key_value: KeyValue, *, cut: bool) -> list[str]:
+    key, value = (_cut(text) if cut else text for text in (key_value.key, key_value.value))
+    numbers = (str(member.generation_id), str(key_value.version))
+    return [printable(member.node_id), printable(key), printable(value), key_value.status, *numbers]
+
+
+def _cut(text: str) -> str:
+    if len(text) <= MOST_CHARACTERS:
+        return text
+    return f"{text[:MOST_CHARACTERS]}… ({counted(len(text), 'character')})"
+
+
+def _print_omitted(write: Callable[[str], None], number: int, noun: str) -> None:
+    if number > 0:
+        write(f"  and {counted(number, f'more {noun}')}: --limit 0 or --json prints all\n")
+
+
+# --- what is missing ---
+
+
+def _report_missing(answer: Answer, incomplete: Sequence[ToldMember]) -> int:
+    """Print what the node did not send, and return the exit code. ``incomplete`` are the members that lack keys."""
+    stuck = [member for member in incomplete if member.stuck]
+    unsent = [member for member in incomplete if not member.stuck]
+    if stuck:
+        complain(
+            f"the next key-value of {_names(stuck)} is too large for a datagram, so no other node receives it, "
+            "nor any later change"
+        )
+    if answer.trouble:
+        missing = f"; missing: {_names(unsent)}" if unsent else ""
+        complain(f"{answer.address} did not send everything: {answer.trouble}{missing}")
+    return BAD_INPUT if incomplete or answer.trouble else 0
+
+
+def _names(members: Sequence[ToldMember]) -> str:
+    """Return the first few members, each with the versions that the node has sent: ``indexer-0 (up to 7 of 9)``."""
+    names = [
+        f"{printable(member.node_id)} (up to {member.told_up_to} of {member.max_version})"
+        for member in members[:MOST_NAMES]
+    ]
+    more = len(members) - MOST_NAMES
+    return ", ".join(names) + (f" and {counted(more, 'more member')}" if more > 0 else "")
+
+
+COMMAND = Command(
+    probe,
+    more="""
+The node answers with everything that it knows. Nothing changes on the node except its own heartbeat, and no member is
+added. If something cannot be sent, such as a value that is too large for a datagram, it is named, and the exit code is
+1.
+
+A second later the node is asked again: members whose heartbeat has risen are alive. In a large cluster, or with a
+gossip interval above a second, use a longer --watch.
+""",
+    examples=(
+        "scapy-chitchat probe 127.0.0.1:7280 --cluster-id prod",
+        "scapy-chitchat probe '[::1]:7280' --cluster-id prod --json | jq .members",
+        "scapy-chitchat probe indexer-0:7280 --cluster-id prod --allow-remote --node 'indexer-*' --key readiness",
+    ),
+)

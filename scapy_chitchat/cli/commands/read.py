@@ -1,0 +1,104 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``scapy-chitchat read``: print the messages in capture files.
+
+The functions import what they need, so that help and completion of this command do not wait for Scapy.
+"""
+
+from __future__ import annotations
+
+import sys
+from contextlib import ExitStack, closing
+from functools import partial
+from typing import TYPE_CHECKING
+
+from scapy_chitchat.analysis.formatting.times import TimeRange
+from scapy_chitchat.cli.common import complain, counted, exit_code
+from scapy_chitchat.cli.declarations import Command
+from scapy_chitchat.cli.options.shared import Files, ReadOptions
+
+if TYPE_CHECKING:
+    from scapy_chitchat.capture.writing import CaptureWriter
+    from scapy_chitchat.cli.printing.message_output import Output
+    from scapy_chitchat.cli.reading.captures import Sources
+
+
+def read(files: Files, options: ReadOptions) -> int:
+    """Print the messages that the options select. Return the exit code."""
+    from scapy_chitchat.cli.printing.message_output import Output
+    from scapy_chitchat.cli.reading.captures import Sources
+
+    output = Output(options)
+    sources = Sources(files, output.counters, as_given=options.as_given, silent=not options.prints_messages)
+    period = TimeRange(options.since, options.until, sources.files)
+    interrupted = False
+    try:
+        _show(sources, output, options, period)
+    except KeyboardInterrupt:
+        interrupted = True
+        sys.stdout.flush()
+    output.print_tables()
+    if not output.totals.messages and not interrupted and not sources.failed:
+        complain(sources.nothing_found(options.ports))
+    output.print_notes()
+    if note := period.note():
+        complain(note)
+    return exit_code(interrupted=interrupted, failed=sources.failed)
+
+
+def _show(sources: Sources, output: Output, options: ReadOptions, period: TimeRange) -> None:
+    """Print the messages that pass the filters, and write their frames to the file of ``-w``."""
+    from scapy_chitchat.analysis.message_filters import Selection
+    from scapy_chitchat.capture.writing import CaptureWriter
+
+    with ExitStack() as opened:
+        writer = opened.enter_context(CaptureWriter(options.write)) if options.write else None
+        opened.enter_context(sources.progress())
+        # workers print in batches, which would delay messages that arrive through a pipe
+        if options.jobs > 1 and not options.count and not sources.has_pipes:
+            from scapy_chitchat.cli.printing.parallel import show_with_workers
+
+            shown = show_with_workers(sources, output, options, period)
+        else:
+            captured = sources.frames(before_waiting=partial(_flush, writer) if writer else None)
+            messages = options.reading_settings().messages(captured, output.counters, keep_frames=bool(options.write))
+            shown = output.show(messages, Selection(options.criteria(), period=period))
+        number = 0
+        for number, frames in enumerate(opened.enter_context(closing(shown)), start=1):
+            if writer:
+                for frame in frames:
+                    writer.frame(frame)
+            if number == options.count:
+                break
+        if writer and output.totals.messages:  # an earlier selection must not pass for this one, which may be empty
+            writer.begin()
+            sys.stdout.flush()
+            complain(f"{counted(number, 'message')} written")
+    sys.stdout.flush()
+
+
+def _flush(writer: CaptureWriter) -> None:
+    sys.stdout.flush()
+    if writer.packets:
+        writer.flush()
+
+
+COMMAND = Command(
+    read,
+    more="""
+FILE is a pcap or pcapng capture, also compressed with gzip, zstd, xz, lz4 or bzip2; a folder of captures; or - for
+standard input. Several files are merged by time. Messages are found on any UDP port, in IP fragments and in tunnels.
+
+With filters, only matching messages are printed. -w also saves their packets, as they were captured.
+""",
+    examples=(
+        "scapy-chitchat read capture.pcap",
+        "scapy-chitchat read -v --type SynAck,Ack --node indexer-0 capture.pcap",
+        "scapy-chitchat read --json capture.pcapng | jq .delta",
+        "scapy-chitchat read --fields frame,time,type,digest.node_id capture.pcap",
+        "scapy-chitchat read --since +10 --until +12.5 --from indexer-0 --to '10.0.0.*' -w part.pcapng capture.pcap",
+        "scapy-chitchat read --rows --fields time,delta.key,delta.value --status Delete capture.pcap",
+        "scapy-chitchat read --summary --jobs auto *.pcap.gz",
+        "scapy-chitchat read --dedup captures/",
+        "sudo tcpdump -i any -U -w - udp | scapy-chitchat read -",
+    ),
+)

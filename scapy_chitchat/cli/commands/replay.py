@@ -1,0 +1,354 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``scapy-chitchat replay``: send captured messages again."""
+
+from __future__ import annotations
+
+import errno
+import socket
+import sys
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from datetime import timedelta
+from math import inf
+from typing import Annotated, ClassVar
+
+from scapy_chitchat.analysis.formatting.times import TimeRange
+from scapy_chitchat.capture import CapturedMessage
+from scapy_chitchat.cli.common import (
+    BAD_INPUT,
+    INTERRUPTED,
+    MOST,
+    CommandFailed,
+    StatusLine,
+    WrongUsage,
+    complain,
+    counted,
+)
+from scapy_chitchat.cli.declarations import Command, Option
+from scapy_chitchat.cli.options.shared import (
+    CLUSTER_ID,
+    FILTERS,
+    OUTPUT,
+    AllowRemote,
+    FileOptions,
+    Files,
+    Json,
+    MessageOptions,
+    Period,
+    Seconds,
+    Sender,
+    Speed,
+    To,
+    Types,
+    Write,
+    target_address,
+)
+from scapy_chitchat.cli.printing.message_formats import JsonPrinter, LinePrinter
+from scapy_chitchat.cli.reading.captures import Sources
+from scapy_chitchat.net.udp import Address
+from scapy_chitchat.replay.channels import is_loopback
+from scapy_chitchat.replay.pace import Pace
+from scapy_chitchat.replay.player import play
+from scapy_chitchat.replay.rewrite import (
+    Rewriting,
+    parse_address_mapping,
+    parse_mapping,
+    with_loopback,
+)
+from scapy_chitchat.replay.runs import NodeReplay, Replay, ReplayPlan, replay_to_file, replay_to_interface
+from scapy_chitchat.replay.selection import Choice
+from scapy_chitchat.replay.summary import summary
+from scapy_chitchat.replay.tally import Tally
+from scapy_chitchat.util.text import one_line
+from scapy_chitchat.wire.protocol import ProtocolVersion
+
+
+@dataclass(frozen=True)
+class DestinationOptions:
+    """The options that say where the messages go."""
+
+    PANEL: ClassVar[str] = "Where to"
+    to: To = ""
+    write: Write = ""
+    as_captured: Annotated[
+        bool, Option("--as-captured", "Send whole packets from and to the captured addresses, on the interface of -i.")
+    ] = False
+    interface: Annotated[str, Option("-i, --interface IFACE", "Network interface for --as-captured, such as lo.")] = ""
+    allow_remote: AllowRemote = False
+    verify: Annotated[bool, Option("--verify", "Check afterwards that the node has what was sent.")] = False
+
+    def __post_init__(self) -> None:
+        if self.verify and (self.write or not self.to):
+            raise WrongUsage("--verify asks the node: it needs --to, and cannot be used with -w")
+        if not (self.to or self.write or self.as_captured):
+            raise WrongUsage("name a target: --to HOST:PORT, -w FILE, or --as-captured -i IFACE")
+        if self.as_captured and (self.to or self.write):
+            raise WrongUsage("--as-captured cannot be used with --to or -w")
+        if self.as_captured != bool(self.interface):
+            raise WrongUsage("--as-captured and -i IFACE are only used together")
+
+
+@dataclass(frozen=True)
+class FilterOptions(Period):
+    """The options that say which messages are sent."""
+
+    PANEL: ClassVar[str] = FILTERS
+    sender: Sender = ()
+    types: Types = field(default_factory=list)
+    skip_refused: Annotated[bool, Option("--skip-refused", "Skip messages that nodes refuse.")] = False
+
+
+@dataclass(frozen=True)
+class TimingOptions:
+    """The options that say when each message is sent."""
+
+    PANEL: ClassVar[str] = "When"
+    speed: Speed = 1.0
+    rate: Annotated[
+        float | None, Option("--rate N", "Send N messages per second, evenly spaced.", min=0.001, max=MOST)
+    ] = None
+    asap: Annotated[bool, Option("--asap", "Send as fast as the node answers.")] = False
+    no_window: Annotated[
+        bool, Option("--no-window", "With --asap: do not wait for answers; the node may lose messages.")
+    ] = False
+    max_gap: Annotated[
+        float | None, Option("--max-gap SECONDS", "Shorten longer pauses of the capture to this.", min=0, max=MOST)
+    ] = None
+    loop: Annotated[
+        int, Option("--loop N", "Send everything N times; 0: until --seconds or Ctrl-C.", min=0, max=MOST)
+    ] = 1
+    seconds: Seconds = 0
+
+    def __post_init__(self) -> None:
+        if (self.speed != 1.0) + bool(self.rate) + self.asap > 1:
+            raise WrongUsage("choose one of --speed, --rate and --asap")
+        if self.no_window and not self.asap:
+            raise WrongUsage("--no-window needs --asap")
+        if self.max_gap is not None and (self.rate or self.asap):
+            raise WrongUsage("--max-gap cannot be used with --rate or --asap, which ignore the pauses of the capture")
+
+    @property
+    def pace(self) -> Pace:
+        """Return the pace at which messages are sent."""
+        return Pace(speed=self.speed, rate=self.rate, asap=self.asap, max_gap=self.max_gap)
+
+
+@dataclass(frozen=True)
+class RewritingOptions:
+    """The options that say how the messages are changed."""
+
+    PANEL: ClassVar[str] = "Rewriting"
+    cluster_id: Annotated[str | None, CLUSTER_ID] = None
+    map_node: Annotated[list[str], Option("--map-node OLD=NEW", "Rename a node_id; can be repeated.")] = field(
+        default_factory=list
+    )
+    map_addr: Annotated[
+        list[str],
+        Option("--map-addr OLD=NEW", "Change an address, IP or IP:PORT, in messages and packets; can be repeated."),
+    ] = field(default_factory=list)
+    to_loopback: Annotated[
+        bool, Option("--to-loopback", "Change all other gossip addresses to addresses of this machine (127.0.0.0/8).")
+    ] = False
+    new_generation: Annotated[
+        bool, Option("--new-generation", "Make the nodes look as if they were started now, and again with each --loop.")
+    ] = False
+    heartbeat_offset: Annotated[
+        int, Option("--heartbeat-offset N", "Add N to all heartbeats, and again with each --loop.")
+    ] = 0
+    version: Annotated[
+        int | None,
+        Option(
+            f"--protocol {'|'.join(str(each.value) for each in ProtocolVersion)}",
+            "Convert messages to this protocol version; nodes before 0.12 only know 0.",
+            min=min(ProtocolVersion).value,
+            max=max(ProtocolVersion).value,
+            former="--version",
+        ),
+    ] = None
+    fill_gaps: Annotated[
+        bool,
+        Option(
+            "--fill-gaps",
+            "Rewrite deltas that follow versions which the capture lacks, so that the node does not ignore them.",
+        ),
+    ] = False
+
+    def rewriting(self, target: Address | None) -> Rewriting:
+        """Return the object that changes messages before they are sent. ``target``: the node's address, if any."""
+        try:
+            rewriting = Rewriting(
+                cluster_id=self.cluster_id,
+                nodes=parse_mapping(self.map_node),
+                addresses=parse_address_mapping(self.map_addr),
+                new_generation=self.new_generation,
+                heartbeat_offset=self.heartbeat_offset,
+                version=self.version,
+                fill_gaps=self.fill_gaps,
+            )
+        except ValueError as error:
+            raise WrongUsage(str(error)) from None
+        return with_loopback(rewriting, target) if self.to_loopback else rewriting
+
+
+@dataclass(frozen=True)
+class AnswerOptions:
+    """The options that say how the node's answers are printed."""
+
+    PANEL: ClassVar[str] = OUTPUT
+    verbose: Annotated[bool, Option("-v, --verbose", "Print one line per answer.")] = False
+    json: Json = False
+
+    def printer(self) -> Callable[[CapturedMessage], None] | None:
+        """Return the function that prints an answer; None if answers are only counted."""
+        if self.json:
+            return JsonPrinter().show
+        return LinePrinter(MessageOptions()).show if self.verbose else None
+
+
+def replay(
+    files: Files,
+    target: DestinationOptions,
+    filters: FilterOptions,
+    timing: TimingOptions,
+    changes: RewritingOptions,
+    answers: AnswerOptions,
+    reading: FileOptions,
+) -> int:
+    """Send the messages of the files and print what happened. Return the exit code."""
+    if target.write and not timing.loop:
+        raise WrongUsage("-w with --loop 0 would never end: choose a number of loops")
+    address = target_address(target.to, target.allow_remote) if target.to else None
+    rewriting = changes.rewriting(address)
+    sources = Sources(files, as_given=reading.as_given)
+    period = TimeRange(filters.since, filters.until, sources.files)
+    plan = ReplayPlan(
+        captures=sources,
+        reading=reading.reading_settings(),
+        choice=Choice(frozenset(filters.types), filters.sender, period.holds if period else None),
+        rewriting=rewriting,
+        pace=timing.pace,
+        passes=timing.loop,
+        skip_refused=filters.skip_refused,
+        allow_remote=target.allow_remote,
+        warn=_warn,
+    )
+    if plan.reads_pipe_again:
+        raise WrongUsage(
+            "--loop with --new-generation, --heartbeat-offset or --fill-gaps reads the capture again, "
+            "which is not possible with a pipe: save the capture to a file"
+        )
+    if target.write:
+        run = replay_to_file(plan, target.write, address)
+    elif address:
+        run = NodeReplay(plan, address, verify=target.verify, window=not timing.no_window, on_answer=answers.printer())
+    else:
+        run = _to_interface(plan, target)
+    is_finished = _play(run, timing.seconds or inf, waits=not target.write)
+
+    sys.stdout.flush()
+    out = sys.stderr if answers.json else sys.stdout
+    to_node = isinstance(run, NodeReplay)
+    for line in summary(run.messages.tally, to_file=bool(target.write), to_node=to_node, is_timed=not timing.asap):
+        print(line, file=out, flush=True)
+    if not is_finished:
+        _complain_of("interrupted, so nothing was verified" if target.verify else "interrupted", *run.warnings())
+        return INTERRUPTED
+    result = run.result()
+    if result.verified:
+        sent = f"{counted(result.members, 'member')}, {counted(result.keys, 'key')}"
+        print(f"verified    the node has all that was sent: {sent}", file=out, flush=True)
+    _complain_of(period.note(), *result.warnings, *result.failures)
+    return BAD_INPUT if result.failures or sources.failed else 0
+
+
+def _play(run: Replay, seconds: float, *, waits: bool) -> bool:
+    """Send the messages, with a status line. Return False after Ctrl-C. ``waits``: pauses take real time."""
+    started = time.perf_counter()
+    status = StatusLine(lambda: _progress(run.messages.tally, time.perf_counter() - started))
+    run.messages.captures.show_progress = lambda _: status.update()
+    try:
+        play(
+            run.messages,
+            run.channel,
+            watch=status.update,
+            pauses=_report_pause if waits else lambda _: None,
+            seconds=seconds,
+        )
+    except KeyboardInterrupt:
+        return False
+    finally:
+        status.clear()
+    return True
+
+
+def _warn(text: str) -> None:
+    """Print a warning in place of the status line."""
+    StatusLine(str).clear()
+    complain(text)
+
+
+def _complain_of(*lines: str) -> None:
+    for line in filter(None, lines):
+        complain(line)
+
+
+def _to_interface(plan: ReplayPlan, target: DestinationOptions) -> Replay:
+    """Return the replay for ``--as-captured``. Raises CommandFailed or WrongUsage if the interface cannot be used."""
+    if not hasattr(socket, "AF_PACKET"):
+        raise CommandFailed("--as-captured is for Linux only; --to and -w are not")
+    interface = target.interface
+    try:
+        if not (target.allow_remote or is_loopback(interface)):
+            raise WrongUsage(f"packets on {interface} leave this machine: add --allow-remote to allow it")
+        return replay_to_interface(plan, interface)
+    except PermissionError:
+        raise CommandFailed("whole packets need the rights of root (CAP_NET_RAW); --to needs none") from None
+    except OSError as error:
+        if error.errno == errno.ENODEV:
+            interfaces = ", ".join(sorted(name for _, name in socket.if_nameindex()))
+            raise CommandFailed(f"there is no interface {one_line(interface)}; there are {interfaces}") from None
+        raise CommandFailed(f"{one_line(interface)}: {error.strerror or error}") from None
+
+
+def _report_pause(seconds: float) -> None:
+    complain(f"the next message is due in {timedelta(seconds=round(min(seconds, MOST)))}; --max-gap shortens pauses")
+
+
+def _progress(tally: Tally, seconds: float) -> str:
+    sent = tally.sent.total()
+    if not sent:
+        return f"{seconds:6.1f} s  reading the captures"
+    return f"{seconds:6.1f} s  {sent:,} sent, {counted(tally.answers.total(), 'answer')}, {tally.unanswered:,} open"
+
+
+COMMAND = Command(
+    replay,
+    more="""
+With --to, all messages go to this node, whichever node they were captured at. Its answers are counted, and printed with
+-v or --json. A replay changes the node permanently: it keeps the members and keys, and tells its peers. Use a node
+that you can throw away.
+
+-w saves the messages instead of sending them. It does not make a capture anonymous: keys and values stay as they are.
+
+A node takes a SynAck or Ack of any cluster. So replay first asks the node, and sends only those of its cluster. With
+--cluster-id, all messages count as messages of that cluster.
+
+A node sends gossip to every address that it reads in a message. Messages with addresses of other machines are therefore
+skipped, unless you add --allow-remote. For a capture of a production cluster, use --to-loopback: it replaces these
+addresses by addresses of this machine.
+
+A node ignores changes if it lacks the changes before them. If the capture begins in the middle of a cluster's life, use
+--fill-gaps.
+""",
+    examples=(
+        "scapy-chitchat replay --to 127.0.0.1:7280 --cluster-id laptop capture.pcap",
+        "scapy-chitchat replay --to 127.0.0.1:7280 --speed 10 \\\n"
+        "    --map-node indexer-0=a --map-addr 10.0.0.1=127.0.0.2 capture.pcap",
+        "scapy-chitchat replay --to 127.0.0.1:7280 --protocol 0 --new-generation \\\n    --fill-gaps capture.pcap",
+        "scapy-chitchat replay --to 127.0.0.1:7280 --to-loopback production.pcap",
+        "scapy-chitchat replay --to 127.0.0.1:7280 --loop 0 --seconds 10m --verify \\\n    capture.pcap",
+        "scapy-chitchat replay -w rewritten.pcapng --cluster-id laptop capture.pcap",
+        "sudo scapy-chitchat replay --as-captured -i lo --loop 0 --rate 1000 capture.pcap",
+    ),
+)

@@ -1,0 +1,143 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``scapy-chitchat report``: write an HTML page about the clusters in captures."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import PurePath
+from typing import TYPE_CHECKING, Annotated, ClassVar
+
+from scapy_chitchat.analysis.formatting.times import TimeRange
+from scapy_chitchat.analysis.reader import EngineReader
+from scapy_chitchat.analysis.verdict import Part
+from scapy_chitchat.capture import notes
+from scapy_chitchat.cli.common import BAD_INPUT, want_extra
+from scapy_chitchat.cli.declarations import Command, Option
+from scapy_chitchat.cli.options.clusters import DetectorOptions, Times
+from scapy_chitchat.cli.options.shared import OUTPUT, ClusterId, FileOptions, Files, Period
+from scapy_chitchat.cli.printing.problems import capture_words
+from scapy_chitchat.cli.reading.file_input import FileInput, finish
+from scapy_chitchat.cluster import Cluster
+from scapy_chitchat.report.collector import Collector
+from scapy_chitchat.util.output_files import write_whole
+from scapy_chitchat.util.text import either
+
+if TYPE_CHECKING:
+    from scapy_chitchat.report.page import ClusterSection
+
+MOST_FOLLOWED = 500
+"""The number of the latest versions whose propagation the page shows."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReportOptions(FileOptions, Times, DetectorOptions, Period):
+    """The options of the command ``report``."""
+
+    PANEL: ClassVar[str] = OUTPUT
+    output: Annotated[str, Option("-o, --output FILE", "The HTML file to write; - for standard output.", role="result")]
+    cluster: ClusterId = ()
+
+
+def report(files: Files, options: ReportOptions) -> int:
+    """Write an HTML page about the clusters in captures. Return the exit code."""
+    options.check_order()
+    want_extra("a report", "report", "jinja2", "plotly")
+    source = FileInput(files, options)
+    cluster = Cluster(options.settings(follow=("*", "*"), follow_limit=MOST_FOLLOWED))
+    collector = Collector(cluster)
+    sections: list[ClusterSection] = []
+
+    def keep_sections(reader: EngineReader) -> None:
+        sections.extend(_sections(reader, collector, options))
+
+    period = TimeRange(options.since, options.until, source.captures.files)
+    capture = capture_words(_without_folders(files), options)
+    part = Part(source, cluster, period, capture, on_message=collector.message, at_end=keep_sections)
+    with source.until_ctrl_c("interrupted: the page shows what was read so far"):
+        for event in part.events():
+            collector.event(event)
+    reader = part.reader
+    if not sections:
+        return finish(source, reader, f"no match for cluster {either(options.cluster)}") or BAD_INPUT
+    write_whole(options.output, _page(sections, part, source, collector, options).encode())
+    return finish(source, reader)
+
+
+def _without_folders(paths: Sequence[str]) -> list[str]:
+    """Return the last parts of paths, as few as tell them apart: the page is shared, and folders may be private."""
+    parts = [PurePath(path).parts or (path,) for path in paths]
+    kept = next(count for count in itertools.count(1) if len({each[-count:] for each in parts}) == len(set(parts)))
+    return [str(PurePath(*each[-kept:])) for each in parts]
+
+
+def _sections(reader: EngineReader, collector: Collector, options: ReportOptions) -> list[ClusterSection]:
+    """Return a section for each cluster, with the engine's present state and without a verdict yet."""
+    # imported here, because its packages are optional
+    from scapy_chitchat.report.page import ClusterSection
+
+    if reader.messages:
+        collector.look(reader.last_time)
+    estimates = {estimate.cluster_id: estimate for estimate in reader.cluster.estimates()}
+    steps = [step for step in reader.cluster.followed() if step.first_time >= reader.first_time]
+    coverage = {part.cluster_id: part.text for part in reader.cluster.coverage()}
+    sections = [
+        ClusterSection(
+            state=state,
+            steps=[step for step in steps if step.cluster_id == state.cluster_id],
+            coverage=coverage.get(state.cluster_id or "", ""),
+            problems=[],
+            estimates=estimates[state.cluster_id],
+        )
+        for state in reader.states(options.cluster)
+        if state.cluster_id in collector.clusters
+    ]
+    return sorted(sections, key=lambda section: -section.state.messages)
+
+
+def _page(
+    sections: list[ClusterSection], part: Part, source: FileInput, collector: Collector, options: ReportOptions
+) -> str:
+    """Return the HTML page: the ``sections`` with the verdicts of ``part``, and the figures from ``collector``."""
+    from scapy_chitchat.report.page import CaptureFacts, page
+
+    problems = part.problems()
+    for section in sections:
+        verdict = part.verdict(problems, [section.state.cluster_id or ""], options.zone)
+        section.problems = verdict.problems
+        if verdict.why_not_judged:
+            section.all_clear = f"No verdict: {verdict.why_not_judged}."
+        elif verdict.all_clear:
+            section.all_clear = " ".join((verdict.all_clear, *verdict.caveats))
+    reader = part.reader
+    corrections, paths = reader.corrections, source.captures.files
+    for path, name in zip(paths, _without_folders(paths), strict=True):
+        corrections = [line.replace(path, name) for line in corrections]
+    facts = CaptureFacts(
+        files=_without_folders(source.captures.arguments),
+        messages=reader.messages,
+        first=reader.first_time,
+        last=reader.last_time,
+        notes=[*filter(None, [part.shortfall(options.zone)]), *notes(source.captures.counters), *corrections],
+        interrupted=source.interrupted,
+    )
+    return page(sections, collector, facts, part.clock(options.zone))
+
+
+COMMAND = Command(
+    report,
+    more="""
+The page begins with the problems that 'scapy-chitchat diagnose' prints. Charts follow: nodes over time, phi, missing
+versions, how fast changes spread, traffic, the size of digests, and findings. The page is one file that opens offline
+and makes no network requests. The command needs the extra 'report'.
+
+--since and --until select a part of the capture, as in diagnose. After Ctrl-C, the page shows what was read so far.
+""",
+    examples=(
+        "scapy-chitchat report capture.pcap -o report.html",
+        "scapy-chitchat report --cluster-id prod --utc gossip-*.pcap -o report.html",
+        "scapy-chitchat report --since 14:00 --until 14:30 ring/ -o report.html",
+        "scapy-chitchat report capture.pcap -o - | ssh desk 'cat > report.html'",
+    ),
+)

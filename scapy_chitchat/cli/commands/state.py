@@ -1,0 +1,383 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``scapy-chitchat state``: print the clusters in captures as tables, at the end or at a time."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from typing import Annotated, ClassVar, TypeVar
+
+from msgspec.structs import replace
+
+from scapy_chitchat.analysis.feed import EngineFeed
+from scapy_chitchat.analysis.formatting.nodes import (
+    EARLIER,
+    ViewsInWords,
+    confidence,
+    doubts,
+    guesses,
+    key_count,
+    start_text,
+)
+from scapy_chitchat.analysis.formatting.times import Clock, TimeRange
+from scapy_chitchat.analysis.reader import EngineReader
+from scapy_chitchat.analysis.window import ReadingWindow
+from scapy_chitchat.cli.common import complain, console, counted
+from scapy_chitchat.cli.declarations import Command, Option
+from scapy_chitchat.cli.options.clusters import DetectorOptions, Times
+from scapy_chitchat.cli.options.shared import OUTPUT, FileOptions, Files, Json, Observer, Subjects, check_moment
+from scapy_chitchat.cli.printing.problems import capture_words, print_worst
+from scapy_chitchat.cli.printing.tables import KEYS_FIT, print_lines, print_table
+from scapy_chitchat.cli.printing.terminal_width import Fit, Row
+from scapy_chitchat.cli.reading.file_input import FileInput, finish
+from scapy_chitchat.cluster import (
+    Cluster,
+    ClusterState,
+    Estimates,
+    KeyValueState,
+    NodeState,
+    ObserverState,
+    ReplicaState,
+)
+from scapy_chitchat.diagnosis import Diagnosis
+from scapy_chitchat.records.identity import id_of
+from scapy_chitchat.util.text import either, matches, printable
+
+_MOST_CLUSTERS = 20
+_LONGEST_VALUE = 80
+_VERDICTS = {None: "unknown", True: "alive", False: "dead"}
+
+
+@dataclass(frozen=True)
+class StateOptions(FileOptions, Subjects, Times, DetectorOptions):
+    """The options of the command ``state``."""
+
+    PANEL: ClassVar[str] = OUTPUT
+    at: Annotated[
+        str,
+        Option(
+            "--at TIME",
+            "Show the state at this time: a date (local time unless Z or UTC follows), 15:04:00 (UTC), seconds since "
+            "1970, or +12.5 or +10m (after the first message). The default is the end.",
+            callback=check_moment,
+        ),
+    ] = ""
+    observer: Observer = ()
+    keys: Annotated[bool, Option("--keys", "Also print keys and values.")] = False
+    differences: Annotated[bool, Option("--differences", "Only what nodes disagree on.")] = False
+    wide: Annotated[bool, Option("--wide", "Print all columns.")] = False
+    json: Json = False
+
+
+def state(files: Files, options: StateOptions) -> int:
+    """Print the state of the clusters in captures. Return the exit code."""
+    source = FileInput(files, options)
+    capture = capture_words(files, options)
+    cluster = Cluster(options.settings())
+    diagnosis = Diagnosis(cluster, capture)
+    period = TimeRange(until=options.at, files=source.captures.files, until_option="--at")
+    window = ReadingWindow(period)
+    reader = EngineReader(source, EngineFeed(cluster, diagnosis), window)
+    with source.until_ctrl_c("interrupted: this is the state at the last message that was read"):
+        reader.read()
+    states = [(part, whole) for whole in reader.states(options.cluster, period) if (part := narrowed(whole, options))]
+    if options.json:
+        for part, _ in states:
+            sys.stdout.buffer.write(part.as_json() + b"\n")
+    elif states:
+        _print_clusters(states, reader, diagnosis, capture, options)
+    sys.stdout.flush()
+    if reader.messages and period and not window.has_later_messages and not options.json:
+        last = reader.clock(options.zone).text(reader.last_time)
+        complain(f"no messages after {last}: from then on, all nodes count as silent")
+    return finish(source, reader, "" if states else _why_nothing(options), [*options.node, *options.observer])
+
+
+def _print_clusters(
+    states: list[tuple[ClusterState, ClusterState]],
+    reader: EngineReader,
+    diagnosis: Diagnosis,
+    capture: str,
+    options: StateOptions,
+) -> None:
+    """Print the tables of at most 20 clusters, and the worst problem of each. Prefer clusters with problems.
+
+    ``states``: a pair for each cluster, its state after the filters and its whole state. ``capture``: the arguments of
+    the ``diagnose`` command that the output advises to run, such as ``--port 7281 a.pcap``.
+    """
+    _, first_cluster = states[0]
+    problems = diagnosis.problems(first_cluster.time)
+    more = len(states) - _MOST_CLUSTERS
+    if more > 0:
+        troubled = {problem.cluster_id for problem in problems if problem.severity != "note"}
+        states = sorted(states, key=lambda state: (state[0].cluster_id not in troubled, -state[0].messages))
+    estimates = {estimate.cluster_id: estimate for estimate in reader.cluster.estimates()}
+    lacking = {coverage.cluster_id: coverage.text for coverage in reader.cluster.coverage()}
+    for part, whole in states[:_MOST_CLUSTERS]:
+        if not whole.nodes:
+            messages = f"{counted(whole.messages, 'message')} of cluster {printable(whole.cluster_id)}"
+            console().print(f"No node is named in {messages}.\n", markup=False)
+            continue
+        if not (options.observer or options.key or options.node or options.differences):
+            own_problems = [problem for problem in problems if problem.cluster_id == part.cluster_id]
+            print_worst(lacking.get(part.cluster_id or "", ""), own_problems, capture)
+        clock = reader.clock(options.zone)
+        StateTables(part, whole, estimates.get(part.cluster_id), options, clock).print_cluster()
+    if more > 0:
+        console().print(f"{counted(more, 'more cluster')}: --cluster ID prints one, --json all")
+
+
+def _why_nothing(options: StateOptions) -> str:
+    filters = {"cluster": options.cluster, "node": options.node, "key": options.key, "observer": options.observer}
+    given = [f"{name} {either(value)}" for name, value in filters.items() if value]
+    return f"no match for {', '.join(given)}" if given else "these messages name no node"
+
+
+# --- the part of a state that the options ask for ---
+
+
+def narrowed(state: ClusterState, options: StateOptions) -> ClusterState | None:
+    """Return a state with only the nodes, keys and observers that the options ask for; None if there are none."""
+    nodes = _selected(state.nodes, options)
+    asked = [observer for observer in state.observers if matches(options.observer or "*", observer.node_id)]
+    has_filter = options.node or options.key or options.observer
+    if has_filter and (not nodes or (options.observer and not asked)):
+        return None
+    views = ViewsInWords(state) if options.differences else None
+    observers = []
+    for observer in asked:
+        replicas = _selected(observer.replicas, options)
+        if views:
+            replicas = [replica for replica in replicas if views.differs(observer, replica)]
+        if replicas or not views:
+            observers.append(replace(observer, replicas=replicas))
+    return replace(state, nodes=nodes, observers=observers)
+
+
+_Generation = TypeVar("_Generation", NodeState, ReplicaState)
+
+
+def _selected(generations: list[_Generation], options: StateOptions) -> list[_Generation]:
+    """Return the generations that match ``--node`` and have keys that match ``--key``, each with only these keys."""
+    generations = [generation for generation in generations if matches(options.node or "*", generation.node_id)]
+    if not options.key:
+        return generations
+    found = []
+    for generation in generations:
+        if key_values := {key: value for key, value in generation.key_values.items() if matches(options.key, key)}:
+            found.append(replace(generation, key_values=key_values))
+    return found
+
+
+# --- tables ---
+
+
+def _mark_earlier(row: Row) -> Row:
+    """Return the name of the node in a row, with the remark of its generation if that is an earlier one."""
+    node = row["node"]
+    if row["generation"].endswith(EARLIER):
+        node += EARLIER
+    return {"node": node}
+
+
+_FIT = Fit(("versions behind", "phi", "address", "keys", "max_version", "heartbeats behind"))
+_WIDE_FIT = Fit(
+    # first the columns that only --wide has, or that say more with it
+    (
+        "considered dead by",
+        "named",
+        "versions behind",
+        "generation",
+        "heartbeat",
+        "last_gc_version",
+        "per second",
+        *_FIT.optional[1:],
+    ),
+    if_hidden={"generation": _mark_earlier},
+)
+_DIFFERENCES_FIT = Fit(("max_version", "phi", "generation"), if_hidden={"generation": _mark_earlier})
+
+
+class StateTables:
+    """Prints the tables of one cluster."""
+
+    def __init__(
+        self, part: ClusterState, whole: ClusterState, estimates: Estimates | None, options: StateOptions, clock: Clock
+    ) -> None:
+        """Prepare the tables of a cluster. ``part``: its state after the filters. ``whole``: its state before them.
+
+        ``estimates``: the estimated settings of its nodes. ``clock``: converts times to text.
+        """
+        self.part, self.whole, self.estimates, self.options, self.clock = part, whole, estimates, options, clock
+        self.views = ViewsInWords(whole)
+        self.out = console()
+        self.cluster = "of an unknown cluster_id" if part.cluster_id is None else printable(part.cluster_id)
+        self.time = clock.text(part.time)
+
+    def print_cluster(self) -> None:
+        """Print the tables of the cluster that the options ask for, then how reliable they are."""
+        options = self.options
+        has_keys = bool(options.keys or options.key)
+        if options.differences:
+            self._print_differences()
+        elif options.observer:
+            for observer in self.part.observers:
+                name = f"{printable(observer.node_id)} (generation {start_text(observer.generation_id)})"
+                if has_keys:
+                    self._print_keys(f"Keys as seen by {name}", observer.replicas)
+                else:
+                    self._print_replicas_of(observer, f"Cluster {self.cluster} as seen by {name} at {self.time}")
+        else:
+            if not options.key:
+                self._print_nodes()
+            if has_keys:
+                self._print_keys(f"Keys of cluster {self.cluster} at {self.time}", self.part.nodes)
+        self._print_notes()
+
+    def _print_rows(self, title: str, words: list[str], numbers: list[str], rows: Iterable[dict[str, str]]) -> None:
+        """Print a table of generations. Each row is a dict from the title of a column to the cell.
+
+        ``words``: the titles of the columns with text. ``numbers``: those of the columns with numbers.
+        """
+        print_rows, fit = (print_table, _WIDE_FIT) if self.options.wide else (print_lines, _FIT)
+        print_rows(self.out, title, words, numbers, [[row[name] for name in (*words, *numbers)] for row in rows], fit)
+
+    def _generation_cells(self, generation: NodeState | ReplicaState) -> dict[str, str]:
+        """Return the cells that the tables of nodes and of replicas have in common, by the title of the column."""
+        owner = self.views.nodes.get(id_of(generation))
+        is_earlier = bool(owner and owner.run == "earlier")
+        name = printable(generation.node_id)
+        return {
+            "node": f"{name}{EARLIER}" if is_earlier and not self.options.wide else name,
+            "generation": start_text(generation.generation_id, is_earlier=is_earlier),
+            "address": generation.gossip_advertise_addr,
+            "heartbeat": f"{generation.heartbeat:,}",
+            "last_gc_version": f"{generation.last_gc_version:,}",
+            "keys": key_count(generation),
+        }
+
+    def _print_nodes(self) -> None:
+        title = f"Cluster {self.cluster} at {self.time}: {counted(self.part.messages, 'message')}"
+        words, numbers = ["node", "address"], ["considered alive by", "versions behind", "phi", "max_version", "keys"]
+        if self.options.wide:
+            words = ["node", "generation", "address", "considered alive by", "considered dead by"]
+            numbers = ["versions behind", "phi", "heartbeat", "per second", "max_version", "last_gc_version", "keys"]
+        self._print_rows(title, words, numbers, map(self._node_row, self.part.nodes))
+
+    def _node_row(self, node: NodeState) -> dict[str, str]:
+        alive, dead = self.views.alive(node)
+        lag, behind = self.views.lag(node)
+        return {
+            **self._generation_cells(node),
+            "considered alive by": alive,
+            "considered dead by": dead,
+            "versions behind": f"{lag} ({behind})" if behind and self.options.wide else lag,
+            "phi": self.views.phi(node),
+            "per second": "-" if node.heartbeat_rate is None else f"{node.heartbeat_rate:,.1f}",
+            "max_version": f"{node.max_version:,}",
+        }
+
+    def _print_replicas_of(self, observer: ObserverState, title: str) -> None:
+        """Print what one node, the observer, knows of the others: a row for each of its replicas."""
+        words, numbers = ["node", "verdict"], ["phi", "heartbeats behind", "max_version", "versions behind", "keys"]
+        if self.options.wide:
+            words = ["node", "generation", "address", "verdict", "named"]
+            numbers = ["phi", "heartbeat", "heartbeats behind", "max_version", "versions behind"]
+            numbers += ["last_gc_version", "keys"]
+        rows = (self._replica_row(observer, replica) for replica in observer.replicas)
+        self._print_rows(title, words, numbers, rows)
+        reasons = {replica.in_digest for replica in observer.replicas if replica.presumed}
+        if True in reasons:
+            self.out.print("?: sent to this node, but it is not certain that it was read")
+        if False in reasons:
+            self.out.print("?: this node no longer names it in its digests, and may have forgotten it")
+
+    def _replica_row(self, observer: ObserverState, replica: ReplicaState) -> dict[str, str]:
+        """Return the cells about a replica, by the title of their column."""
+        owner = self.views.nodes.get(id_of(replica))
+        lag = max(0, owner.heartbeat - replica.heartbeat) if owner and owner.last_spoke is not None else None
+        return {
+            **self._generation_cells(replica),
+            "verdict": "itself" if id_of(replica) == id_of(observer) else _VERDICTS[replica.alive],
+            "named": "" if replica.in_digest else "not in its digests",
+            "phi": "-" if replica.phi is None else f"{replica.phi:.2f}",
+            "heartbeats behind": "-" if lag is None else f"{lag:,}",
+            "max_version": f"{replica.max_version:,}{'?' if replica.presumed else ''}",
+            "versions behind": f"{self.views.lacks(replica):,}",
+        }
+
+    def _print_keys(self, title: str, generations: Sequence[NodeState | ReplicaState]) -> None:
+        key_values = [(each, key, value) for each in generations for key, value in sorted(each.key_values.items())]
+        if not key_values:
+            self.out.print(f"{title}: none")
+            return
+        rows = [[self._owner_name(each), printable(key), *self._value_cells(value)] for each, key, value in key_values]
+        print_table(self.out, title, ["node", "key", "value", "status"], ["version", "since"], rows, KEYS_FIT)
+        if not all(value.certain for _, _, value in key_values):
+            self.out.print("?: may have been replaced by a version that is not in the capture")
+
+    def _owner_name(self, generation: NodeState | ReplicaState) -> str:
+        """Return the node_id of a generation, with a remark if the generation is an earlier one or dead."""
+        owner = self.views.nodes.get(id_of(generation))
+        if owner and owner.run == "earlier":
+            return f"{printable(generation.node_id)}{EARLIER}"
+        return f"{printable(generation.node_id)}{' (dead)' if owner and self.views.is_dead(owner) else ''}"
+
+    def _value_cells(self, value: KeyValueState) -> list[str]:
+        text = printable(value.value)
+        if len(text) > _LONGEST_VALUE:
+            text = f"{text[:_LONGEST_VALUE]}… ({len(value.value):,} characters)"
+        since = "-" if value.since is None else self.clock.text(value.since)
+        return [text, value.status if value.certain else f"{value.status}?", f"{value.version:,}", since]
+
+    def _print_differences(self) -> None:
+        """Print a row for each replica that observers disagree on, and for each node that an observer does not know."""
+        rows = []
+        for observer in self.part.observers:
+            for replica in observer.replicas:
+                row = self._replica_row(observer, replica)
+                words = [
+                    printable(replica.node_id),
+                    row["generation"],
+                    printable(observer.node_id),
+                    _VERDICTS[replica.alive],
+                ]
+                rows.append([*words, f"{replica.max_version:,}", row["versions behind"], row["phi"]])
+        for node in () if self.options.observer else self.part.nodes:
+            name, generation, version = printable(node.node_id), start_text(node.generation_id), f"{node.max_version:,}"
+            for observer in self.views.without(node):
+                rows.append([name, generation, printable(observer.node_id), "does not know it", "-", version, "-"])
+        if not rows:
+            self.out.print(f"All observers of cluster {self.cluster} agree at {self.time}.")
+            return
+        title = f"What observers of cluster {self.cluster} disagree on at {self.time}"
+        titles, numbers = ["node", "generation", "observer", "verdict"], ["max_version", "versions behind", "phi"]
+        print_table(self.out, title, titles, numbers, sorted(rows), _DIFFERENCES_FIT)
+
+    def _print_notes(self) -> None:
+        """Print how many digest entries were predicted correctly, the estimated settings, and what is uncertain."""
+        self.out.print(confidence(self.whole, self.estimates))
+        estimated = list(guesses(self.estimates)) if self.estimates else []
+        if estimated:
+            self.out.print(f"estimated from the traffic: {'; '.join(estimated)}")
+        for doubt in doubts(self.whole, self.estimates):
+            self.out.print(f"note: {doubt}")
+        self.out.print()
+
+
+COMMAND = Command(
+    state,
+    more="""
+Nodes send a key only when it changes, so keys from before the capture are unknown. A + after the number of keys means
+that there may be more. To see them all, run 'scapy-chitchat probe' while you capture: the node then sends all its keys.
+""",
+    examples=(
+        "scapy-chitchat state capture.pcap",
+        "scapy-chitchat state --at +12.5 --keys --node indexer-0 capture.pcap",
+        "scapy-chitchat state --key readiness capture.pcap",
+        "scapy-chitchat state --observer indexer-1 capture.pcap",
+        "scapy-chitchat state --differences gossip-*.pcap",
+        "scapy-chitchat state --json capture.pcap | jq '.nodes[].key_values.readiness.value'",
+    ),
+)

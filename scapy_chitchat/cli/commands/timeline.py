@@ -1,0 +1,261 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``scapy-chitchat timeline``: print the events in the clusters of captures."""
+
+from __future__ import annotations
+
+import sys
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from math import inf
+from typing import Annotated, ClassVar, get_args
+
+from msgspec import UNSET
+
+from scapy_chitchat.analysis.event_log import MERGED_WITHIN, Entry, Log
+from scapy_chitchat.analysis.feed import EngineFeed
+from scapy_chitchat.analysis.formatting.events import NOT_READ, STYLES, sentence
+from scapy_chitchat.analysis.formatting.nodes import lacks
+from scapy_chitchat.analysis.formatting.times import TimeRange
+from scapy_chitchat.analysis.reader import EngineReader
+from scapy_chitchat.analysis.window import ReadingWindow
+from scapy_chitchat.cli.common import WrongUsage, complain, console, counted
+from scapy_chitchat.cli.declarations import Command, Option
+from scapy_chitchat.cli.options.clusters import DetectorOptions, Times
+from scapy_chitchat.cli.options.shared import (
+    FILTERS,
+    OUTPUT,
+    SINCE,
+    UNTIL,
+    FileOptions,
+    Files,
+    Json,
+    Observer,
+    Period,
+    Subjects,
+    check_names,
+    filter_option,
+)
+from scapy_chitchat.cli.printing.tables import table
+from scapy_chitchat.cli.printing.terminal_width import print_fitted, terminal_width, wrapped
+from scapy_chitchat.cli.reading.file_input import FileInput, finish
+from scapy_chitchat.cluster import Cluster, Event
+from scapy_chitchat.cluster.base.events import Kind
+from scapy_chitchat.util.text import matches, printable
+
+KINDS: tuple[str, ...] = get_args(Kind)
+"""The values of --kind."""
+
+FOLDED = ("changed", "bad-cluster")
+"""The kinds of events of which similar ones are counted after the first few, unless --all is given."""
+
+SHOWN = 3
+"""The number of similar events that are printed before the others are counted."""
+
+
+def _check_kinds(values: list[str] | None) -> list[str]:
+    """Return the kinds of events that ``--kind`` names. Raises ValueError for others, such as those of problems."""
+    try:
+        return check_names("kind", KINDS)(values)
+    except ValueError:
+        from scapy_chitchat import diagnosis
+
+        for name in ",".join(values or ()).lower().replace(" ", "").split(","):
+            if name in diagnosis.KINDS and name not in KINDS:
+                raise ValueError(
+                    f"{name!r} is a kind of problem, not of event: 'scapy-chitchat diagnose' finds problems, and "
+                    "prints the command that shows each"
+                ) from None
+        raise
+
+
+@dataclass(frozen=True)
+class TimelineOptions(FileOptions, Subjects, Times, DetectorOptions, Period):
+    """The options of the command ``timeline``."""
+
+    PANEL: ClassVar[str] = FILTERS
+    since: Annotated[str, replace(SINCE, former="--from")] = ""
+    until: Annotated[str, replace(UNTIL, former="--to")] = ""
+    kinds: Annotated[
+        list[str],
+        Option("--kind KIND,...", f"Only these kinds: {', '.join(KINDS)}.", callback=_check_kinds),
+    ] = field(default_factory=list)
+    observer: Observer = ()
+    not_key: Annotated[Sequence[str], filter_option("--not-key KEY", "Hide events about this key")] = ()
+    summary: Annotated[
+        bool, Option("--summary", "Count events by kind and node instead of printing them.", panel=OUTPUT)
+    ] = False
+    all: Annotated[
+        bool, Option("--all", "Also print repeated changes of a key and repeated BadCluster answers.", panel=OUTPUT)
+    ] = False
+    json: Json = False
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        self.check_order()
+        if self.json and self.summary:
+            raise WrongUsage("choose one of --json and --summary")
+
+
+def timeline(files: Files, options: TimelineOptions) -> int:
+    """Print the events in the clusters of captures. Return the exit code."""
+    source = FileInput(files, options, silent=options.summary)
+    period = TimeRange(options.since, options.until, source.captures.files)
+    reader = EngineReader(source, EngineFeed(Cluster(options.settings())), ReadingWindow(period))
+    printer: _EventPrinter
+    if options.summary:
+        printer = _CountPrinter()
+    elif options.json:
+        printer = _EventPrinter()
+    else:
+        printer = _LinePrinter(options, reader)
+    has_events = False
+    with source.until_ctrl_c("interrupted"):
+        for event in reader.events():
+            if event.time >= period.start and _is_selected(event, options):
+                printer.show(event)
+                has_events = True
+    printer.finish()
+    for line in lacks(reader.cluster.coverage(), options.cluster):
+        complain(line)
+    return finish(
+        source, reader, "" if has_events else "no event that passes the filters", [*options.node, *options.observer]
+    )
+
+
+def _is_selected(event: Event, options: TimelineOptions) -> bool:
+    """Return True if an event passes all filters other than --since and --until."""
+    key = None if event.key is UNSET else event.key
+    observer = event.observer.node_id if event.observer else None
+    return (
+        (not options.kinds or event.event in options.kinds)
+        and (not options.cluster or event.cluster_id in options.cluster)
+        and (not options.not_key or not matches(options.not_key, key))
+        and (not options.node or matches(options.node, event.node_id))
+        and (not options.observer or matches(options.observer, observer))
+        and (not options.key or matches(options.key, key))
+    )
+
+
+class _EventPrinter:
+    """Prints each event as a JSON object on one line. Its subclasses have the other formats."""
+
+    def show(self, event: Event) -> None:
+        """Print an event, or keep it until ``finish``."""
+        sys.stdout.buffer.write(event.as_json() + b"\n")
+
+    def finish(self) -> None:
+        """Print the events that ``show`` has kept."""
+        sys.stdout.flush()
+
+
+class _CountPrinter(_EventPrinter):
+    """Prints how many events of each kind there were, by node."""
+
+    def __init__(self) -> None:
+        self.counts: Counter[tuple[str, str]] = Counter()
+
+    def show(self, event: Event) -> None:
+        self.counts[event.event, printable(event.node_id) if event.node_id is not None else "-"] += 1
+
+    def finish(self) -> None:
+        rows = [(KINDS.index(kind), -count, node) for (kind, node), count in self.counts.items()]
+        if rows:
+            cells = [[KINDS[kind], node, f"{-count:,}"] for kind, count, node in sorted(rows)]
+            print_fitted(console(), table("Events", ["kind", "node"], ["events"], cells))
+
+
+class _LinePrinter(_EventPrinter):
+    """Prints one line for each event, but fewer lines for similar events.
+
+    Messages that a node did not read share a line if they were noticed together. Of other similar events, only the
+    first three and the last are printed, with the number of events left out.
+    """
+
+    def __init__(self, options: TimelineOptions, reader: EngineReader) -> None:
+        self.options, self.reader = options, reader
+        self.log = Log()
+        self.hidden: dict[int, tuple[Entry, Event]] = {}
+        """The entries of the log with events that were not printed, each with its last event, the oldest first."""
+        self.clusters: set[str | None] = set()
+        self.out, self.width = console(), terminal_width()
+        self.unread: list[Event] = []
+        """The events of kind "not-read" that follow from the same message."""
+
+    def show(self, event: Event) -> None:
+        if self.unread and not (event.event == "not-read" and _source(event) == _source(self.unread[0])):
+            self._print_unread()
+        self._print_hidden(event.time)
+        if event.event == "not-read":
+            self.unread.append(event)
+        elif self.options.all or event.event not in FOLDED or (entry := self.log.add(event)).times <= SHOWN:
+            self._print_line(event, sentence(event))
+        else:
+            self.hidden.pop(entry.number, None)
+            self.hidden[entry.number] = entry, event
+
+    def finish(self) -> None:
+        self._print_unread()
+        self._print_hidden(inf)
+
+    def _print_hidden(self, now: float) -> None:
+        """Print the last event of each group of similar ones that ended before ``now``, and how many were left out."""
+        while self.hidden:
+            number, (entry, last) = next(iter(self.hidden.items()))
+            if now - last.time <= MERGED_WITHIN[last.event]:
+                return
+            del self.hidden[number]
+            between = entry.times - SHOWN - 1
+            more = f" (after {between:,} more like it: --all shows them)" if between else ""
+            self._print_line(last, sentence(last) + more)
+
+    def _print_unread(self) -> None:
+        if self.unread:
+            unread, self.unread = self.unread, []
+            self._print_line(unread[0], sentence(unread[0]) if len(unread) == 1 else _unread_sentence(unread))
+
+    def _print_line(self, event: Event, text: str) -> None:
+        self.clusters.add(event.cluster_id)
+        cluster = f"{printable(event.cluster_id)}: " if len(self.clusters) > 1 else ""
+        time = self.reader.clock(self.options.zone).text(event.time)
+        frame = f"#{event.frame}" if event.frame is not None else ""
+        start = f"{time:>12}  {frame:>8}  {event.event:<17} "
+        indent = len(start) if self.width >= 3 * len(start) else 16  # a narrow terminal has no room to spare
+        line = wrapped(f"{start}{cluster}{text}", self.width, indent)
+        if self.out.color_system:
+            self.out.print(line, style=STYLES.get(event.event), soft_wrap=True)
+        else:
+            print(line, flush=True)  # Rich would take a third of the time of the whole command
+
+
+def _source(event: Event) -> tuple[object, ...]:
+    """Return a key that is equal for events that follow from the same message and are about the same generation."""
+    return event.frame, event.time, event.cluster_id, event.node_id, event.generation_id
+
+
+def _unread_sentence(events: list[Event]) -> str:
+    """Return a sentence about several messages that one node did not read."""
+    types = Counter(event.type for event in events)
+    counts = ", ".join(f"{count:,} {printable(name)}" for name, count in types.items())
+    senders = counted(len({event.source for event in events}), "node")
+    receiver = printable(events[0].node_id)
+    return f"{receiver} did not read {len(events):,} messages of {senders} ({counts}): {NOT_READ}"
+
+
+COMMAND = Command(
+    timeline,
+    more="""
+Events are, for example: a node joined, restarted or was considered dead; a key changed; a change reached all nodes; a
+message was lost.
+
+Each node decides for itself which others are dead. If a "silent" event comes with "dead" events, look at the silent
+node first: a node that was paused considers all others dead when it continues.
+""",
+    examples=(
+        "scapy-chitchat timeline capture.pcap",
+        "scapy-chitchat timeline --kind dead,alive,silent,restarted capture.pcap",
+        "scapy-chitchat timeline --node indexer-0 --key readiness --utc capture.pcap",
+        "scapy-chitchat timeline --since +10 --until +20 --json capture.pcap | jq .event",
+        "scapy-chitchat timeline --summary capture.pcap",
+    ),
+)

@@ -1,0 +1,122 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``scapy-chitchat watch``: show a cluster in the terminal, live or from captures."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections import deque
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass
+from typing import ClassVar
+
+from scapy_chitchat.capture import notes
+from scapy_chitchat.cli.common import BAD_INPUT, CommandFailed, WrongUsage, complain, want_extra
+from scapy_chitchat.cli.declarations import Command
+from scapy_chitchat.cli.options.clusters import DetectorOptions, Times
+from scapy_chitchat.cli.options.live import LiveOptions
+from scapy_chitchat.cli.options.probe import ProbeOptions
+from scapy_chitchat.cli.options.shared import FileOptions, Files, Speed
+from scapy_chitchat.cli.reading.captures import Sources
+from scapy_chitchat.cli.reading.live_input import closing_lines
+from scapy_chitchat.cluster import Settings
+from scapy_chitchat.util.signals import on_ctrl_c, set_deadline
+from scapy_chitchat.watch.sources import WatchedFiles, WatchedInterfaces
+from scapy_chitchat.watch.watcher import FOLLOWED_VERSIONS, Watcher
+
+_LINES_KEPT = 10
+
+
+@dataclass(frozen=True)
+class WatchOptions(FileOptions, Times, DetectorOptions):
+    """The options of the command ``watch``."""
+
+    PANEL: ClassVar[str] = "Playback"
+    speed: Speed = 1.0
+
+
+def watch(
+    live: LiveOptions,
+    options: WatchOptions,
+    files: Files = [],  # noqa: B006
+    probing: ProbeOptions = ProbeOptions(),
+) -> int:
+    """Show the cluster until the user quits. Return the exit code."""
+    if live.lists_interfaces():
+        return 0
+    live.check_arguments(files, takes_files=True, reads_pipe="watch")
+    want_extra("watch", "watch", "textual")
+    from scapy_chitchat.watch.app import WatchApp
+
+    sources = Sources([_moved_input() if file == "-" else file for file in files], as_given=options.as_given)
+    if not _has_terminal():
+        raise CommandFailed("watch needs a terminal; to write to a file or a pipe, use state or timeline")
+    said: deque[str] = deque(maxlen=_LINES_KEPT)
+
+    def say(line: str) -> None:
+        if not line.startswith("so far"):  # the view has the current losses anyway
+            said.append(line)
+
+    def last_said() -> str:
+        return said[-1] if len(said) > 1 else ""  # the first line only says that the capture has begun
+
+    probe = probing.start(say, is_possible=not files, needs="-i")
+    with ExitStack() as opened:
+        source = None if files else opened.enter_context(live.open(options, say))
+        if source:
+            said.appendleft(source.listening())
+            interfaces = WatchedInterfaces(source, options.reading_settings, last_said)
+            watcher = Watcher(interfaces, settings_of(options), poll=probe.poll if probe else None)
+        else:
+            captures = WatchedFiles(sources, options.reading_settings)
+            watcher = Watcher(captures, settings_of(options), speed=options.speed)
+        app = WatchApp(watcher, options.zone, source.title if source else ", ".join(files), live=not files)
+        set_deadline()  # if the terminal closes during a write, Textual waits for its dead writer for ever
+        with on_ctrl_c(app.interrupt):
+            app.run()
+        watcher.stop()
+        watcher.join()
+        if source:
+            source.stop()
+    for line in (*said, *(closing_lines(source) if source else ()), *watcher.failures, *notes(watcher.counters)):
+        complain(line)
+    return BAD_INPUT if watcher.failures or sources.failed or (source and source.failure) else app.return_code or 0
+
+
+def _has_terminal() -> bool:
+    return sys.stdin.isatty() and sys.stdout.isatty()
+
+
+def _moved_input() -> str:
+    """Return a path for the capture on standard input, and connect standard input to the keyboard instead."""
+    if sys.stdin.isatty():
+        raise WrongUsage("standard input is the keyboard: name a file, or pipe a capture into watch")
+    if sys.platform == "win32":
+        raise WrongUsage("on Windows, watch cannot read standard input: name a file, or an interface with -i")
+    moved = os.dup(0)
+    with suppress(OSError), open("/dev/tty") as keyboard:
+        os.dup2(keyboard.fileno(), 0)
+    return f"/dev/fd/{moved}"
+
+
+def settings_of(options: DetectorOptions) -> Settings:
+    """Return settings with which the cluster engine also remembers how the versions of all keys spread."""
+    return options.settings(follow=("*", "*"), follow_limit=FOLLOWED_VERSIONS)
+
+
+COMMAND = Command(
+    watch,
+    more="""
+The first lines show current problems. Below are the nodes and the events. Choose a node to see its keys, how they
+spread, and its messages to another node. Press ? for help on the keyboard.
+
+Captures are played back as fast as they were captured, or with --speed. You can also go back in time.
+
+With -i it captures in the same way as sniff.
+""",
+    bare=True,
+    examples=(
+        "sudo scapy-chitchat watch -i eth0 --probe 127.0.0.1:7280",
+        "scapy-chitchat watch --speed 10 capture.pcap",
+    ),
+)

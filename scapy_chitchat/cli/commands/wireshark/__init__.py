@@ -1,0 +1,27 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``scapy-chitchat wireshark``: write and install the dissector.
+
+Each command has a module: read install.py first. files.py has the functions that they share.
+"""
+
+from __future__ import annotations
+
+from scapy_chitchat.cli.declarations import Group
+
+GROUP = Group(
+    {
+        "build": "Build the dissector in C for the installed version of Wireshark.",
+        "generate": "Write the dissector as a Lua file.",
+        "install": "Install the dissector for Wireshark and tshark.",
+        "uninstall": "Remove the dissector, the profile and the colouring rules.",
+        "where": "Print Wireshark's plugin folders and whether the dissector is installed.",
+    },
+    examples=(
+        "scapy-chitchat wireshark install",
+        "scapy-chitchat wireshark install --profile",
+        "scapy-chitchat wireshark install --compiled",
+        "scapy-chitchat wireshark where",
+        "scapy-chitchat wireshark generate -o chitchat.lua",
+        "scapy-chitchat wireshark uninstall",
+    ),
+)

@@ -1,0 +1,41 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``scapy-chitchat wireshark build``: build the dissector in C as a plugin."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Annotated
+
+from scapy_chitchat.cli.commands.wireshark.files import Force, built_plugin, remarks_beside, write_ours
+from scapy_chitchat.cli.declarations import Command, Option
+from scapy_chitchat.wireshark import dissector
+from scapy_chitchat.wireshark.install import PLUGIN_NAME
+
+
+def build(
+    output: Annotated[Path, Option("-o, --output FILE", "The plugin to write.", role="output")] = Path(PLUGIN_NAME),
+    source: Annotated[Path | None, Option("--source FILE", "Write the C source as well.", role="output")] = None,
+    force: Force = False,
+) -> None:
+    """Compile the dissector in C for the installed Wireshark, and write the plugin to ``output``.
+
+    ``source``: also write the C source to this file. ``force``: replace files that scapy-chitchat did not write.
+    """
+    remarks = remarks_beside(output, source)
+    if source:
+        print(f"{source} {write_ours(source, dissector.c(), force)}", file=remarks)
+    version, plugin = built_plugin()
+    print(f"{output} {write_ours(output, plugin, force)}; for Wireshark {version}", file=remarks)
+
+
+COMMAND = Command(
+    build,
+    more="""It needs a C compiler, pkg-config and the headers of Wireshark and of zstd: apt-get install gcc pkg-config
+libwireshark-dev libglib2.0-dev libzstd-dev. The plugin works only with this minor version of Wireshark. To build and
+install it in one step, run 'scapy-chitchat wireshark install --compiled'.""",
+    examples=(
+        "scapy-chitchat wireshark build -o chitchat.so",
+        "scapy-chitchat wireshark build --source packet-chitchat.c",
+    ),
+    bare=True,
+)

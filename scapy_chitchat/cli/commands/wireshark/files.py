@@ -1,0 +1,104 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Functions that the ``wireshark`` commands share: the plugin folder and the files in it."""
+
+from __future__ import annotations
+
+import sys
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Annotated, TextIO
+
+from scapy_chitchat.cli.common import CommandFailed
+from scapy_chitchat.cli.declarations import Option
+from scapy_chitchat.util.output_files import is_same
+from scapy_chitchat.wireshark import dissector
+from scapy_chitchat.wireshark.c import plugin as compiled
+from scapy_chitchat.wireshark.install import (
+    PLUGIN_NAME,
+    NotOursError,
+    WiresharkFolders,
+    dissectors,
+    is_dissector,
+    write,
+)
+
+Force = Annotated[bool, Option("--force", "Replace or remove files that scapy-chitchat did not write.")]
+
+
+@dataclass(frozen=True)
+class PluginFolder:
+    """The options that select the folder for Wireshark's plugins."""
+
+    folder: Annotated[Path | None, Option("--folder FOLDER", "Use this as the plugin folder.", role="updated")] = None
+    everyone: Annotated[bool, Option("--global", "Use the folder for all users of this machine.")] = False
+
+    def path(self, found: WiresharkFolders) -> Path:
+        """Return the folder that the options select. ``found`` has the folders that Wireshark uses."""
+        if self.folder is not None:
+            return self.folder
+        if not self.everyone:
+            return found.personal
+        if found.everyone is None:
+            raise CommandFailed(
+                "tshark, which knows the folder for all users, is not on PATH; name the folder with --folder"
+            )
+        return found.everyone
+
+    def dissectors(self, found: WiresharkFolders, force: bool) -> list[Path]:
+        """Return the paths of chitchat's dissectors in the selected folder, or by default in all personal folders.
+
+        Raises CommandFailed if another file has the dissector's name, unless ``force``.
+        """
+        folders = [self.path(found)] if self.folder or self.everyone else found.personal_folders
+        paths = [path for folder in folders for path in dissectors(folder)]
+        if other := next((path for path in paths if not (force or is_dissector(path))), None):
+            raise CommandFailed(f"{other} is not the dissector of scapy-chitchat; move it away, or add --force")
+        return paths
+
+
+def built_plugin() -> tuple[str, bytes]:
+    """Compile the dissector in C. Return the version of Wireshark that it is for, and the bytes of the plugin."""
+    with tempfile.TemporaryDirectory() as folder:
+        source, plugin = Path(folder, "chitchat.c"), Path(folder, PLUGIN_NAME)
+        source.write_text(dissector.c(), encoding="utf-8")
+        try:
+            compiled.build(source, plugin)
+            return compiled.built_for(), plugin.read_bytes()
+        except compiled.CannotBuildError as error:
+            raise CommandFailed(str(error)) from None
+
+
+@contextmanager
+def one_line_errors(path: Path) -> Iterator[None]:
+    """Raise CommandFailed if the ``with`` block cannot change ``path``, or if this project did not write that file."""
+    try:
+        yield
+    except NotOursError as error:
+        raise not_ours(error) from None
+    except OSError as error:
+        raise CommandFailed(f"{error.filename or path}: {error.strerror}") from None
+
+
+def write_ours(path: Path, content: str | bytes, force: bool) -> str:
+    """Write a file. Return "written", "replaced" or "is up to date". ``force``: replace even another program's file."""
+    with one_line_errors(path):
+        return write(path, content, force=force)
+
+
+def remove(path: Path) -> None:
+    """Remove a file. Raises CommandFailed."""
+    with one_line_errors(path):
+        path.unlink(missing_ok=True)
+
+
+def remarks_beside(*outputs: Path | None) -> TextIO:
+    """Return where a command prints its lines: on standard error if one of its ``outputs`` is standard output."""
+    return sys.stderr if any(path and is_same(path, sys.stdout) for path in outputs) else sys.stdout
+
+
+def not_ours(path: object) -> CommandFailed:
+    """Return the error for a file that this project did not write."""
+    return CommandFailed(f"{path} was not written by scapy-chitchat; move it away, or replace it with --force")

@@ -1,0 +1,96 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``scapy-chitchat wireshark generate``: write a dissector to a file."""
+
+from __future__ import annotations
+
+import sys
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Annotated, ClassVar
+
+from scapy_chitchat.cli.commands.wireshark.files import Force, remarks_beside, write_ours
+from scapy_chitchat.cli.common import CommandFailed, WrongUsage
+from scapy_chitchat.cli.declarations import Command, Option
+from scapy_chitchat.wireshark.dissector import lua
+from scapy_chitchat.wireshark.generic import NoDissectorError, Written, dissector_of, find_layer, try_in_tshark
+from scapy_chitchat.wireshark.translator.dissector import Ports
+
+
+@dataclass(frozen=True)
+class LayerOptions:
+    """The options for a dissector of another protocol than chitchat."""
+
+    PANEL: ClassVar[str] = "Another protocol"
+    layer: Annotated[
+        str,
+        Option("--layer MODULE:LAYER", "Dissect this Scapy layer instead of chitchat.", role="module"),
+    ] = ""
+    name: Annotated[str, Option("--name NAME", "First word of its filters, as in NAME.field.")] = ""
+    port: Annotated[
+        list[str], Option("--port PORT[/tcp]", "Port to dissect, instead of those bound in Scapy; can be repeated.")
+    ] = field(default_factory=list)
+
+    def __post_init__(self) -> None:
+        if not self.layer and (self.name or self.port):
+            raise WrongUsage("--name and --port go with --layer")
+
+    def ports(self) -> Ports | None:
+        """Return the ports of ``--port``; None if the option was not used."""
+        if not self.port:
+            return None
+        named: dict[str, list[int]] = {"udp": [], "tcp": []}
+        for port in self.port:
+            number, _, transport = port.partition("/")
+            if not number.isdigit() or not 0 < int(number) < 65536 or transport not in ("", *named):
+                raise WrongUsage(f"--port {port}: write a port from 1 to 65535, or PORT/tcp")
+            named[transport or "udp"].append(int(number))
+        return Ports(named["udp"], named["tcp"])
+
+
+def generate(
+    options: LayerOptions,
+    output: Annotated[str, Option("-o, --output FILE", "File to write; - for standard output.", role="output")] = "-",
+    force: Force = False,
+) -> None:
+    """Write the dissector as a Lua file ``output``. ``force``: replace a file that scapy-chitchat did not write."""
+    dissector = Written(lua(), Ports(), [])
+    if options.layer:
+        try:
+            dissector = dissector_of(find_layer(options.layer), options.name, options.ports())
+        except NoDissectorError as error:
+            raise CommandFailed(str(error)) from None
+    remarks = remarks_beside(Path(output))
+    if output == "-":
+        print(dissector.text, end="")
+        remarks = sys.stderr
+    else:
+        print(f"{output} {write_ours(Path(output), dissector.text, force)}", file=remarks)
+    if options.layer:
+        print("\n".join(_limits(dissector)), file=remarks, flush=True)
+        try:
+            print(try_in_tshark(dissector), file=remarks)
+        except NoDissectorError as error:
+            raise CommandFailed(str(error)) from None
+
+
+def _limits(dissector: Written) -> list[str]:
+    """Return lines that say which ports a dissector uses, and which parts of the Scapy layer it lacks."""
+    named = (("UDP", dissector.ports.udp), ("TCP", dissector.ports.tcp))
+    claimed = [f"{name} {', '.join(map(str, ports))}" for name, ports in named if ports]
+    lines = [f"claims {' and '.join(claimed)}" if claimed else "claims no port: name one with --port, or use Decode As"]
+    if dissector.not_expressed:
+        lines += ["not expressed:", *(f"  {line}" for line in dissector.not_expressed)]
+    return lines
+
+
+COMMAND = Command(
+    generate,
+    more="""With --layer, it writes a dissector for another Scapy layer, lists what cannot be translated,
+and tries the file in tshark.""",
+    examples=(
+        "scapy-chitchat wireshark generate -o chitchat.lua",
+        "scapy-chitchat wireshark generate --layer scapy.layers.vxlan:VXLAN -o vxlan.lua",
+        "scapy-chitchat wireshark generate --layer my.protocol:Hello --port 5555 --port 5555/tcp -o hello.lua",
+    ),
+    bare=True,
+)

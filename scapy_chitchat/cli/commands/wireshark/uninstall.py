@@ -1,0 +1,50 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``scapy-chitchat wireshark uninstall``: remove the dissector."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from scapy_chitchat.cli.commands.wireshark.files import Force, PluginFolder, one_line_errors, remove
+from scapy_chitchat.cli.declarations import Command
+from scapy_chitchat.wireshark import install as setup
+from scapy_chitchat.wireshark import profile as profiles
+
+
+def uninstall(place: PluginFolder, force: Force = False) -> None:
+    """Remove the dissector in ``place``, the profile and colouring rules. ``force``: even if others changed them."""
+    found = setup.folders()
+    folder = place.path(found)
+    files, rules = place.dissectors(found, force), found.configuration / setup.COLOURS_NAME
+    removed, kept = _remove_profile(found.configuration, force)
+    if rules.is_file() and (force or profiles.is_as_written(rules)):
+        files.append(rules)
+    elif rules.exists():
+        kept.append(f"{rules} stays: it is not as scapy-chitchat wrote it; --force removes it")
+    for path in files:
+        remove(path)
+    lines = [f"{path} removed" for path in removed + files] + kept
+    print("\n".join(lines) or f"nothing to remove: there is no {folder / setup.FILE_NAME}")
+
+
+def _remove_profile(configuration: Path, force: bool) -> tuple[list[Path], list[str]]:
+    """Remove the profile from Wireshark's folder ``configuration``, unless the user has changed the profile.
+
+    Return the paths that were removed, and lines that say why something stays.
+    """
+    target, changed = profiles.folder(configuration), profiles.changed(configuration)
+    if changed and not force:
+        return [], [f"{target} stays: {', '.join(changed)} changed since it was installed; --force removes it"]
+    if not target.exists():
+        return [], []
+    with one_line_errors(target):
+        profiles.uninstall(configuration)
+    return [target], []
+
+
+COMMAND = Command(
+    uninstall,
+    more="A profile that you have changed since the installation is not removed, unless you add --force.",
+    examples=("scapy-chitchat wireshark uninstall",),
+    bare=True,
+)

@@ -1,0 +1,96 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The options that the commands about clusters share: for times, and for the nodes' settings."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Annotated, ClassVar, cast, get_args
+
+from scapy_chitchat.analysis.formatting.times import Zone
+from scapy_chitchat.cli.common import MOST, WrongUsage
+from scapy_chitchat.cli.declarations import Option
+from scapy_chitchat.cli.options.shared import OUTPUT
+from scapy_chitchat.cluster import Settings
+from scapy_chitchat.cluster.base.settings import RulesName
+from scapy_chitchat.util.text import Patterns
+
+
+def check_rules(value: str) -> str:
+    """Return the value of ``--rules``, a chitchat version, unchanged. Raises ValueError if the version is unknown."""
+    known = get_args(RulesName)
+    if value and value not in known:
+        raise ValueError(f"there are no rules {value!r}; there are {', '.join(known)} (also for later versions)")
+    return value
+
+
+@dataclass(frozen=True)
+class Times:
+    """The options for printing times as dates. Without them, times are seconds since the first message."""
+
+    PANEL: ClassVar[str] = OUTPUT
+    utc: Annotated[bool, Option("--utc", "Print times as dates in UTC.")] = False
+    local: Annotated[bool, Option("--local", "Print times as dates in the local time zone.")] = False
+
+    def __post_init__(self) -> None:
+        if self.utc and self.local:
+            raise WrongUsage("choose one of --utc and --local")
+
+    @property
+    def zone(self) -> Zone:
+        """Return how times are printed: "utc" or "local" as dates, "start" as seconds since the first message."""
+        return "utc" if self.utc else "local" if self.local else "start"
+
+
+@dataclass(frozen=True)
+class DetectorOptions:
+    """The options for settings of the nodes that no message contains, such as those of the failure detector."""
+
+    PANEL: ClassVar[str] = "Settings of the nodes"
+    interval: Annotated[
+        float, Option("--interval SECONDS", "Time between gossip rounds; measured if not given.", min=0, max=MOST)
+    ] = 0.0
+    initial_interval: Annotated[
+        float,
+        Option(
+            "--initial-interval SECONDS",
+            "Interval that the failure detector assumes at the start; 5 if not given.",
+            min=0,
+            max=MOST,
+        ),
+    ] = 0.0
+    phi_threshold: Annotated[
+        float, Option("--phi-threshold PHI", "Nodes with a larger phi are considered dead.", min=0)
+    ] = 8.0
+    sampling_window: Annotated[
+        int, Option("--sampling-window N", "Number of heartbeat intervals that the failure detector keeps.", min=1)
+    ] = 1000
+    dead_grace: Annotated[
+        float,
+        Option("--dead-grace SECONDS", "Time until a dead node is forgotten; measured if not given.", min=0, max=MOST),
+    ] = 0.0
+    rules: Annotated[
+        str,
+        Option(
+            "--rules VERSION",
+            "How the nodes apply deltas, by chitchat version: 0.9, 0.10.0, 0.10.1 (up to 0.11.1) or 0.11.2 "
+            "(up to 0.13); detected if not given.",
+            callback=check_rules,
+        ),
+    ] = ""
+
+    def settings(self, follow: tuple[str, Patterns] | None = None, follow_limit: int = 0) -> Settings:
+        """Return the settings of the cluster engine.
+
+        The engine can record how new versions of keys spread. ``follow`` selects the keys: it has a pattern for the key
+        and one for the node_id of its owner. ``follow_limit``: how many of the latest versions are kept.
+        """
+        return Settings(
+            interval=self.interval or None,
+            initial_interval=self.initial_interval or None,
+            threshold=self.phi_threshold,
+            window=self.sampling_window,
+            dead_grace=self.dead_grace or None,
+            rules=cast("RulesName | None", self.rules or None),
+            follow=follow,
+            follow_limit=follow_limit,
+        )

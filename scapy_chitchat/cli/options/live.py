@@ -1,0 +1,183 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The options that all commands with a live capture share, and the start of that capture."""
+
+from __future__ import annotations
+
+import os
+import re
+import socket
+import sys
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import Annotated, ClassVar
+
+from scapy_chitchat.capture import CaptureError
+from scapy_chitchat.capture.sniffing.backends import WAYS, LiveSettings, interface_list
+from scapy_chitchat.capture.sniffing.live import LiveSource
+from scapy_chitchat.capture.sniffing.packet_socket import interface_names
+from scapy_chitchat.cli.common import MOST, CommandFailed, WrongUsage, complain
+from scapy_chitchat.cli.declarations import Option
+from scapy_chitchat.cli.options.shared import ReadingOptions, Seconds, Write
+from scapy_chitchat.util import shell
+from scapy_chitchat.util.output_files import is_stream
+from scapy_chitchat.util.signals import set_deadline
+from scapy_chitchat.wire.protocol import UDP_PORTS
+
+_HABITS = "As in tcpdump"
+_WHOLE_PACKET = 65535
+_MOST_FILES = 500
+"""Files that the user may not write stay open, and a process often may open no more than 1,024."""
+_EXPRESSION = re.compile(
+    r"[(! ]*(udp|tcp|icmp6?|ip6?|ether|vlan|port(range)?|host|net|src|dst|not|less|greater|len|inbound|outbound)"
+    r"([ (\[]|$)"
+)
+"""The beginning of a filter expression of tcpdump."""
+_ONLY_PORTS = re.compile(r"(udp (and )?)?port \d+( or (udp )?(port )?\d+)*|udp and \(port \d+( or (port )?\d+)*\)")
+
+
+def _instead_of_filter(expression: str, interfaces: Sequence[str], reads_pipe: str) -> str:
+    """Return the advice for a filter expression: the options that select the same, or else a pipe from tcpdump."""
+    if expression == "udp":
+        return "instead of this filter expression, write --any-port"
+    if _ONLY_PORTS.fullmatch(expression):
+        ports = " ".join(f"--port {port}" for port in re.findall(r"\d+", expression))
+        return f"instead of this filter expression, write {ports}, which also keeps the fragments of large messages"
+    lacking = "no option selects the same as this filter expression"
+    if "port" in expression:
+        lacking += " (--any-port takes all ports, and unlike a filter on ports it keeps IP fragments)"
+    interface, quoted = shell.quote(interfaces[0] if len(interfaces) == 1 else "any"), shell.quote(expression)
+    if sys.platform == "win32":  # which has no tcpdump, and whose PowerShell damages binary data in pipes
+        chosen = interface if len(interfaces) == 1 else "INTERFACE"
+        return f"{lacking}; capture with: dumpcap -i {chosen} -f {quoted} -w gossip.pcapng"
+    return f"{lacking}; use tcpdump: sudo tcpdump -i {interface} -U -w - {quoted} | scapy-chitchat {reads_pipe} -"
+
+
+def _check_way(value: str) -> str:
+    if value not in WAYS:
+        raise ValueError(f"{value!r} is not one of {', '.join(WAYS)}")
+    return value
+
+
+def say(line: str) -> None:
+    """Print a line on standard error, also if nobody reads that any more."""
+    try:
+        complain(line)
+    except BrokenPipeError:  # a logger that has ended is no reason to end the capture
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stderr.fileno())
+
+
+@dataclass(frozen=True)
+class LiveOptions:
+    """The options that say what to capture, for how long, and where to save it."""
+
+    PANEL: ClassVar[str] = "Capture"
+    interface: Annotated[
+        Sequence[str],
+        Option(
+            "-i, --interface IFACE",
+            "Network interface, such as eth0; any to capture on all; can be repeated.",
+            callback=lambda names: [*filter(None, names)],
+            show_default=False,
+        ),
+    ] = ()
+    list_interfaces: Annotated[bool, Option("-D, --list-interfaces", "List the interfaces and exit.")] = False
+    write: Write = ""
+    file_size: Annotated[
+        float,
+        Option("-C, --file-size MB", "With -w: begin a new file after this many million bytes.", min=0, max=MOST),
+    ] = 0.0
+    file_count: Annotated[
+        int, Option("-W, --file-count N", "With -C: rotate through N files, FILE0, FILE1, ….", min=0, max=_MOST_FILES)
+    ] = 0
+    seconds: Seconds = 0
+    any_port: Annotated[bool, Option("--any-port", "Find messages on all UDP ports.")] = False
+    tunnels: Annotated[
+        bool, Option("--tunnels", "Also find messages in tunnels: VXLAN, Geneve, GRE, IP in IP, MPLS and others.")
+    ] = False
+    user: Annotated[
+        str,
+        Option(
+            "--user, -Z NAME",
+            "When started as root, continue as this user or UID; by default as the one who called sudo, or as nobody.",
+        ),
+    ] = ""
+    no_promiscuous_mode: Annotated[
+        bool,
+        Option(
+            "-p, --no-promiscuous-mode",
+            "Do not put the interface into promiscuous mode, which is only needed at a mirror port.",
+        ),
+    ] = False
+    capture_with: Annotated[
+        str,
+        Option(
+            "--capture-with WAY",
+            f"One of {', '.join(WAYS[1:])}; auto takes the first that works. Only Linux has the socket.",
+            callback=_check_way,
+            autocompletion=list(WAYS).copy,
+        ),
+    ] = "auto"
+    numeric: Annotated[bool, Option("-n", "No effect: names are never looked up.", panel=_HABITS)] = False
+    line_buffered: Annotated[bool, Option("-l", "No effect: lines are printed at once.", panel=_HABITS)] = False
+    packet_buffered: Annotated[bool, Option("-U", "No effect: packets are saved at once.", panel=_HABITS)] = False
+    snap_length: Annotated[int, Option("-s 0", "No effect: whole packets are captured.", min=0, panel=_HABITS)] = 0
+
+    def __post_init__(self) -> None:
+        if 0 < self.snap_length < _WHOLE_PACKET:
+            raise WrongUsage(f"-s {self.snap_length} would cut messages off: leave it out, or write -s 0")
+        if (self.file_size and not self.write) or (self.file_count and not self.file_size):
+            raise WrongUsage("-C needs -w, and -W needs -C, as in -w gossip.pcapng -C 100 -W 24")
+        if self.file_size and is_stream(self.write):
+            raise WrongUsage("-C rotates files, not a pipe or a device")
+
+    def lists_interfaces(self) -> bool:
+        """Print the interfaces if ``-D`` asks for them. Return True if so, because the command is then done."""
+        if self.list_interfaces:
+            try:
+                print(interface_list(self.capture_with))
+            except CaptureError as error:
+                raise CommandFailed(str(error)) from None
+        return self.list_interfaces
+
+    def check_arguments(self, words: Sequence[str], *, takes_files: bool, reads_pipe: str = "read") -> None:
+        """Raise WrongUsage unless there are either interfaces or, if the command ``takes_files``, files: ``words``.
+
+        ``reads_pipe``: the command that is advised after tcpdump, if the words are a filter that no option replaces.
+        """
+        text = " ".join(words)
+        if (self.interface or not takes_files) and _EXPRESSION.match(text):
+            raise WrongUsage(_instead_of_filter(text, self.interface, reads_pipe))
+        if not takes_files and words:
+            what = "leave this out" if self.interface else "name an interface with -i"
+            raise WrongUsage(f"{text}: {what}, or read files with 'scapy-chitchat read'")
+        if not takes_files and not self.interface:
+            known = interface_names() if hasattr(socket, "AF_PACKET") else "-D lists them"
+            raise WrongUsage(f"name an interface with -i: {known}")
+        if takes_files and bool(words) == bool(self.interface):
+            raise WrongUsage("name files, or an interface with -i")
+        if words and self.write:
+            raise WrongUsage("-w saves what -i captures, and cannot be used with files")
+
+    def open(self, reading: ReadingOptions, say: Callable[[str], None] = say) -> LiveSource:
+        """Begin to capture on the ports of ``reading``, and drop privileges. ``say``: gets lines for the user."""
+        ports = reading.ports
+        _ = reading.unwrapper  # an error in the user's module must show before the file of -w is replaced
+        if self.any_port and ports:
+            raise WrongUsage("choose one of --port and --any-port")
+        settings = LiveSettings(
+            self.interface,
+            () if self.any_port else ports or UDP_PORTS,
+            self.tunnels,
+            not self.no_promiscuous_mode,
+            self.capture_with,
+            self.user,
+            self.seconds,
+            self.write,
+            round(self.file_size * 10**6),
+            self.file_count,
+        )
+        set_deadline()
+        try:
+            return LiveSource(settings, say)
+        except CaptureError as error:
+            raise CommandFailed(str(error)) from None

@@ -1,0 +1,47 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``--probe``: a live command asks one node, once, for the keys that were set before the capture."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Annotated, ClassVar
+
+from scapy_chitchat.analysis.start_probe import StartProbe
+from scapy_chitchat.cli.common import WrongUsage
+from scapy_chitchat.cli.declarations import Option
+from scapy_chitchat.cli.options.shared import AllowRemote
+from scapy_chitchat.net.targets import NoSuchHostError, TargetError, addresses_of
+from scapy_chitchat.wire.protocol import UDP_PORTS
+
+
+@dataclass(frozen=True)
+class ProbeOptions:
+    """The options that name a node to ask at the start of a live capture."""
+
+    PANEL: ClassVar[str] = "Capture"
+    probe: Annotated[
+        str,
+        Option("--probe HOST:PORT", "Ask this node once for all keys, such as readiness. Without it, nothing is sent."),
+    ] = ""
+    allow_remote: AllowRemote = False
+
+    def check(self, *, is_possible: bool, needs: str) -> None:
+        """Raise WrongUsage if a probe is wanted but not possible. ``needs``: the option that makes it possible."""
+        if self.allow_remote and not self.probe:
+            raise WrongUsage("--allow-remote needs --probe")
+        if self.probe and not is_possible:
+            raise WrongUsage(f"--probe needs {needs}")
+
+    def start(self, say: Callable[[str], None], *, is_possible: bool = True, needs: str = "") -> StartProbe | None:
+        """Return the probe, if one is wanted. Raises WrongUsage as ``check`` does, and if the node is not allowed."""
+        self.check(is_possible=is_possible, needs=needs)
+        if not self.probe:
+            return None
+        try:
+            with suppress(NoSuchHostError):  # a Service has no address while no pod is ready: the capture must go on
+                addresses_of(self.probe, UDP_PORTS[0], allow_remote=self.allow_remote)
+        except TargetError as error:
+            raise WrongUsage(str(error)) from None
+        return StartProbe(self.probe, say, allow_remote=self.allow_remote)

@@ -1,0 +1,392 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The options that several commands have, as types, and as dataclasses for groups of options.
+
+A command about clusters uses ``Subjects`` and ``FileOptions``. A command that prints messages uses ``MessageOptions``,
+which has their options, too.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field, fields
+from typing import TYPE_CHECKING, Annotated, ClassVar
+
+from scapy_chitchat.analysis.formatting.times import Moment, parse_moment
+from scapy_chitchat.cli.common import MOST, CommandFailed, WrongUsage
+from scapy_chitchat.cli.declarations import Argument, Option
+from scapy_chitchat.util.cpus import cores
+from scapy_chitchat.util.output_files import is_same
+from scapy_chitchat.wire.protocol import STREAM_LIMIT, UDP_PORTS, DeletionStatus, MessageType
+
+if TYPE_CHECKING:
+    from scapy_chitchat.analysis.message_filters import Criteria
+    from scapy_chitchat.capture import Unwrap
+    from scapy_chitchat.capture.settings import ReadingSettings
+    from scapy_chitchat.net.udp import Address
+
+OUTPUT, FILTERS = "Output", "Filters"
+
+_MIB = 1024 * 1024
+_MOST_JOBS = 1024
+_MOST_SKIPPED = 65507  # the size of the largest datagram
+
+_TYPES = [kind.name for kind in MessageType]
+_STATUSES = [status.name for status in DeletionStatus]
+
+
+# --- checks of values ---
+
+
+def check_names(noun: str, names: Iterable[str]) -> Callable[[list[str] | None], list[str]]:
+    """Return a callback for an option that takes one of ``names``, or several with commas between them.
+
+    Upper and lower case are the same. ``noun``: the word for a name in the error about an unknown one, such as "type".
+    """
+    known = {name.lower(): name for name in names}
+
+    def check(values: list[str] | None) -> list[str]:
+        given = [name.strip() for value in values or () for name in value.split(",") if name.strip()]
+        for name in given:
+            if name.lower() not in known:
+                raise ValueError(f"there is no {noun} {name!r}; there are {', '.join(known.values())}")
+        return [known[name.lower()] for name in given]
+
+    return check
+
+
+def moment_of(value: str) -> Moment | None:
+    """Convert the value of an option such as ``--since`` to a time. Return None if the option was not used."""
+    return parse_moment(value) if value else None
+
+
+def check_moment(value: str) -> str:
+    """Return the value of an option such as ``--since`` unchanged. Raises ValueError if it is no time."""
+    moment_of(value)
+    return value
+
+
+DEFAULT_JOBS = 0
+"""The value of ``--jobs`` if the command decides how many processes are best."""
+
+
+def job_count(value: str) -> int:
+    """Convert the value of ``--jobs`` to a number of processes."""
+    if value == "auto":
+        return cores()
+    if not value.isdecimal() or not 1 <= int(value) <= _MOST_JOBS:
+        raise WrongUsage(f"{value!r} is not a number from 1 to {_MOST_JOBS}, or auto")
+    return int(value)
+
+
+def check_function(value: str) -> str:
+    """Return the value of ``--unwrap`` unchanged. Raises ValueError if it is not ``MODULE:FUNCTION``."""
+    module, _, function = value.partition(":")
+    if value and not (function.isidentifier() and all(map(str.isidentifier, module.split(".")))):
+        raise ValueError(f"{value!r} is not MODULE:FUNCTION, as in sealed:opened")
+    return value
+
+
+def check_fields(value: str) -> str:
+    """Return the value of ``--fields`` without blanks. Raises ValueError for an unknown field."""
+    if not value:
+        return value
+    from scapy_chitchat.cli.options.fields import columns
+
+    return ",".join(columns(value))
+
+
+def check_output(path: str) -> str:
+    """Return ``path``, a capture to write. Raises ValueError if it is the terminal, or also gets standard error."""
+    if sys.stdout.isatty() and (path == "-" or is_same(path, sys.stdout)):
+        raise ValueError("standard output is a terminal: add > FILE, or | and a program that reads captures")
+    if path and is_same(sys.stdout.fileno() if path == "-" else path, sys.stderr):
+        raise ValueError("standard error goes to the same place and would damage the capture: redirect it elsewhere")
+    return path
+
+
+def check_cluster_id(value: str | None) -> str | None:
+    """Return a cluster_id unchanged. Raises ValueError if it cannot be encoded in a message."""
+    if value is not None:
+        from scapy_chitchat.records.classes import Syn
+        from scapy_chitchat.records.codec import encode
+
+        encode(Syn(cluster_id=value))
+    return value
+
+
+def target_address(target: str, allow_remote: bool) -> Address:
+    """Return the socket address of ``target``, the node that ``--to`` names. Of several addresses, prefer IPv4.
+
+    ``allow_remote``: accept other machines, too. Otherwise their addresses raise WrongUsage.
+    """
+    from scapy_chitchat.net.targets import NoSuchHostError, TargetError, address_of
+
+    try:
+        return address_of(target, UDP_PORTS[0], allow_remote=allow_remote)
+    except TargetError as error:
+        raise WrongUsage(str(error)) from None
+    except NoSuchHostError as error:
+        raise CommandFailed(str(error)) from None
+
+
+# --- single options ---
+
+Files = Annotated[list[str], Argument("FILE", "Capture files or folders; - for standard input.", role="captures")]
+_WRITE_HELP = "Save the packets to this pcapng file; - for standard output."
+Write = Annotated[str, Option("-w, --write FILE", _WRITE_HELP, callback=check_output, role="output")]
+Count = Annotated[int, Option("-c, --count N", "Stop after N messages.", min=0, max=MOST)]
+Seconds = Annotated[float, Option("--seconds SECONDS", "Stop after this time.", min=0, max=MOST)]
+Json = Annotated[bool, Option("--json", "Print one JSON object per line.", panel=OUTPUT)]
+AsGiven = Annotated[bool, Option("--as-given", "Read the files one after the other instead of merging them by time.")]
+Jobs = Annotated[
+    int, Option("--jobs N", "Use N processes; auto for one per CPU.", parser=job_count, show_default=False)
+]
+Speed = Annotated[float, Option("--speed N", "Play N times as fast as captured.", min=0.001, max=MOST)]
+
+To = Annotated[str, Option("--to HOST:PORT", "Gossip address of the node; the default port is 7280.")]
+AllowRemote = Annotated[bool, Option("--allow-remote", "Also allow sending to other machines.")]
+CLUSTER_ID = Option(
+    "--cluster-id, --cluster ID",
+    "The cluster_id in the messages; a node accepts only its own.",
+    callback=check_cluster_id,
+)
+"""Declares ``--cluster-id`` of the commands that send. Some require a value, others have None as the default."""
+SINCE = Option(
+    "--since TIME",
+    "Only from this time on: +12.5 or +10m (after the first message), -10m (before now), 15:04:00 (UTC), a date "
+    "(local time if it has no zone), or seconds since 1970. Z or UTC may follow a time.",
+    callback=check_moment,
+)
+"""Declares ``--since``, which has a former name in ``timeline``."""
+UNTIL = Option("--until TIME", "Only up to this time; as for --since.", callback=check_moment)
+"""Declares ``--until``, likewise."""
+
+
+def filter_option(usage: str, sentence: str, *, wildcards: bool = True) -> Option:
+    """Return a filter whose values add up if it is repeated. An empty value, as of an unset variable, is no value."""
+    rest = "; * and ? are wildcards" if wildcards else ""
+    help = f"{sentence}{rest}; can be repeated."
+    return Option(usage, help, callback=lambda values: [*filter(None, values)], panel=FILTERS, show_default=False)
+
+
+Observer = Annotated[Sequence[str], filter_option("--observer ID", "Only as seen by this node")]
+Node = Annotated[Sequence[str], filter_option("--node ID", "Only about this node_id")]
+ClusterId = Annotated[
+    Sequence[str], filter_option("--cluster-id, --cluster ID", "Only this cluster_id", wildcards=False)
+]
+Key = Annotated[Sequence[str], filter_option("--key KEY", "Only about this key")]
+Sender = Annotated[Sequence[str], filter_option("--from WHO", "Only from this IP address, IP:PORT or node_id")]
+Receiver = Annotated[Sequence[str], filter_option("--to WHO", "Only to this IP address, IP:PORT or node_id")]
+Ports = Annotated[
+    list[int],
+    Option(
+        "--port PORT",
+        "Read all datagrams from or to this UDP port, and no others; can be repeated.",
+        min=1,
+        max=65535,
+        panel=FILTERS,
+    ),
+]
+Types = Annotated[
+    list[str],
+    Option(
+        "--type TYPE,...",
+        f"Only these message types: {', '.join(_TYPES)}.",
+        callback=check_names("type", _TYPES),
+        autocompletion=_TYPES.copy,
+        panel=FILTERS,
+    ),
+]
+
+
+# --- groups ---
+
+
+@dataclass(frozen=True)
+class ReadingOptions:
+    """The options that say how messages are found in frames."""
+
+    PANEL: ClassVar[str] = "Reading"
+    ports: Ports = field(default_factory=list)
+    dedup: Annotated[
+        bool,
+        Option(
+            "--dedup",
+            "Skip duplicates of messages that were captured several times, as with -i any. "
+            "Cluster states, events and diagnoses ignore duplicates even without this option.",
+        ),
+    ] = False
+    skip_bytes: Annotated[
+        int,
+        Option("--skip-bytes N", "Skip N bytes before each message, such as a signature.", min=0, max=_MOST_SKIPPED),
+    ] = 0
+    unwrap: Annotated[
+        str,
+        Option(
+            "--unwrap MODULE:FUNCTION",
+            "Call this Python function to take the message out of each datagram. Runs the code of the module.",
+            callback=check_function,
+            role="module",
+        ),
+    ] = ""
+    stream_limit: Annotated[
+        int, Option("--stream-limit MIB", "Decompress at most this much of each digest or delta.", min=1)
+    ] = STREAM_LIMIT // _MIB
+
+    @property
+    def stream_bytes(self) -> int:
+        """Return ``--stream-limit`` in bytes."""
+        return self.stream_limit * _MIB
+
+    @property
+    def unwrapper(self) -> Unwrap | None:
+        """Return the function of ``--unwrap`` that takes the message out of a datagram; None without this option."""
+        if not self.unwrap:
+            return None
+        if self.skip_bytes:
+            raise WrongUsage("choose one of --skip-bytes and --unwrap")
+        from scapy_chitchat.cli.options.unwrap import Unwrapper
+
+        return Unwrapper(self.unwrap)
+
+    def reading_settings(self) -> ReadingSettings:
+        """Return these options as the library takes them."""
+        from scapy_chitchat.capture.settings import ReadingSettings
+
+        return ReadingSettings(self.ports, self.dedup, self.unwrapper, self.skip_bytes, self.stream_bytes)
+
+
+@dataclass(frozen=True)
+class FileOptions(ReadingOptions):
+    """The options that say how captures in files are read."""
+
+    PANEL: ClassVar[str] = "Reading"
+    as_given: AsGiven = False
+
+
+@dataclass(frozen=True)
+class Subjects:
+    """The options for the node, key and cluster that a command is about."""
+
+    PANEL: ClassVar[str] = FILTERS
+    node: Node = ()
+    key: Key = ()
+    cluster: ClusterId = ()
+
+
+@dataclass(frozen=True)
+class MessageSubjects(Subjects):
+    """The options that select messages by their contents, their sender and their receiver."""
+
+    PANEL: ClassVar[str] = FILTERS
+    statuses: Annotated[
+        list[str],
+        Option(
+            "--status STATUS,...",
+            f"Only with key-values of this status: {', '.join(_STATUSES)}.",
+            callback=check_names("status", _STATUSES),
+            autocompletion=_STATUSES.copy,
+        ),
+    ] = field(default_factory=list)
+    sender: Sender = ()
+    receiver: Receiver = ()
+
+
+@dataclass(frozen=True)
+class Period:
+    """The options that select messages by the time at which they were captured."""
+
+    PANEL: ClassVar[str] = FILTERS
+    since: Annotated[str, SINCE] = ""
+    until: Annotated[str, UNTIL] = ""
+
+    def check_order(self) -> None:
+        """Raise WrongUsage if the period ends before it begins, as far as that is known without the capture."""
+        since, until = moment_of(self.since), moment_of(self.until)
+        if since and until and since.counts_from == until.counts_from != "midnight" and since > until:
+            raise WrongUsage(f"--since {self.since} is after --until {self.until}")
+
+
+@dataclass(frozen=True)
+class PrintingOptions:
+    """The options that say which messages are printed, and how."""
+
+    PANEL: ClassVar[str] = OUTPUT
+    verbose: Annotated[bool, Option("-v, --verbose", "Print all fields of each message.")] = False
+    limit: Annotated[
+        int,
+        Option(
+            "--limit N",
+            "With -v: print no fields of messages with more than N items; 0: no limit.",
+            min=0,
+            max=MOST,
+        ),
+    ] = 2000
+    json: Json = False
+    fields: Annotated[
+        str,
+        Option(
+            "--fields NAME,...",
+            "Print only these fields of the JSON, separated by tabs, as in time,type,delta.key.",
+            callback=check_fields,
+        ),
+    ] = ""
+    rows: Annotated[
+        bool, Option("--rows", "With --fields: print one row per list entry, as in delta.key,delta.value.")
+    ] = False
+    summary: Annotated[
+        bool,
+        Option(
+            "--summary",
+            "Print counts and sizes instead of messages: by type, cluster, pair of addresses and finding. "
+            "With --json, the messages are still printed, and the counts go to standard error.",
+        ),
+    ] = False
+    stats: Annotated[bool, Option("--stats", "Print counts and speed in place of the messages.")] = False
+    types: Types = field(default_factory=list)
+    findings: Annotated[
+        bool, Option("--findings", "Only messages that are refused or unusual, with the reasons.", panel=FILTERS)
+    ] = False
+
+    def __post_init__(self) -> None:
+        if self.json + self.verbose + bool(self.fields) > 1:
+            raise WrongUsage("choose one of --json, -v and --fields")
+        if self.rows and len(self.lists) != 1:
+            raise WrongUsage("--rows needs --fields with columns of one list, such as delta.key,delta.value")
+
+    @property
+    def lists(self) -> set[str]:
+        """Return the lists that ``--fields`` refers to: ``{"delta"}`` if its value is ``time,delta.key``."""
+        return {first for first, dot, _ in (name.partition(".") for name in self.fields.split(",")) if dot}
+
+    @property
+    def asks_for_messages(self) -> bool:
+        """Return True if ``--json``, ``-v`` or ``--fields`` is given. They print messages even with ``--summary``."""
+        return self.json or self.verbose or bool(self.fields)
+
+    @property
+    def prints_messages(self) -> bool:
+        """Return True if messages are printed, and not only counted."""
+        return self.asks_for_messages or not (self.summary or self.stats)
+
+
+@dataclass(frozen=True)
+class MessageOptions(ReadingOptions, MessageSubjects, PrintingOptions):
+    """The options of every command that prints messages."""
+
+    def criteria(self) -> Criteria:
+        """Return the filters among these options as the library takes them. ``sniff`` has none for the time."""
+        from scapy_chitchat.analysis.message_filters import Criteria
+
+        names = [each.name for each in fields(Criteria) if hasattr(self, each.name)]
+        return Criteria(**{name: getattr(self, name) for name in names})
+
+
+@dataclass(frozen=True)
+class ReadOptions(FileOptions, MessageOptions, Period):
+    """The options of the command ``read``."""
+
+    count: Count = 0
+    write: Write = ""
+    jobs: Jobs = 1

@@ -1,0 +1,275 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Printers of messages: as lines, with all fields, as JSON, or as columns."""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Sequence
+from datetime import datetime, timezone
+from functools import lru_cache
+from typing import TYPE_CHECKING
+
+from msgspec import UNSET, structs, to_builtins
+
+from scapy_chitchat.analysis.message_filters import selected_entries, selected_key_values
+from scapy_chitchat.capture.decode_cache import MOST_RECENT
+from scapy_chitchat.cli.common import is_coloured
+from scapy_chitchat.cli.options.fields import COMMON_FIELDS
+from scapy_chitchat.cli.printing.terminal_width import terminal_width, wrapped
+from scapy_chitchat.net.addresses import join_address
+from scapy_chitchat.util.text import counted, printable
+from scapy_chitchat.wire.protocol import MessageType
+
+if TYPE_CHECKING:
+    from scapy_chitchat.capture import CapturedMessage
+    from scapy_chitchat.cli.options.shared import MessageOptions
+    from scapy_chitchat.records.base import JsonObject
+
+_TYPE_COLOURS = {
+    MessageType.Syn.name: "green",
+    MessageType.SynAck.name: "cyan",
+    MessageType.Ack.name: "blue",
+    MessageType.BadCluster.name: "magenta",
+}
+_SEVERITY_COLOURS = {"error": "red", "warning": "yellow", "note": None}  # None: the terminal's usual colour
+_COLOUR_CODES = {"red": 31, "green": 32, "yellow": 33, "blue": 34, "magenta": 35, "cyan": 36}
+
+_COLUMNS_FOR = {"date": 130, "version": 130, "size": 110, "frame": 100, "digest": 100}
+"""The parts that a message's line lacks in a narrow terminal, and the columns that the line needs with each of them.
+
+The choice depends on the terminal alone, so that all lines have the same columns.
+"""
+
+
+class Printer:
+    """The base class of the printers of messages. It prints nothing; each subclass has a format."""
+
+    hidden: Sequence[str] = ()
+    """The parts of a message that are left out because the terminal is narrow."""
+
+    def show(self, captured: CapturedMessage) -> None:
+        """Print a message in the format of the subclass."""
+
+
+def printer_for(options: MessageOptions) -> Printer:
+    """Return the printer that the options ask for."""
+    if options.json:
+        return JsonPrinter()
+    if options.fields:
+        return ColumnPrinter(options)
+    return LinePrinter(options, may_hide=not options.verbose) if options.prints_messages else Printer()
+
+
+class JsonPrinter(Printer):
+    """Prints each message as a JSON object on one line."""
+
+    def __init__(self) -> None:
+        self._write = sys.stdout.buffer.write
+
+    def show(self, captured: CapturedMessage) -> None:
+        """Print a message as a JSON object."""
+        self._write(captured.as_json() + b"\n")
+
+
+class ColumnPrinter(Printer):
+    """Prints the fields of ``--fields``, separated by tabs: a row for each message.
+
+    If a field is in a list, such as delta.key, the row has the values of all entries, with commas between them. With
+    ``--rows``, each entry of the list has a row of its own instead, unless it has none of the fields.
+    """
+
+    def __init__(self, options: MessageOptions) -> None:
+        self._criteria = options.criteria()
+        self.list = next(iter(options.lists)) if options.rows else ""
+        """The list whose entries are the rows; empty if each message is a row."""
+        self.paths = [name.partition(".")[::2] for name in options.fields.split(",")]
+        """The parts of each column's name: ``("delta", "key")``, or ``("time", "")``."""
+        self.fields: dict[str, set[str]] = {}  # the second parts by the first
+        for first, rest in self.paths:
+            self.fields.setdefault(first, set()).add(rest)
+
+    def show(self, captured: CapturedMessage) -> None:
+        """Print the row or rows of a message."""
+        values = self._values(captured)
+        if not self.list:
+            print("\t".join(self._column(values, *path) for path in self.paths))
+            return
+        for entry in selected_entries(self._criteria, self.list, values):
+            if not self.fields[self.list].isdisjoint(entry):
+                print("\t".join(_cell(entry.get(rest) if rest else values.get(first)) for first, rest in self.paths))
+
+    def _values(self, captured: CapturedMessage) -> JsonObject:
+        """Return the JSON of a message, but only the fields that are in the columns."""
+        values: JsonObject = {}
+        message = captured.message
+        record = structs.asdict(message) if message else captured.values()
+        for name in self.fields:
+            if name in COMMON_FIELDS:
+                values[name] = COMMON_FIELDS[name](captured)
+            elif name == "findings":
+                values[name] = [finding.as_dict() for finding in captured.findings]
+            elif record.get(name, UNSET) is not UNSET:  # UNSET: only other protocol versions have the field
+                values[name] = to_builtins(record[name])
+        return values
+
+    def _column(self, values: JsonObject, first: str, rest: str) -> str:
+        if not rest:
+            return _cell(values.get(first))
+        entries = (entry for entry in values.get(first, ()) if not self.fields[first].isdisjoint(entry))
+        return ",".join(_quoted(_cell(entry.get(rest))) for entry in entries)
+
+
+def _cell(value: object) -> str:
+    if value is None:
+        return ""
+    return json.dumps(value) if isinstance(value, (dict, list, tuple)) else printable(value)
+
+
+def _quoted(cell: str) -> str:
+    """Put a value in quotes if it contains a comma or a quote, as in CSV."""
+    if "," not in cell and '"' not in cell:
+        return cell
+    doubled = cell.replace('"', '""')
+    return f'"{doubled}"'
+
+
+class LinePrinter(Printer):
+    """Prints each message as a line, and details below that line if options such as ``-v`` ask for them."""
+
+    def __init__(self, options: MessageOptions, *, may_hide: bool = False) -> None:
+        """Prepare the printer. ``may_hide``: leave out parts in a narrow terminal; the caller reports ``hidden``."""
+        self.options = options
+        self._criteria = options.criteria()
+        self._selects_key_values = self._criteria.selects_key_values
+        self.colour = is_coloured(sys.stdout)
+        self.width = terminal_width()
+        if self.width and may_hide:
+            self.hidden = [part for part, needed in _COLUMNS_FOR.items() if self.width < needed]
+        self._write = sys.stdout.write  # a third of what print costs
+        self._known: dict[tuple[bytes, int], str] = {}
+        """The texts of the latest datagrams by their bytes and the number of missing ones: half of them come again."""
+        if options.verbose:
+            from scapy.config import conf
+            from scapy.themes import DefaultTheme, NoTheme
+
+            conf.color_theme = DefaultTheme() if self.colour else NoTheme()
+
+    def show(self, captured: CapturedMessage) -> None:
+        """Print the line of a message, and the details below it."""
+        line = self.line(captured)
+        self._write(f"{wrapped(line, self.width, 8) if self.width else line}\n")
+        if self._selects_key_values:
+            for key_value in selected_key_values(self._criteria, captured.values()):
+                self._print_detail(_key_value_line(key_value))
+        if self.options.findings:
+            for finding in captured.findings:
+                severity = self._paint(finding.severity, _SEVERITY_COLOURS[finding.severity])
+                place = f"{finding.stream or ''} byte {finding.offset}".lstrip()
+                detail = f" Here: {finding.detail}." if finding.detail else ""
+                self._print_detail(f"{severity} {finding.code} ({place}): {printable(finding.text + detail)}")
+        if self.options.verbose:
+            for tunnel in captured.tunnel:
+                print(f"        in {tunnel}")
+            self._show_tree(captured)
+
+    def _print_detail(self, text: str) -> None:
+        print(wrapped(f"        {text}", self.width, 10))
+
+    def _show_tree(self, captured: CapturedMessage) -> None:
+        """Print all fields of a message, unless it has too many items: to print 250,000 takes many seconds."""
+        from scapy_chitchat.wire.layers import Chitchat
+
+        values = captured.values()
+        items = len(values.get("digest", ())) + len(values.get("delta", ()))
+        if 0 < self.options.limit < items:
+            print(f"        {items:,} items not printed; --limit 0 or --json prints them")
+        else:
+            Chitchat(captured.data).show()
+
+    def line(self, captured: CapturedMessage) -> str:
+        """Return the line of a message: its frame, time, addresses, type and contents."""
+        datagram = captured.datagram
+        number, time, decimals, source, source_port, destination, destination_port, data, cut, _, _, _, _, _ = datagram
+        text = self._known.get((data, cut))
+        if text is None:
+            if len(self._known) >= MOST_RECENT:
+                self._known.clear()
+            text = self._known[data, cut] = self._describe(captured)
+        digits = str(time)
+        date = _iso_second(digits[:-decimals]) if 0 < decimals < len(digits) and time > 0 else None
+        when = f"{date}.{digits[-decimals:]}Z" if date else _iso(captured)
+        if date and "date" in self.hidden:
+            when = f"{date.partition('T')[2]}.{digits[-decimals:][:3]}Z"
+        frame = "" if "frame" in self.hidden else f"{number!s:>6}  "
+        return f"{frame}{when}  {_ends(source, source_port, destination, destination_port)}  {text}"
+
+    def _describe(self, captured: CapturedMessage) -> str:
+        """Return type, version, size and contents of a message, and codes for what is wrong in it: ``[bad-utf8]``."""
+        message = captured.message
+        values = structs.asdict(message) if message else captured.values()
+        kind, version = values.get("type", "?"), values.get("version")
+        parts = {
+            "type": self._paint(kind.ljust(6 if self.hidden else 10), _TYPE_COLOURS.get(kind)),
+            "version": "-" if version is None else f"V{version}",
+            "size": f"{captured.wire_length!s:>5} B",
+            **_contents(values, is_whole=message is not None),
+        }
+        words = [text for part, text in parts.items() if part not in self.hidden]
+        if findings := captured.findings:
+            for severity, colour in _SEVERITY_COLOURS.items():
+                codes = dict.fromkeys(each.code for each in findings if each.severity == severity)
+                words += [self._paint(f"[{code}]", colour) for code in codes]
+        return "  ".join(words)
+
+    def _paint(self, text: str, colour: str | None) -> str:
+        return f"\x1b[{_COLOUR_CODES[colour]}m{text}\x1b[0m" if self.colour and colour else text
+
+
+def _key_value_line(entry: JsonObject) -> str:
+    """Return node, key, value, version and status of a key-value, as far as the message has them."""
+    node = f"{printable(entry['node_id'])}  " if entry.get("node_id") is not None else ""
+    value = f' = "{printable(entry["value"])}"' if "value" in entry else ""
+    version = f"  version {entry['version']}" if "version" in entry else ""
+    status = f"  {entry['status']}" if "status" in entry else ""
+    return f"{node}{printable(entry['key'])}{value}{version}{status}"
+
+
+@lru_cache(maxsize=8192)
+def _ends(source: str, source_port: int, destination: str, destination_port: int) -> str:
+    """Return the addresses of sender and receiver: ``10.0.0.1:7280 > 10.0.0.2:7280``."""
+    return f"{join_address(source, source_port)} > {join_address(destination, destination_port)}"
+
+
+def _iso(captured: CapturedMessage) -> str:
+    """Return the time of a message as ISO 8601 in UTC, with as many decimals as the capture has."""
+    text = captured.time_text
+    seconds, _, decimals = text.partition(".")
+    date = _iso_second(seconds)
+    return f"{date}.{decimals}Z" if date else text
+
+
+@lru_cache(maxsize=16)
+def _iso_second(seconds: str) -> str | None:
+    """Convert seconds since the epoch to a date and time in UTC. Return None if Python has no date for them."""
+    try:
+        return f"{datetime.fromtimestamp(int(seconds), timezone.utc):%Y-%m-%dT%H:%M:%S}"
+    except (OverflowError, ValueError, OSError):
+        return None
+
+
+def _contents(values: JsonObject, *, is_whole: bool) -> dict[str, str]:
+    """Return the words for each field of a message's body, as far as it could be read: ``{"digest": "digest=3"}``."""
+    words = {"cluster_id": ""}  # the first, although it is the last on the wire
+    last = "delta" if "delta" in values else "digest"
+    for name, value in values.items():
+        at_least = "" if is_whole or name != last else "at least "
+        if name == "digest":
+            words[name] = f"digest={at_least}{len(value)}"
+        elif name == "delta":
+            ops = [op["op"] if isinstance(op, dict) else op.__struct_config__.tag for op in value]
+            nodes, keys = counted(ops.count("Node"), "node"), counted(ops.count("KeyValue"), "key")
+            words[name] = f"delta={at_least}{nodes}/{keys}"
+        elif name not in ("type", "version") and value is not UNSET:
+            words[name] = f"{name.replace('cluster_id', 'cluster')}={printable(value)}"
+    return {name: text for name, text in words.items() if text}

@@ -1,0 +1,97 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The output of ``read`` and ``sniff``: messages that pass the filters, then tables and notes about all messages."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Generator, Iterable
+from dataclasses import dataclass
+
+from scapy_chitchat.analysis.message_filters import Selection
+from scapy_chitchat.capture import (
+    CapturedMessage,
+    Counters,
+    Frame,
+    notes,
+)
+from scapy_chitchat.cli.common import complain, console
+from scapy_chitchat.cli.options.shared import MessageOptions
+from scapy_chitchat.cli.printing.message_formats import Printer, printer_for
+from scapy_chitchat.cli.printing.no_match_hint import Met, Unmatched
+from scapy_chitchat.cli.printing.summary import Summary, print_stats
+from scapy_chitchat.cli.printing.terminal_width import PIPE
+
+
+@dataclass
+class OutputTotals:
+    """The counts of an output. A worker process returns them, and the main process adds them to its own."""
+
+    unmatched: Met
+    summary: Summary | None
+    messages: int = 0
+    refused: int = 0
+    """Counted for ``--stats`` only."""
+
+
+class Output:
+    """Prints messages one by one, and in the end the tables about them."""
+
+    def __init__(self, options: MessageOptions, *, quiet: bool = False) -> None:
+        """Choose the format of the output. ``quiet``: print messages only if an option such as --json asks for them."""
+        self.options = options
+        self.counters = Counters()
+        self.unmatched = Unmatched(options)
+        self.totals = OutputTotals(self.unmatched.met, Summary() if options.summary else None)
+        self._printer = Printer() if quiet and not options.asks_for_messages else printer_for(options)
+        self._started = time.perf_counter()
+
+    def show(
+        self,
+        messages: Iterable[CapturedMessage],
+        selection: Selection,
+        on_message: Callable[[CapturedMessage], None] | None = None,
+    ) -> Generator[tuple[Frame, ...]]:
+        """Print the messages that pass ``selection``, and yield their frames. Call ``on_message`` with all messages."""
+        totals, met, summary, stats = self.totals, self.unmatched.met, self.totals.summary, self.options.stats
+        has_filters, show = bool(selection.filters), self._printer.show
+        for captured in messages:
+            totals.messages += 1
+            if stats:  # to know this, the message must be decoded
+                totals.refused += captured.error is not None
+            if on_message is not None:
+                on_message(captured)
+            if has_filters and not selection.keeps(captured):
+                self.unmatched.add(captured)
+                continue
+            met.passed = True
+            if summary:
+                summary.add(captured)
+            show(captured)
+            yield captured.datagram.frames
+
+    def add(self, totals: OutputTotals) -> None:
+        """Add the counts of another process, which has read later messages."""
+        self.totals.messages += totals.messages
+        self.totals.refused += totals.refused
+        self.unmatched.join(totals.unmatched)
+        if self.totals.summary and totals.summary:
+            self.totals.summary.join(totals.summary)
+
+    def print_tables(self, dropped: int | None = None) -> None:
+        """Print the tables that the options ask for. ``dropped`` is the number of frames that the kernel dropped."""
+        stderr, totals = self.options.prints_messages, self.totals
+        if (hidden := self._printer.hidden) and totals.unmatched.passed:
+            parts = f"{', '.join(hidden[:-1])} and {hidden[-1]}".capitalize()
+            console().print(f"{parts} are hidden. To see them, add {PIPE}", style="dim")
+        if totals.summary:
+            totals.summary.print(stderr=stderr)
+        if self.options.stats:
+            seconds = time.perf_counter() - self._started
+            print_stats(self.counters, totals.messages, totals.refused, seconds, stderr=stderr, dropped=dropped)
+
+    def print_notes(self) -> None:
+        """Print on standard error why no message passed the filters, and what was lost or could not be read."""
+        if (line := self.unmatched.line(self.totals.messages)) is not None:
+            complain(line)
+        for line in notes(self.counters):
+            complain(line)

@@ -1,0 +1,90 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The hint of ``read`` and ``sniff`` if no message passes the filters: which node ids, keys and clusters there are.
+
+They are collected until the first message passes, and only a few of each kind.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from scapy_chitchat.analysis.formatting.times import SECOND, date_text
+from scapy_chitchat.analysis.message_filters import PERIOD, Filter, filters_of
+from scapy_chitchat.cli.common import counted
+from scapy_chitchat.cli.declarations import words_of
+from scapy_chitchat.cli.options.shared import MessageOptions
+from scapy_chitchat.util.text import printable
+
+if TYPE_CHECKING:
+    from scapy_chitchat.capture import CapturedMessage
+
+_MOST_NAMES = 8  # of each kind
+_LONGEST_NAME = 60
+
+
+@dataclass
+class Met:
+    """Facts about the messages that did not pass the filters, such as their node_ids, keys and times."""
+
+    passed: bool = False
+    """True once a message has passed, so that no hint is needed."""
+    values: dict[str, list[Any]] = field(default_factory=dict)
+    """By the noun of each filter: at most one more value than the hint lists; of times, the first and the last."""
+
+
+class Unmatched:
+    """Collects facts about messages that do not pass the filters. If none passes, a hint says what there is instead."""
+
+    def __init__(self, options: MessageOptions) -> None:
+        self._options = options
+        self._criteria = options.criteria()
+        self._filters = filters_of(self._criteria)
+        self.met = Met()
+
+    def add(self, captured: CapturedMessage) -> None:
+        """Collect the node_ids, keys, time and the like of a message that did not pass."""
+        if not self.met.passed:
+            for each in self._filters:
+                self._add(each, each.values(self._criteria, captured))
+
+    def join(self, later: Met) -> None:
+        """Add what another process has collected from later messages."""
+        self.met.passed |= later.passed
+        for each in self._filters:
+            self._add(each, later.values.get(each.noun, ()))
+
+    def _add(self, of: Filter, found: Iterable[Any]) -> None:
+        values = self.met.values.setdefault(of.noun, [])
+        for value in found:
+            if of is PERIOD:
+                values[:] = min([*values, value]), max([*values, value])
+            elif len(values) > _MOST_NAMES:
+                break
+            elif value not in values:
+                values.append(value)
+
+    def line(self, messages: int) -> str | None:
+        """Return the hint, such as ``0 of 12 messages pass --node a: node ids here are b, c``.
+
+        ``messages``: how many were read. Return None if there were none, if one has passed, or if there are no filters.
+        """
+        if self.met.passed or not messages or not self._filters:
+            return None
+        given = " ".join(words_of(self._options, [name for each in self._filters for name in each.fields]))
+        hints = "; ".join(map(self._hint, self._filters))
+        passes = "passes" if messages == 1 else "pass"
+        return f"0 of {counted(messages, 'message')} {passes} {printable(given)}: {hints}"
+
+    def _hint(self, of: Filter) -> str:
+        noun, values = of.noun, sorted(self.met.values.get(of.noun, ()))
+        if "key" in of.fields and self._options.node:
+            noun = f"keys of {printable(' or '.join(self._options.node))}"
+        if not values:
+            return f"there are no {noun} here"
+        if of is PERIOD:
+            first, last = values[0], values[-1]
+            return f"{noun} here are {date_text(first)} to {date_text(last)} (+{(last - first) / SECOND:.1f})"
+        short = [name if len(name) <= _LONGEST_NAME else f"{name[:_LONGEST_NAME]}…" for name in values[:_MOST_NAMES]]
+        return f"{noun} here are {', '.join(map(printable, short))}{' …' if len(values) > _MOST_NAMES else ''}"

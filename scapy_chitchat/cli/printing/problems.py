@@ -1,0 +1,104 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The problems that a diagnosis found, as lines of text."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import fields
+from textwrap import wrap
+from typing import TYPE_CHECKING, NamedTuple
+
+from scapy_chitchat.analysis.formatting.events import when
+from scapy_chitchat.analysis.formatting.times import Clock
+from scapy_chitchat.cli.common import console, counted
+from scapy_chitchat.cli.declarations import words_of
+from scapy_chitchat.cli.options.shared import FileOptions
+from scapy_chitchat.cli.printing.terminal_width import terminal_width, wrapped
+from scapy_chitchat.diagnosis import SEVERITIES, Problem
+from scapy_chitchat.util import shell
+from scapy_chitchat.util.text import printable
+
+if TYPE_CHECKING:
+    from rich.console import Console
+
+PROBLEM_STYLES = {"problem": "bold red", "warning": "bold yellow", "note": "bold"}
+"""The colour of each severity. Sentences have none: yellow on white is hard to read."""
+
+_INDENT = len("problem  ")
+
+
+class StyledLine(NamedTuple):
+    """A line of text, with a colour for its beginning or for all of it."""
+
+    text: str
+    style: str = ""
+    coloured: int | None = None
+    """The number of characters that have the colour; None for all."""
+
+    def print(self, out: Console) -> None:
+        """Print the line on a Rich console."""
+        from rich.text import Text
+
+        text = Text(self.text)
+        text.stylize(self.style, 0, self.coloured)
+        out.print(text, soft_wrap=True)
+
+
+def capture_words(files: Sequence[str], options: FileOptions) -> str:
+    """Return the part of a command line that says which captures to read, and how: ``--port 7281 a.pcap``."""
+    words = words_of(options, [field.name for field in fields(FileOptions)])
+    return shell.join([*words, *("FILE" if file == "-" else file for file in files)])
+
+
+def print_worst(lacking: str, problems: Sequence[Problem], capture: str) -> None:
+    """Print what the capture lacks, then the worst problem that still lasts, and how many others there are.
+
+    ``capture``: the arguments of the ``diagnose`` command that the output advises to run: ``--port 7281 a.pcap``.
+    """
+    if lacking:
+        StyledLine(wrapped(lacking, terminal_width(), 0)).print(console())
+    lasting = [problem for problem in problems if problem.until is None and problem.severity != "note"]
+    if lasting:
+        worst = lasting[0]
+        more = f" ({len(lasting) - 1} more: scapy-chitchat diagnose {capture})" if len(lasting) > 1 else ""
+        text = wrapped(f"{worst.severity}: {worst.text}", terminal_width(), 0) + more
+        StyledLine(text, PROBLEM_STYLES[worst.severity], len(worst.severity)).print(console())
+
+
+def problem_lines(
+    problems: Sequence[Problem], clock: Clock, width: int, most: int, *, wraps: bool
+) -> Iterator[StyledLine]:
+    """Yield the problems in at most ``most`` lines. If some have no room, the last line says how many.
+
+    Text is wrapped at ``width``, but the command below each problem is always one line. ``wraps``: the output is a
+    terminal, which breaks long lines, so a long command counts as several.
+    """
+    several = len({problem.cluster_id for problem in problems}) > 1
+    left = most
+    for number, problem in enumerate(problems):
+        lines = _lines_of(problem, clock, width, name_cluster=several)
+        rest = problems[number:]
+        height = sum(-(-len(line.text) // width) if wraps else 1 for line in lines)
+        if height > left - (len(rest) > 1):
+            yield StyledLine(f"and {count_by_severity(rest)} more: --json prints all", "dim")
+            return
+        left -= height
+        yield from lines
+
+
+def count_by_severity(problems: Sequence[Problem]) -> str:
+    """Return the number of problems of each severity: ``2 problems, 1 warning``."""
+    counts = Counter(problem.severity for problem in problems)
+    return ", ".join(counted(counts[severity], severity) for severity in SEVERITIES if counts[severity])
+
+
+def _lines_of(problem: Problem, clock: Clock, width: int, *, name_cluster: bool) -> list[StyledLine]:
+    cluster = f"{printable(problem.cluster_id)}: " if name_cluster else ""
+    text = f"{cluster}{problem.text} ({when(problem, clock)}) {problem.check}"
+    first, *others = wrap(text, max(width, 60) - _INDENT, break_on_hyphens=False)
+    return [
+        StyledLine(f"{problem.severity:<{_INDENT}}{first}", PROBLEM_STYLES[problem.severity], _INDENT),
+        *(StyledLine(" " * _INDENT + line) for line in others),
+        StyledLine(" " * _INDENT + problem.next, "dim"),
+    ]

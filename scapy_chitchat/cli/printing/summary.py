@@ -1,0 +1,152 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The tables that sum up a command's work: ``--summary``, ``--stats``, and what an export has written."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING
+
+from scapy_chitchat.cli.common import console
+from scapy_chitchat.cli.printing.tables import table
+from scapy_chitchat.cli.printing.terminal_width import Fit, print_fitted
+from scapy_chitchat.export.schema import TABLES
+from scapy_chitchat.records.checks import CODES
+from scapy_chitchat.util.text import one_line, printable
+
+if TYPE_CHECKING:
+    from scapy_chitchat.capture import CapturedMessage, Counters
+
+
+MOST_ROWS = 20
+"""The rows in a table of clusters, pairs or receivers, before one that sums up the rest."""
+
+_SIZES_FIT = Fit(optional=("bytes", "in frame", "largest", "mean"))
+
+
+class _Sizes:
+    """The sizes of some messages: their number, their bytes altogether, and the bytes and frame of the largest."""
+
+    TITLES = ("messages", "bytes", "mean", "largest", "in frame")
+
+    def __init__(self) -> None:
+        self.count = self.total = self.largest = self.frame = 0
+
+    def add(self, size: int, frame: int, count: int = 1, largest: int = 0) -> None:
+        """Add ``count`` messages with ``size`` bytes altogether. ``largest`` and ``frame`` are those of the largest."""
+        self.count += count
+        self.total += size
+        if (largest or size) > self.largest:
+            self.largest, self.frame = largest or size, frame
+
+    def cells(self) -> list[str]:
+        mean = self.total / self.count if self.count else 0
+        return [f"{self.count:,}", f"{self.total:,}", f"{mean:,.0f}", f"{self.largest:,}", str(self.frame)]
+
+
+class Summary:
+    """The tables of ``--summary``: messages by type, cluster and pair of nodes, and by what is wrong in them."""
+
+    def __init__(self) -> None:
+        self.types: dict[tuple[str, str], _Sizes] = {}
+        self.pairs: dict[tuple[str, str], _Sizes] = {}
+        self.clusters: Counter[str] = Counter()
+        self.codes: Counter[str] = Counter()
+        self.findings: Counter[tuple[str, ...]] = Counter()
+        """The number of messages with an error, warning or note, by its code, the sender and the receiver."""
+
+    def add(self, captured: CapturedMessage) -> None:
+        """Count a message."""
+        message, size = captured.message, captured.wire_length
+        header = {"type": message.type, "version": message.version} if message else captured.values()
+        version = "refused" if captured.error else f"V{header.get('version', '?')}"
+        self.types.setdefault((str(header.get("type", "?")), version), _Sizes()).add(size, captured.frame)
+        self.pairs.setdefault((captured.source, captured.destination), _Sizes()).add(size, captured.frame)
+        if message and message.type == "Syn":
+            self.clusters[message.cluster_id] += 1
+        for code in dict.fromkeys(finding.code for finding in captured.findings):
+            self.codes[code] += 1
+            self.findings[code, captured.source, captured.destination] += 1
+
+    def join(self, later: Summary) -> None:
+        """Add the counts of the summary of later messages."""
+        for own, others in ((self.types, later.types), (self.pairs, later.pairs)):
+            for name, sizes in others.items():
+                own.setdefault(name, _Sizes()).add(sizes.total, sizes.frame, sizes.count, sizes.largest)
+        self.clusters.update(later.clusters)
+        self.codes.update(later.codes)
+        self.findings.update(later.findings)
+
+    def print(self, *, stderr: bool) -> None:
+        """Print the tables that have rows, on standard output or standard error."""
+        out = console(stderr=stderr)
+        if not self.types:
+            return
+        types = sorted(self.types.items(), key=lambda item: -item[1].count)
+        rows = [[*kind, *sizes.cells()] for kind, sizes in types]
+        print_fitted(out, table("Messages", ["type", "version"], _Sizes.TITLES, rows), _SIZES_FIT)
+        if self.clusters:
+            clusters = [((printable(name),), count) for name, count in self.clusters.most_common()]
+            print_fitted(out, table("Clusters", ["cluster_id"], ["Syn messages"], _rows(clusters, "clusters")))
+        pairs = sorted(self.pairs.items(), key=lambda item: -item[1].count)
+        rows = [[*ends, *sizes.cells()] for ends, sizes in pairs[:MOST_ROWS]]
+        rows += _rows([(ends, sizes.count) for ends, sizes in pairs], "pairs")[MOST_ROWS:]  # one for all others
+        print_fitted(out, table("Node pairs", ["from", "to"], _Sizes.TITLES, rows), _SIZES_FIT)
+        if self.codes:
+            rows = [[CODES[code].severity, code, CODES[code].text, f"{n:,}"] for code, n in self.codes.most_common()]
+            findings = table("Findings", ["severity", "code", "meaning"], ["messages"], rows)
+            print_fitted(out, findings, Fit(cut_end=("meaning",)))
+            received: Counter[tuple[str, ...]] = Counter()
+            for (code, _, destination), count in self.findings.items():
+                received[code, destination] += count
+            for plural, words, counts in (
+                ("pairs", ["code", "from", "to"], self.findings),
+                ("receivers", ["code", "receiver"], received),
+            ):
+                ordered = sorted(counts.items(), key=lambda item: (-item[1], item[0]))
+                print_fitted(out, table(f"Findings by {plural[:-1]}", words, ["messages"], _rows(ordered, plural)))
+
+
+def _rows(counts: Sequence[tuple[tuple[str, ...], int]], plural: str) -> list[list[str]]:
+    """Return a row for each of the first MOST_ROWS entries of ``counts``, and one that sums up the others.
+
+    ``counts``: for each row, its texts and its number. ``plural``: the noun for the last row, as in "30 more pairs".
+    """
+    rows = [[*names, f"{count:,}"] for names, count in counts[:MOST_ROWS]]
+    if rest := counts[MOST_ROWS:]:
+        names, _ = rest[0]
+        empty = [""] * (len(names) - 1)
+        rows.append([f"{len(rest):,} more {plural}", *empty, f"{sum(count for _, count in rest):,}"])
+    return rows
+
+
+def print_stats(
+    counters: Counters, messages: int, refused: int, seconds: float, *, stderr: bool, dropped: int | None
+) -> None:
+    """Print the table of ``--stats``. ``messages``: how many were read. ``refused``: how many a node would refuse.
+
+    ``seconds``: how long the reading took. ``dropped``: how many frames the kernel dropped, or None for files.
+    """
+    rows = [
+        ["messages", f"{messages:,}"],
+        ["messages a second", f"{messages / seconds:,.0f}" if seconds else "-"],
+        ["undecodable: a node refuses them", f"{refused:,}"],
+        ["frames", f"{counters.frames:,}"],
+        ["bytes captured", f"{counters.bytes:,}"],
+        ["UDP datagrams", f"{counters.datagrams:,}"],
+        ["of these not chitchat", f"{counters.other:,}"],
+        ["IP fragments", f"{counters.fragments:,}"],
+        ["datagrams reassembled", f"{counters.reassembled:,}"],
+        ["lost: fragments missing", f"{counters.incomplete:,}"],
+        ["duplicates dropped", f"{counters.duplicates:,}"],
+    ]
+    if dropped is not None:
+        rows.append(["lost: frames that the kernel dropped", f"{dropped:,}"])
+    print_fitted(console(stderr=stderr), table("Reading", ["what"], ["count"], rows))
+
+
+def show_tables(files: Mapping[str, int], rows: Mapping[str, int], folder: str) -> None:
+    """Print how many ``files`` and ``rows`` of each table an export has written to ``folder``."""
+    cells = [[name, f"{rows.get(name, 0):,}", f"{files[name]:,}"] for name in TABLES if files.get(name)]
+    if cells:
+        print_fitted(console(), table(f"Tables in {one_line(folder)}", ["table"], ["rows", "files"], cells))

@@ -1,0 +1,47 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The messages of a live capture for an analysis, and the lines with which a live command ends."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import TypeVar
+
+from scapy_chitchat.analysis.source import MessageSource
+from scapy_chitchat.capture import CapturedMessage, CaptureSet
+from scapy_chitchat.capture.settings import ReadingSettings
+from scapy_chitchat.capture.sniffing.live import LiveSource
+from scapy_chitchat.util.text import counted
+
+_Result = TypeVar("_Result")
+
+
+class LiveInput(MessageSource):
+    """The messages of a live capture, which has no files. Ctrl-C ends them without an exception."""
+
+    def __init__(self, live: LiveSource, reading: ReadingSettings) -> None:
+        super().__init__(CaptureSet([]), reading)
+        self._live = live
+
+    def _map(self, take: Callable[[CapturedMessage], _Result], reading: ReadingSettings) -> Iterator[_Result]:
+        return map(take, self._live.messages(self._live.frames(), reading, self.captures.counters))
+
+    def why_empty(self) -> str:
+        """Return the line to print if there was no message at all."""
+        return nothing_seen(self._live)
+
+
+def closing_lines(source: LiveSource) -> list[str]:
+    """Return why a live capture has failed, what it has lost, and a hint if it looked for tunnels in vain."""
+    lines = [*filter(None, [source.failure]), *source.losses()]
+    if source.settings.tunnels and not source.counters.tunnels:
+        lines.append(f"no tunnels on {source.place}: they pass the interface with the hosts' own addresses")
+    return lines
+
+
+def nothing_seen(source: LiveSource) -> str:
+    """Return the line to print if a live capture had no message. It names options that may help."""
+    line, ports = f"no chitchat messages on {source.place}", ", ".join(map(str, sorted(source.settings.ports)))
+    if not ports:
+        return f"{line}, in {counted(source.counters.datagrams, 'UDP datagram')}"
+    more = "" if source.settings.tunnels else ", --tunnels into tunnels"
+    return f"{line} from or to UDP port {ports}; --port names another, --any-port looks at all{more}"

@@ -1,0 +1,189 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The commands as an application of typer, which parses command lines, prints help and completes words in a shell."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import MISSING, replace
+from importlib import import_module
+from typing import Annotated, Any
+
+import typer
+from typer.core import TyperCommand, TyperGroup
+
+from scapy_chitchat import __version__
+from scapy_chitchat.cli import COMMANDS, COMMANDS_PACKAGE, PROGRAM, SECTIONS
+from scapy_chitchat.cli.common import WrongUsage
+from scapy_chitchat.cli.declarations import Argument, Group, Option, Parameter, arguments_of, parameters_of
+from scapy_chitchat.util import shell
+
+
+class _PlainTypes:
+    """A base class for commands of typer. It keeps the types of flags and arguments out of the help."""
+
+    def get_params(self, ctx: Any) -> list[Any]:
+        """Return the options and arguments of the command. The help then shows no types of flags and arguments."""
+        parameters = super().get_params(ctx)  # type: ignore[misc]
+        for parameter in parameters:
+            if getattr(parameter, "is_flag", False):
+                parameter.metavar = ""
+            elif parameter.param_type_name == "argument":
+                parameter.display_type_rich = lambda ctx: None
+        return list(parameters)
+
+
+class _SingleCommand(_PlainTypes, TyperCommand):
+    pass
+
+
+class CommandGroup(_PlainTypes, TyperGroup):
+    """A typer command with commands of its own, such as ``fuzz``."""
+
+
+class _Program(CommandGroup):
+    def list_commands(self, ctx: Any) -> list[str]:
+        """Return the commands in the order of SECTIONS. Typer would put those with commands of their own last."""
+        return list(COMMANDS)
+
+
+def application(words: Collection[str] | None = None) -> typer.Typer:
+    """Return the typer application. It imports only commands that are in the command line ``words``, or all if None."""
+    app = typer.Typer(
+        cls=_Program,
+        help="Decode, capture, replay and fuzz chitchat, the gossip protocol of Quickwit, and diagnose its clusters.",
+        epilog=f"Example: {PROGRAM} read capture.pcap\n\nRun '{PROGRAM} COMMAND -h' to see the options.",
+        no_args_is_help=True,
+        context_settings={"help_option_names": ["-h", "--help"]},
+        rich_markup_mode="rich",
+        pretty_exceptions_enable=False,
+    )
+
+    @app.callback()
+    def options(
+        version: bool = typer.Option(False, "--version", help="Print the version and exit.", is_eager=True),
+    ) -> None:
+        if version:
+            print(f"{PROGRAM} {__version__}")
+            raise typer.Exit
+
+    for heading, commands in SECTIONS.items():
+        _add_commands(app, COMMANDS_PACKAGE, commands, words, heading)
+    return app
+
+
+def _add_commands(
+    app: typer.Typer,
+    package: str,
+    commands: Mapping[str, str],
+    words: Collection[str] | None,
+    heading: str | None = None,
+) -> None:
+    """Add the ``commands`` of ``package`` to ``app``, below ``heading``. Import only those in ``words``; None: all."""
+    for name, first in commands.items():
+        if words is not None and name not in words:
+            app.command(name, cls=_SingleCommand, help=first, rich_help_panel=heading)(lambda: None)
+            continue
+        module = import_module(f"{package}.{name.replace('-', '_')}")
+        declared = getattr(module, "COMMAND", None) or module.GROUP
+        if isinstance(declared, Group):
+            group = typer.Typer(
+                cls=CommandGroup,
+                help=_help(first, f"Run '{PROGRAM} {name} COMMAND -h' to see the options.", declared.examples),
+                no_args_is_help=True,
+                rich_markup_mode="rich",
+            )
+            _add_commands(group, module.__name__, declared.commands, words)
+            app.add_typer(group, name=name, rich_help_panel=heading)
+        else:
+            text, needs_arguments = _help(first, declared.more, declared.examples), not declared.bare
+            add = app.command(
+                name, cls=_SingleCommand, help=text, no_args_is_help=needs_arguments, rich_help_panel=heading
+            )
+            add(flattened(declared.run))
+
+
+def _help(first: str, more: str, examples: tuple[str, ...]) -> str:
+    """Return the text of ``-h``: the first sentence, more paragraphs, and examples. Rich wraps the lines."""
+    paragraphs = [" ".join(paragraph.split()) for paragraph in (first, *more.strip().split("\n\n")) if paragraph]
+    shown = "\n".join(f"  {line}" for example in examples for line in shell.example(example).splitlines())
+    return "\n\n".join([*paragraphs, "Examples:" if len(examples) > 1 else "Example:", shown])
+
+
+LAST_PANELS = ("Reading", "Settings of the nodes", "As in tcpdump")
+"""The headings at the end of the help, with options that few people need."""
+
+
+def flattened(run: Callable[..., int | None]) -> Callable[..., None]:
+    """Wrap a command's function for typer, which wants a parameter for each option instead of groups of options."""
+    groups, parameters = parameters_of(run)
+    formers = {each: _former(each) for each in parameters}
+
+    def command(**given: Any) -> None:
+        values = {each: given[each.name] for each in parameters}
+        for each, former in formers.items():
+            if former and values[each] == each.default:
+                values[each] = given[former.name]
+        try:
+            raise typer.Exit(run(**arguments_of(groups, values)) or 0)
+        except WrongUsage as error:
+            raise typer.BadParameter(str(error)) from None
+
+    hidden = [_typer_parameter(former, hidden=True) for former in formers.values() if former]
+    signature = inspect.Signature(sorted(map(_typer_parameter, parameters), key=_place) + hidden)
+    command.__signature__ = signature  # type: ignore[attr-defined]
+    command.__annotations__ = {name: parameter.annotation for name, parameter in signature.parameters.items()}
+    return command
+
+
+def _former(parameter: Parameter) -> Parameter | None:
+    """Return a copy of an option that has its former name, or None if it has no such name."""
+    declared = parameter.declared
+    if not isinstance(declared, Option) or not declared.former:
+        return None
+    usage = f"{declared.former} {declared.metavar or ''}"
+    return replace(parameter, name=f"former_{parameter.name}", declared=replace(declared, usage=usage))
+
+
+def _place(parameter: inspect.Parameter) -> int:
+    """Return the sort key of an option in the help: options below a heading in LAST_PANELS come last."""
+    panel = parameter.annotation.__metadata__[0].rich_help_panel
+    return LAST_PANELS.index(panel) + 1 if panel in LAST_PANELS else 0
+
+
+def _typer_parameter(parameter: Parameter, *, hidden: bool = False) -> inspect.Parameter:
+    """Convert an option or argument to a parameter of the function that typer calls."""
+    declared, default = parameter.declared, parameter.default
+    shown: Any
+    if isinstance(declared, Argument):
+        shown = typer.Argument(metavar=declared.metavar, help=declared.help)
+    else:
+        shown = typer.Option(
+            *declared.names,
+            help=declared.help,
+            metavar=declared.metavar,
+            rich_help_panel=declared.panel or parameter.panel,
+            parser=None if parameter.kind is bool else lambda word: word,
+            callback=_converter(declared, parameter.kind),
+            autocompletion=declared.autocompletion,
+            show_default=declared.show_default and default not in (0, "", None),  # which mean "not given"
+            hidden=hidden,
+        )
+    return inspect.Parameter(
+        parameter.name,
+        inspect.Parameter.KEYWORD_ONLY,
+        default=inspect.Parameter.empty if default is MISSING else default,
+        annotation=Annotated[list[str] if parameter.kind == Sequence[str] else parameter.kind, shown],
+    )
+
+
+def _converter(option: Option, kind: Any) -> Callable[[Any], Any]:
+    """Return the callback that converts and checks the value of an option. Typer adds the option's name to errors."""
+
+    def convert(value: Any) -> Any:
+        try:
+            return option.value_of(value, kind)
+        except (ValueError, WrongUsage) as error:
+            raise typer.BadParameter(str(error)) from None
+
+    return convert

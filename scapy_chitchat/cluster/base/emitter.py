@@ -1,0 +1,40 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Turn what the parts of the engine report into events, with the cluster's time and the names of the generations."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from scapy_chitchat.cluster.base.clock import ClusterClock
+from scapy_chitchat.cluster.base.events import Event, Kind
+from scapy_chitchat.records.identity import ChitchatId
+
+Emit = Callable[..., None]
+"""The method ``EventEmitter.emit``. The parts of the engine take only this function, so a test can pass its own."""
+
+
+class EventEmitter:
+    """Makes the events of one cluster, and appends them to the queue ``events``, which all clusters share."""
+
+    def __init__(self, cluster_id: str, ids: list[ChitchatId], clock: ClusterClock, events: list[Event]) -> None:
+        self._cluster_id = cluster_id
+        self._ids = ids
+        self._clock = clock
+        self._events = events
+
+    def emit(self, event: Kind, subject: int | None, observer: int | None = None, **fields: object) -> None:
+        """Add an event about a subject. ``observer``: the generation whose verdict or replica it is about, if any."""
+        identity = self._ids[subject] if subject is not None else None
+        self._events.append(
+            Event(
+                time=self._clock.time,
+                decimals=self._clock.decimals,
+                frame=self._clock.frame,
+                event=event,
+                cluster_id=self._cluster_id,
+                observer=self._ids[observer] if observer is not None else None,
+                node_id=identity.node_id if identity else None,
+                generation_id=identity.generation_id if identity else None,
+                **fields,  # type: ignore[arg-type]
+            )
+        )

@@ -1,0 +1,162 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Define the events of a cluster: one event is one line of ``timeline --json``.
+
+All events have a time, a frame, a kind, a cluster, an observer and the generation that they are about. Each kind adds
+its own fields, which have the names and meanings of the JSON. Other fields are UNSET, and not in the JSON.
+"""
+
+from __future__ import annotations
+
+from decimal import Decimal
+from typing import Any, Literal, cast
+
+import msgspec
+from msgspec import UNSET, UnsetType
+
+from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.util.text import harmless_json
+
+Json = str | int | float | bool | Decimal | None | list["Json"] | dict[str, "Json"]
+"""A value of JSON. Times are decimals, so that they keep all digits of the capture."""
+Kind = Literal[
+    "joined",
+    "restarted",
+    "same-name",
+    "address-taken",
+    "alive",
+    "dead",
+    "dropped",
+    "forgotten",
+    "changed",
+    "deleted",
+    "collected",
+    "propagated",
+    "reset",
+    "gap",
+    "inapplicable",
+    "stuck",
+    "unanswered",
+    "not-read",
+    "not-captured",
+    "oversized-answer",
+    "silent",
+    "bad-cluster",
+    "digest-near-limit",
+    "odd-address",
+    "contested",
+    "contradiction",
+    "split",
+]
+"""The kinds of events."""
+
+_ENCODER = msgspec.json.Encoder(decimal_format="number")
+
+
+def seconds(time: int, decimals: int) -> Decimal:
+    """Return a time in nanoseconds as seconds with this number of decimals."""
+    return Decimal(time // 10 ** (9 - decimals)).scaleb(-decimals)
+
+
+def encode_json(value: Json) -> bytes:
+    """Return a value as JSON text. Decimals become numbers, not strings."""
+    return harmless_json(_ENCODER.encode(value))
+
+
+_TIMES = frozenset(("time", "since", "until", "first_seen", "last_seen", "last_spoke"))
+"""Fields in nanoseconds since the epoch, which are seconds in JSON."""
+
+_SCALARS = frozenset((str, int, float, bool, type(None)))
+
+
+def _plain(value: Any, decimals: int) -> Any:
+    """Return a value as plain types for JSON. Fields in ``_TIMES`` become seconds with this number of decimals."""
+    if value.__class__ in _SCALARS:
+        return value
+    if isinstance(value, msgspec.Struct):
+        fields = {}
+        for name in value.__struct_fields__:
+            field = getattr(value, name)
+            if field is UNSET or name == "decimals" or (name == "presumed" and not field):
+                continue
+            is_time = name in _TIMES and field is not None
+            fields[name] = seconds(field, decimals) if is_time else _plain(field, decimals)
+        return fields
+    if isinstance(value, dict):
+        return {key: _plain(item, decimals) for key, item in value.items()}
+    return [_plain(item, decimals) for item in value]
+
+
+class Result(msgspec.Struct, frozen=True, gc=False):
+    """The base class of the engine's results: each can be written as JSON."""
+
+    def as_dict(self) -> dict[str, Json]:
+        """Return the result as the object that ``--json`` prints. Times are decimal numbers of seconds."""
+        return cast("dict[str, Json]", _plain(self, getattr(self, "decimals", 0)))
+
+    def as_json(self) -> bytes:
+        """Return the result as one line of JSON, as ``--json`` prints it."""
+        return encode_json(self.as_dict())
+
+
+class Event(Result, frozen=True, kw_only=True, gc=False):
+    """An event in a cluster: one line of ``scapy-chitchat timeline --json``."""
+
+    time: int
+    """Nanoseconds since the epoch; ``epoch_seconds`` has them as seconds."""
+    decimals: int
+    """The decimals of a second in the capture."""
+    frame: int | None
+    """The frame that showed the event; None if it is known only at the end of the capture."""
+    event: Kind
+    cluster_id: str | None
+    observer: ChitchatId | None = None
+    """The generation that noticed the event; None if it is about the subject itself."""
+    node_id: str | None = None
+    generation_id: int | None = None
+    earlier_generation_id: int | UnsetType = UNSET
+    earlier_node_id: str | UnsetType = UNSET
+    addresses: list[str] | UnsetType = UNSET
+    phi: float | UnsetType | None = UNSET
+    key: str | UnsetType = UNSET
+    value: str | UnsetType = UNSET
+    earlier: str | UnsetType | None = UNSET
+    version: int | UnsetType = UNSET
+    status: str | UnsetType = UNSET
+    seconds: float | UnsetType = UNSET
+    first: str | UnsetType = UNSET
+    last: str | UnsetType = UNSET
+    from_version_excluded: int | UnsetType = UNSET
+    max_version: int | UnsetType = UNSET
+    last_gc_version: int | UnsetType = UNSET
+    behind: int | UnsetType = UNSET
+    to: str | UnsetType = UNSET
+    source: str | UnsetType = UNSET
+    type: str | UnsetType = UNSET
+    count: int | UnsetType = UNSET
+    other_cluster: str | UnsetType | None = UNSET
+    bytes: int | UnsetType = UNSET
+    entries: int | UnsetType = UNSET
+    why: str | UnsetType = UNSET
+    what: str | UnsetType = UNSET
+    silent: Literal["subject", "observer"] | UnsetType = UNSET
+    sides: list[list[str]] | UnsetType = UNSET
+    """The node_ids of each side of a split, the largest side first."""
+    since: int | UnsetType = UNSET
+    """The time at which the sides of a split last heard each other, in nanoseconds since the epoch."""
+    until: int | UnsetType = UNSET
+    """The time at which they heard each other again. Only the event for the end of a split has it."""
+    from_start: bool | UnsetType = UNSET
+    """Whether the split began before the capture. Then ``since`` is the beginning of the capture."""
+
+    @property
+    def epoch_seconds(self) -> Decimal:
+        """The time of the event in seconds since 1970. The field ``seconds`` is something else: a duration."""
+        return seconds(self.time, self.decimals)
+
+    def as_dict(self) -> dict[str, Json]:
+        """Return the event as ``timeline --json`` prints it. Times are in seconds, and ``observer`` is a node_id."""
+        values = super().as_dict()
+        if self.observer:
+            values["observer"] = self.observer.node_id
+            values["observer_generation_id"] = self.observer.generation_id
+        return values

@@ -1,0 +1,100 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Report anomalies that no single message shows: stuck key-values, large digests, addresses that nobody reaches.
+
+Each anomaly is reported once, and again if it comes back after it was gone.
+"""
+
+from __future__ import annotations
+
+from scapy_chitchat.cluster.base.emitter import Emit
+from scapy_chitchat.cluster.traffic.addresses import is_loopback
+from scapy_chitchat.cluster.traffic.decoding import ReadSection
+from scapy_chitchat.cluster.traffic.digests import Digest
+from scapy_chitchat.cluster.traffic.inbox import Delivered
+from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.wire.protocol import DIGEST_NEAR_LIMIT
+
+_STUCK_AFTER = 3
+"""The number of successive sections without an operation that show a stuck key-value. Fewer may be a coincidence."""
+_LOOPBACK_AFTER = 5
+"""The number of successive messages from another address after which an advertised loopback address is reported."""
+
+
+class Anomalies:
+    """Reports anomalies of one cluster: too large key-values, digests near the size limit, wrong addresses."""
+
+    def __init__(self, ids: list[ChitchatId], emit: Emit) -> None:
+        self._ids = ids
+        self._emit = emit
+        self._empty_sections: dict[int, tuple[int, int]] = {}
+        """By subject: the number of successive sections without an operation, and the highest version that was sent."""
+        self.near_limit: set[int] = set()
+        """The generations whose last digest nearly fills a datagram."""
+        self.fatal: dict[str, tuple[int, str]] = {}
+        """By address: when it last got a section that makes nodes panic, and the finding and frame of that."""
+        self.loopback: set[int] = set()
+        """The generations on other hosts that advertise a loopback address."""
+        self._from_elsewhere: dict[int, int] = {}
+        """How many successive digests a generation has sent from another address than the one that it advertises."""
+
+    def check_section(self, subject: int, section: ReadSection, sender_version: int, *, is_first: bool) -> None:
+        """Report a subject whose next key-value is too large for a datagram, as empty sections about it show.
+
+        Only the first section of a delta proves that: other sections may have filled the datagram.
+        """
+        if section.max_version and subject not in self._empty_sections:
+            return
+        start = section.from_version_excluded
+        count, highest = self._empty_sections.get(subject, (0, start))
+        if section.max_version:
+            if section.max_version > highest and count:
+                del self._empty_sections[subject]
+        elif sender_version > start and is_first:
+            self._empty_sections[subject] = count + 1, max(start, highest)
+            if count + 1 == _STUCK_AFTER:
+                self._emit("stuck", subject, from_version_excluded=start, behind=sender_version - start)
+
+    def fatal_section_sent(self, message: Delivered, finding: str) -> None:
+        """Remember that a message has a section that makes its receiver panic, for the reason ``finding``."""
+        self.fatal[message.to] = message.time, f"{finding}, frame {message.frame}"
+
+    def is_stuck(self, subject: int) -> bool:
+        """Return whether gossip about a subject is stuck: its next key-value is too large for a datagram."""
+        count, _ = self._empty_sections.get(subject, (0, 0))
+        return count >= _STUCK_AFTER
+
+    def stuck(self) -> list[int]:
+        """Return the subjects about which gossip is stuck: their next key-value is too large for a datagram."""
+        return [generation for generation in self._empty_sections if self.is_stuck(generation)]
+
+    def forget(self, generations: set[int]) -> None:
+        """Forget the anomalies of generations that are gone from the cluster."""
+        for generation in generations:
+            self._empty_sections.pop(generation, None)
+            self._from_elsewhere.pop(generation, None)
+            self.fatal.pop(self._ids[generation].gossip_advertise_addr, None)
+        self.near_limit -= generations
+        self.loopback -= generations
+
+    def check_digest(self, generation: int, digest: Digest, size: int) -> None:
+        """Report a generation whose digest of ``size`` bytes nearly fills a datagram."""
+        if size < DIGEST_NEAR_LIMIT or not digest:
+            self.near_limit.discard(generation)
+        elif generation not in self.near_limit:
+            self.near_limit.add(generation)
+            self._emit("digest-near-limit", generation, bytes=size, entries=len(digest))
+
+    def check_address(self, generation: int, source: str, to: str) -> None:
+        """Report a generation that advertises a loopback address, but always sends from another to other hosts."""
+        advertised = self._ids[generation].gossip_advertise_addr
+        if source == advertised:
+            if self._from_elsewhere:
+                self._from_elsewhere.pop(generation, None)
+            return
+        count = self._from_elsewhere[generation] = self._from_elsewhere.get(generation, 0) + 1
+        if count <= _LOOPBACK_AFTER and is_loopback(advertised) and not (is_loopback(source) or is_loopback(to)):
+            self.loopback.add(generation)
+            if count == _LOOPBACK_AFTER:
+                self._emit(
+                    "odd-address", generation, addresses=[advertised], why=f"a loopback address; it sends from {source}"
+                )

@@ -1,0 +1,109 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Collect the key-values that deltas carry into a history for each subject, and report their changes."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping
+
+from scapy_chitchat.cluster.base.emitter import Emit
+from scapy_chitchat.cluster.inference.propagation import Propagation
+from scapy_chitchat.cluster.nodes.key_history import History, Version
+from scapy_chitchat.cluster.nodes.life import Life
+from scapy_chitchat.cluster.nodes.observer import Observer
+from scapy_chitchat.cluster.traffic.decoding import ReadSection
+from scapy_chitchat.cluster.traffic.digests import Digest
+from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.wire.protocol import DeletionStatus
+
+_ENTRY = 50
+"""The bytes of a digest entry without its node_id, for IPv4, and about those of a section's Node operation."""
+_TIDY_GROWTH = 2
+"""The factor by which a history grows before the versions that no replica holds are removed."""
+
+
+class KeyValues:
+    """The histories of all subjects of one cluster. It only reads ``observers``."""
+
+    def __init__(
+        self, observers: Mapping[int, Observer], ids: list[ChitchatId], propagation: Propagation, emit: Emit
+    ) -> None:
+        self._observers = observers
+        self._ids = ids
+        self._propagation = propagation
+        self._emit = emit
+        self.histories: defaultdict[int, History] = defaultdict(History)
+        self.turned_ready: dict[int, int] = {}
+        """By subject: when its key ``readiness`` changed to READY from a value that was set before the capture."""
+
+    def section_sent(self, subject: int, life: Life, section: ReadSection, sender_version: int, now: int) -> None:
+        """Add the key-values of a section to the history of its subject, and report those that are new."""
+        history = self.histories[subject]
+        if section.max_version and history.has(section, sender_version):
+            return
+        new, contested = history.add(section, sender_version, now)
+        for version in new:
+            owner = self._observers.get(subject)
+            is_stated = owner is not None and owner.replicas.max_version_of(subject) >= version.version
+            owner_time = life.versions.own_since if is_stated else 0
+            self._propagation.follow_version(subject, version, owner_time, now, self._observers.values())
+            if history.newest(version.key) is version:
+                self._report_change(subject, life, version, now)
+        for version in contested:
+            if life.starts > 1:
+                self._emit("contested", subject, version=version.version, key=version.key)
+            else:
+                what = f"version {version.version} of {version.key!r} was sent with another content before"
+                self._emit("contradiction", subject, version=version.version, key=version.key, what=what)
+        if len(history.order) > _TIDY_GROWTH * history.size_when_tidied:
+            self.tidy(subject, history)
+
+    def _report_change(self, subject: int, life: Life, version: Version, now: int) -> None:
+        """Report the newest version of a key."""
+        history = self.histories[subject]
+        earlier = history.before(version)
+        # a node gives a key a new version only if its value changes
+        is_ready = earlier is None and (version.key, version.value) == ("readiness", "READY")
+        if is_ready and life.versions.early and history.has_all(life.versions.early, version.version):
+            self.turned_ready[subject] = now
+        self._emit(
+            "deleted" if DeletionStatus[version.status].is_deleted else "changed",
+            subject,
+            key=version.key,
+            value=version.value,
+            earlier=earlier.value if earlier else None,
+            version=version.version,
+            status=version.status,
+        )
+
+    def gc_version_rose(self, subject: int, before: int, after: int) -> list[Version]:
+        """Report and return the deleted keys that a subject has collected, as its own last_gc_version shows."""
+        tombstones = self.histories[subject].tombstones(before, after)
+        for old in tombstones:
+            self._emit("collected", subject, key=old.key, value=old.value, version=old.version, status=old.status)
+        return tombstones
+
+    def subject_restarted(self, subject: int) -> None:
+        """Record that a subject restarted with the same generation_id, so that its versions get new contents."""
+        self.histories[subject].restart()
+
+    def answer_size(self, observer: Observer, digest: Digest | None) -> int:
+        """Estimate how many bytes an observer's answer to a Syn with this digest has, without compression."""
+        size = sum(_ENTRY + len(self._ids[generation].node_id) for generation in observer.replicas)
+        for subject, (_, _, version) in observer.replicas.items():
+            known_version = digest.max_version_of(subject) if digest else 0
+            history = self.histories.get(subject)
+            if history and version > known_version:
+                size += history.size_above(known_version)
+        return size
+
+    def tidy(self, subject: int, history: History) -> None:
+        """Remove the versions that no replica can hold any more from a subject's ``history``."""
+        replicas = [numbers for observer in self._observers.values() if (numbers := observer.replicas.get(subject))]
+        history.tidy([(version, gc_version) for _, gc_version, version in replicas])
+
+    def forget(self, generations: set[int]) -> None:
+        """Forget the key-values of generations that are gone from the cluster."""
+        for generation in generations:
+            self.histories.pop(generation, None)
+            self.turned_ready.pop(generation, None)

@@ -1,0 +1,253 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Account for missing messages: did the network lose them, did a node not read them, or does the capture lack them?
+
+A node's heartbeat counts its rounds and the messages that it reads. So with each digest, its inbox (traffic/inbox.py)
+tells which captured messages it has not read, and how much of the heartbeat's rise is *unexplained* by the capture. The
+rules below draw the conclusions. Each has a method that names its number, and a test in test_loss_accounting.py.
+
+How complete is the capture?
+
+1. It has *the traffic* of a node if it has ``TRAFFIC_SHARE`` of the messages that the node has read.
+2. It is *whole* for a node if it has all of them. The last ``WHOLE_AFTER`` are enough if it lacks less than
+   ``MISSING_SHARE`` of the cluster's messages. Only a whole capture proves that something did not happen.
+
+When a node sends a digest:
+
+3. If the node gossips with itself outside the capture, complete handshakes are deducted from the unexplained rise.
+4. A message that it has skipped is ``not-read`` if the capture is whole, and no unexplained rise can stand for it.
+5. A Syn that it has read but not answered is an ``oversized-answer`` if the capture is whole, and no answer would fit.
+6. The unexplained rise, less the rounds in which the node may have sent no Syn, is ``not-captured``.
+
+When a request has no answer after some rounds (``OpenRequests`` in traffic/pairs.py):
+
+7. It has *failed* if the capture has all that its sender or its receiver has read since, and no truncated or unmatched
+   message can be the answer. It is reported as ``unanswered`` if the sender proves that, in a whole capture.
+8. A failed request is *lost* if its receiver was alive before and after it. Only these count against a link.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterable, Mapping
+from typing import NamedTuple
+
+from scapy_chitchat.cluster.base.clock import ClusterClock
+from scapy_chitchat.cluster.base.emitter import Emit
+from scapy_chitchat.cluster.nodes.life import Life
+from scapy_chitchat.cluster.nodes.liveness_rules import ROUNDS_UNTIL_SILENT
+from scapy_chitchat.cluster.nodes.observer import Observer
+from scapy_chitchat.cluster.traffic.digests import Digest
+from scapy_chitchat.cluster.traffic.inbox import Delivered, Inbox, InboxResult
+from scapy_chitchat.cluster.traffic.pairs import Pair
+from scapy_chitchat.cluster.traffic.peers import Peers
+from scapy_chitchat.wire.protocol import MAX_DATAGRAM
+
+TRAFFIC_SHARE = 0.8
+"""The share of the messages read by a node from which the capture counts as having the node's traffic."""
+WHOLE_AFTER = 100
+"""The number of messages that a node reads, all of them captured, after which the capture counts as whole again."""
+MISSING_SHARE = 0.01
+"""The share of missing messages below which a capture counts as complete."""
+HANDSHAKE_MESSAGES = 3
+"""The number of messages that a node reads when it gossips with itself."""
+ROUND_JITTER_DIVISOR = 8
+"""A round may begin early by the gossip interval divided by this."""
+MOST_COUNTED = 10_000
+"""The number of lost requests that are counted."""
+
+
+class LostRequest(NamedTuple):
+    """A request to a live generation that was provably not answered."""
+
+    time: int
+    sender: int | None
+    receiver: int
+
+
+class LossAccounting:
+    """The counts of one cluster's messages that were read, not read, not captured or lost.
+
+    It only reads ``observers``, ``lives`` and ``peers``. ``answer_size`` estimates the bytes of an observer's answer to
+    a Syn with some digest.
+    """
+
+    def __init__(
+        self,
+        observers: Mapping[int, Observer],
+        lives: Mapping[int, Life],
+        peers: Peers,
+        answer_size: Callable[[Observer, Digest | None], int],
+        clock: ClusterClock,
+        emit: Emit,
+    ) -> None:
+        self._observers = observers
+        self._lives = lives
+        self._peers = peers
+        self._answer_size = answer_size
+        self._clock = clock
+        self._emit = emit
+
+        self.read = 0
+        """The number of captured messages that nodes have read."""
+        self.not_read = 0
+        self.not_captured = 0
+        self.lost_requests: deque[LostRequest] = deque(maxlen=MOST_COUNTED)
+        self._had_traffic: dict[int, bool] = {}
+        """The last result of ``has_traffic_of`` for the generations whose ``Observer`` was forgotten."""
+
+    # --- how complete the capture is ---
+
+    def has_traffic_of(self, generation: int) -> bool:
+        """Return whether the capture has most messages that a generation has read (rule 1).
+
+        A generation that has read no message in several rounds counts, too: there was nothing to capture.
+        """
+        observer = self._observers.get(generation)
+        if observer is None:
+            return self._had_traffic.get(generation, False)
+        inbox = observer.inbox
+        if not inbox.read_captured and not inbox.read_uncaptured:
+            return observer.rounds.count > ROUNDS_UNTIL_SILENT
+        return inbox.share >= TRAFFIC_SHARE
+
+    def is_whole(self, inbox: Inbox) -> bool:
+        """Return whether the capture has all that a node reads, and so proves what it did not read (rule 2)."""
+        if not inbox.read_uncaptured:
+            return True
+        return inbox.captured_in_a_row >= WHOLE_AFTER and self.not_captured < MISSING_SHARE * self.read
+
+    def share(self, generations: Iterable[int]) -> float | None:
+        """Return the captured share of the messages that generations have read; None if they have read no message.
+
+        Only those count for which ``has_traffic_of`` is true.
+        """
+        inboxes = [
+            self._observers[each].inbox for each in generations if each in self._observers and self.has_traffic_of(each)
+        ]
+        read = sum(inbox.read_captured + inbox.read_uncaptured for inbox in inboxes)
+        return sum(inbox.read_captured for inbox in inboxes) / read if read else None
+
+    # --- when a node sends a digest ---
+
+    def inbox_settled(
+        self, observer: Observer, result: InboxResult, begins_round: bool, interval: int, loopback: Iterable[int] = ()
+    ) -> None:
+        """Count and report what became of the messages to an observer since its last digest.
+
+        ``begins_round``: its new digest begins a round. ``loopback``: the generations that advertise such an address.
+        """
+        inbox, unexplained = observer.inbox, result.read_uncaptured
+        if unexplained >= HANDSHAKE_MESSAGES and self._gossips_with_itself(observer, loopback):
+            unexplained %= HANDSHAKE_MESSAGES
+        if unexplained:
+            inbox.heartbeat_rose_unexplained(unexplained)
+        for message in result.lost:
+            self._count_not_read(observer, message)
+        for message in result.read:
+            if message.kind == "Syn" and not message.read_at:
+                self._check_answer_size(observer, message)
+        inbox.add_captured(len(result.read))
+        self.read += len(result.read)
+        if unexplained:
+            self._count_not_captured(observer, unexplained, begins_round, interval)
+
+    def _gossips_with_itself(self, observer: Observer, loopback: Iterable[int]) -> bool:
+        """Return whether a node probably sends messages to itself, which do not leave its host (rule 3).
+
+        A restarted node does so, because it gossips with its earlier generation, which had the same address. So do all
+        nodes that know one which advertises a loopback address.
+        """
+        if _knows_another(observer, loopback):
+            return True
+        sharing = self._peers.sharing_address(observer.generation)
+        knows_earlier = len(sharing) > 1 and _knows_another(observer, reversed(sharing))
+        return knows_earlier and not self._peers.reaches_itself(observer.generation)
+
+    def _count_not_read(self, observer: Observer, message: Delivered) -> None:
+        """Count and report a message that an observer has skipped, if that is proven (rule 4)."""
+        if observer.inbox.take_unexplained_read():
+            return  # the frames are out of order: it was read before its frame
+        first_spoke, _ = self._lives[observer.generation].first_statement or (0, 0)
+        if message.time < first_spoke:
+            return  # it went to an earlier generation
+        if self.is_whole(observer.inbox):
+            self.not_read += 1
+            self._emit("not-read", observer.generation, source=message.source, type=message.kind)
+
+    def _check_answer_size(self, observer: Observer, syn: Delivered) -> None:
+        """Report a Syn that an observer has read and not answered, if the answer fits no datagram (rule 5)."""
+        if self.is_whole(observer.inbox) and self._answer_size(observer, syn.digest) > MAX_DATAGRAM:
+            self._emit("oversized-answer", observer.generation, to=syn.source)
+
+    def _count_not_captured(self, observer: Observer, unexplained: int, begins_round: bool, interval: int) -> None:
+        """Count the messages that an observer has read, but the capture lacks (rule 6). Report only a new gap."""
+        count = unexplained
+        if interval and observer.rounds.start:
+            # a node that knows no other one has rounds without a Syn
+            elapsed = self._clock.time - observer.rounds.start
+            rounds = (elapsed + interval // ROUND_JITTER_DIVISOR) // interval
+            count -= max(0, rounds - begins_round)
+        if count <= 0:
+            return
+        inbox = observer.inbox
+        is_new_gap = not inbox.read_uncaptured or inbox.captured_in_a_row >= WHOLE_AFTER
+        if is_new_gap:
+            self._emit("not-captured", observer.generation, count=count)
+        self.not_captured += count
+        inbox.add_uncaptured(count)
+
+    # --- when a request has no answer ---
+
+    def request_timed_out(self, request: Delivered, pair: Pair, now: int, frame: int, interval: int) -> None:
+        """Decide whether a request without a captured answer has failed (rule 7), and tell its pair the outcome.
+
+        ``now`` and ``frame`` are those of the last message, which may belong to another cluster.
+        """
+        if pair.destination.cut_at >= request.time:
+            return  # the answer may be among the messages that the capture has cut short
+        receiver = self._peers.generation_at(pair.destination)
+        has_gap_at_sender = pair.source.inbox.read_uncaptured_or_rounds > request.uncaptured_at_sender
+        has_gap_at_receiver = pair.destination.inbox.read_uncaptured_or_rounds > request.uncaptured_at_receiver
+        if has_gap_at_sender:
+            pair.back.message_missed()
+
+        got_no_answer = not has_gap_at_sender and self._has_spoken_after(request.sender, request.time + interval)
+        is_unread = not has_gap_at_receiver and self._has_spoken_after(receiver, request.time + interval)
+        if not (got_no_answer or is_unread) or pair.take_unmatched_answer(request) or pair.may_be_refused(request):
+            pair.settle(request)
+            return
+
+        if got_no_answer and self.is_whole(pair.source.inbox):
+            self._clock.move_to(now, frame, self._clock.decimals)
+            self._emit("unanswered", request.sender, to=request.to, type=request.kind)
+        if receiver is not None and self._was_alive(receiver, request.time, interval):
+            pair.settle(request, is_lost=True, is_unread=is_unread)
+            self.lost_requests.append(LostRequest(request.time, request.sender, receiver))
+        else:
+            pair.settle(request)
+
+    def _has_spoken_after(self, generation: int | None, time: int) -> bool:
+        """Return whether a generation has sent a digest after this time, which shows what it had read by then."""
+        observer = self._observers.get(generation) if generation is not None else None
+        return observer is not None and observer.last_digest_at > time
+
+    def _was_alive(self, generation: int, time: int, interval: int) -> bool:
+        """Return whether a generation's heartbeat rose by this time, and again over a round later (rule 8)."""
+        life = self._lives.get(generation)
+        return life is not None and 0 < life.lives_since <= time < life.last_rise - interval
+
+    # --- memory ---
+
+    def observer_retired(self, generation: int) -> None:
+        """Remember whether the capture had the traffic of a generation. Call it before its ``Observer`` is removed."""
+        self._had_traffic[generation] = self.has_traffic_of(generation)
+
+    def forget(self, generations: set[int]) -> None:
+        """Forget generations that are gone from the cluster. The counts stay."""
+        for generation in generations:
+            self._had_traffic.pop(generation, None)
+
+
+def _knows_another(observer: Observer, generations: Iterable[int]) -> bool:
+    """Return whether an observer's last digest names one of these generations, other than itself."""
+    return any(each != observer.generation and each in observer.last_digest for each in generations)

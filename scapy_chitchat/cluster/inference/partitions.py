@@ -1,0 +1,304 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Find out which nodes do not hear each other, and when a cluster is split.
+
+Every digest repeats the highest heartbeats that its sender knows. So a node does not hear another one, on any way, if
+its digests lack a heartbeat that was seen elsewhere long before. This needs no messages between the two nodes, and
+the capture may begin after the fault.
+
+Nodes that hear each other, directly or through others, are one side. Two sides are a split. Only nodes that were active
+all the time count: one that starts, stalls or wakes knows old heartbeats, and others do not know its own.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict, deque
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from math import inf
+
+import msgspec
+
+from scapy_chitchat.cluster.base.clock import ClusterClock
+from scapy_chitchat.cluster.base.emitter import Emit
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.inference.timing import Timing
+from scapy_chitchat.cluster.nodes.life import Life
+from scapy_chitchat.cluster.nodes.liveness_rules import counts_in_state, longest_pause, longest_silence
+from scapy_chitchat.cluster.nodes.observer import Observer
+from scapy_chitchat.cluster.nodes.owners import Owners
+from scapy_chitchat.cluster.traffic.peers import RecentPairs
+from scapy_chitchat.records.identity import ChitchatId
+
+_SPREAD_ROUNDS = 3
+"""The number of rounds after which all nodes know the heartbeat of a node that has started, and it knows theirs."""
+_MOST_UPDATES = 30
+"""The number of updates whose heartbeats are kept. They cover a longer time than it takes to notice a split."""
+_GIVEN_UP_AFTER = 600 * SECOND
+"""The silence of a side after which its split cannot heal any more. Without ARP replies, a live node sends nothing."""
+
+
+class Split(msgspec.Struct, eq=False):
+    """A time in which groups of live nodes do not hear each other."""
+
+    groups: list[set[int]]
+    """The generations of each side, including those that have joined it since."""
+    sides: list[list[str]]
+    """The node_ids of each side at the start, the largest side first."""
+    since: int
+    frame: int | None
+    """The frame that showed the split."""
+    from_start: bool
+    """Whether the split began before the capture."""
+    are_strangers: bool
+    """Whether the groups have never known each other."""
+    lost_from: int | None
+    """Of two sides, the place of the one whose messages are lost, if those of the other side arrive."""
+    until: int | None = None
+    """None if the split lasts."""
+    has_healed: bool = False
+    """Whether two sides hear each other again. Otherwise a split ends when only one side is left."""
+    joined_by: Sequence[str] = ()
+    """The nodes that had just started when strangers became one cluster."""
+    answered_since: int = 0
+    """The time since which requests between the sides are answered again; 0 if they are not."""
+
+    def sides_of(self, group: Collection[int]) -> tuple[int, ...]:
+        """Return the places in ``groups`` of the sides that have some of these generations."""
+        return tuple(place for place, side in enumerate(self.groups) if not side.isdisjoint(group))
+
+    def regrouped(self, groups: list[set[int]], sides: list[list[str]]) -> None:
+        """Record that the split has had more sides from its start than were known at first."""
+        self.groups, self.sides, self.lost_from = groups, sides, None
+
+    def continued(self, groups: list[set[int]]) -> None:
+        """Add the generations in the present ``groups`` to the sides that they hear."""
+        for group in groups:
+            for place in self.sides_of(group):
+                self.groups[place] = self.groups[place] | group
+
+    def last_answered(self, time: int, recently: int) -> None:
+        """Record when the sides last answered each other. It only counts if that was after the time ``recently``."""
+        if time <= max(self.since + SECOND, recently):
+            self.answered_since = 0
+        elif not self.answered_since:
+            self.answered_since = time
+
+    def healed(self, now: int, active: set[str]) -> None:
+        """End the split, because its sides hear each other again. ``active`` has the node_ids of all active nodes."""
+        self.until = self.answered_since or now
+        self.has_healed = True
+        if self.are_strangers:
+            self.joined_by = sorted(active.difference(*self.sides))
+
+    def lost_other_sides(self, time: int) -> None:
+        """End the split, because only one side has given signs of life since this time."""
+        self.until = time
+
+
+class Splits:
+    """Finds and remembers the splits of one cluster. A side may split again, so several can last at once."""
+
+    def __init__(
+        self,
+        observers: Mapping[int, Observer],
+        owners: Owners,
+        timing: Timing,
+        recent_pairs: RecentPairs,
+        ids: list[ChitchatId],
+        clock: ClusterClock,
+        emit: Emit,
+    ) -> None:
+        self._observers = observers
+        self._owners = owners
+        self._timing = timing
+        self._recent_pairs = recent_pairs
+        self._ids = ids
+        self._clock = clock
+        self._emit = emit
+        self._next_update = 0
+        self._heartbeats: deque[tuple[int, dict[int, int]]] = deque(maxlen=_MOST_UPDATES)
+        """The time of each recent update, and the highest heartbeat of each live generation then."""
+        self._lasting: list[Split] = []
+        self._ended: list[Split] = []
+
+    def update(self, now: int) -> None:
+        """Find out whether a split of the cluster begins or ends. Do so at most once a second."""
+        if now < self._next_update or not self._timing.interval:
+            return
+        self._next_update = now + max(SECOND, self._timing.interval)
+        live = self._owners.live(self._timing.interval)
+        self._heartbeats.append((now, {generation: life.heartbeat for generation, life in live.items()}))
+        active = self._active_nodes(live, now)
+        unheard = self._unheard(active, now)
+        if not self._lasting and not any(unheard.values()):
+            return
+        # that others hear a deaf node proves no end: only its own digest does
+        deaf = (split.groups[1 - split.lost_from] for split in self._lasting if split.lost_from is not None)
+        groups = _groups(active.difference(*deaf) | unheard.keys(), unheard)
+        groups.sort(key=lambda group: (-len(group), _sides([group], self._ids)))
+        for split in self._lasting:
+            self._continue_split(split, groups, active, now)
+        self._ended += (split for split in self._lasting if split.until)
+        self._lasting = [split for split in self._lasting if not split.until]
+        by_sides: defaultdict[object, list[set[int]]] = defaultdict(list)
+        for group in groups:
+            by_sides[tuple(split.sides_of(group) for split in self._lasting)].append(group)
+        for separated in by_sides.values():
+            if len(separated) > 1:
+                self._begin_split(separated, groups, unheard)
+
+    def since(self, time: int) -> Iterator[Split]:
+        """Yield the splits that had not ended by this time."""
+        for split in self._lasting:
+            until = self._last_with_two_sides(split)
+            is_over = self._owners.idle.watched(until, self._clock.time) > longest_silence(self._timing.interval)
+            yield msgspec.structs.replace(split, until=until) if is_over else split
+        for split in reversed(self._ended):
+            if (split.until or 0) + _GIVEN_UP_AFTER < time:
+                return
+            yield split
+
+    def forget(self, before: int) -> None:
+        """Forget the splits that ended before this time."""
+        self._ended = [split for split in self._ended if (split.until or 0) >= before]
+
+    def _last_with_two_sides(self, split: Split) -> int:
+        """Return the last time at which two sides of a split gave signs of life."""
+        lives = self._owners.lives
+        signs = sorted(
+            max((lives[each].last_rise for each in side if each in lives), default=0) for side in split.groups
+        )
+        return max(signs[-2], split.since)
+
+    def _active_nodes(self, live: dict[int, Life], now: int) -> set[int]:
+        """Return the generations whose heartbeat has risen without a pause for so long that all could know it.
+
+        A node that knows no other one is left out, because it is on no side of a split.
+        """
+        interval, observers = self._timing.interval, self._observers
+        since = now - longest_silence(interval) - _SPREAD_ROUNDS * interval
+        return {
+            generation
+            for generation, life in live.items()
+            if life.active_since <= since
+            and now - life.last_rise <= longest_pause(interval)
+            and (generation not in observers or len(observers[generation].last_digest) != 1)
+        }
+
+    def _unheard(self, active: set[int], now: int) -> dict[int, set[int]]:
+        """Return for each active node with a recent digest the nodes whose heartbeats are long outdated there."""
+        found = {}
+        for observer in (self._observers[each] for each in active if each in self._observers):
+            latest = observer.last_digest_at - longest_silence(self._timing.interval)
+            earlier = next((heartbeats for time, heartbeats in reversed(self._heartbeats) if time <= latest), None)
+            if earlier and counts_in_state(observer.last_digest_at, now, self._timing.interval):
+                heartbeat_of = observer.last_digest.heartbeat_of
+                found[observer.generation] = {each for each in active if heartbeat_of(each) < earlier.get(each, 0)}
+        return found
+
+    def _last_heard(self, observer: int, subject: int) -> int:
+        """Return about when an observer last had the newest heartbeat of a subject; 0 if the capture began later."""
+        known = self._observers[observer].last_digest.heartbeat_of(subject)
+        times = (time for time, heartbeats in reversed(self._heartbeats) if heartbeats.get(subject, inf) <= known)
+        return next(times, self._heartbeats[0][0] if len(self._heartbeats) == _MOST_UPDATES else 0)
+
+    def _begin_split(self, groups: list[set[int]], all_groups: list[set[int]], unheard: dict[int, set[int]]) -> None:
+        """Remember and report a split between ``groups``, unless messages between them are answered after all.
+
+        If another split began at the same time, it gets ``all_groups`` as its sides instead.
+        """
+        observers = self._observers
+        side_of = {generation: number for number, group in enumerate(groups) for generation in group}
+        last_heard = [
+            self._last_heard(generation, other)
+            for generation in side_of.keys() & unheard.keys()
+            for other in unheard[generation] & side_of.keys()
+            if other in observers[generation].last_digest and side_of[other] != side_of[generation]
+        ]
+        since = max(last_heard, default=0)
+        if self._last_answer_between(groups) > since + SECOND:
+            return
+        for split in self._lasting:
+            if abs(split.since - (since or self._clock.began)) <= longest_pause(self._timing.interval):
+                split.regrouped(all_groups, _sides(all_groups, self._ids))
+                return
+        split = Split(
+            groups=groups,
+            sides=_sides(groups, self._ids),
+            since=since or self._clock.began,
+            frame=self._clock.frame,
+            from_start=not since,
+            are_strangers=not last_heard,
+            lost_from=_lost_from(groups, unheard) if len(groups) == 2 else None,
+        )
+        self._lasting.append(split)
+        if last_heard:
+            self._report(split)
+
+    def _last_answer_between(self, groups: Iterable[Iterable[int]]) -> int:
+        """Return when two generations of different groups last answered each other; 0 if they never did."""
+        side_of = {generation: number for number, group in enumerate(groups) for generation in group}
+        # a captured answer may be lost on its further way, but not if it has an answer itself
+        answers = (
+            min(pair.answered_at, pair.back.answered_at)
+            for source, destination, pair in self._recent_pairs.at(self._clock.time)
+            if source in side_of and destination in side_of and side_of[source] != side_of[destination]
+        )
+        return max(answers, default=0)
+
+    def _continue_split(self, split: Split, groups: list[set[int]], active: Iterable[int], now: int) -> None:
+        """End a split if one of the present ``groups`` has nodes of several sides, or else add the new nodes.
+
+        Heartbeats prove the end up to 13 rounds late, so the first answers between the sides give its time.
+        """
+        answered_at = self._last_answer_between(split.groups)
+        split.last_answered(answered_at, recently=now - longest_silence(self._timing.interval))
+        if any(len(split.sides_of(group)) > 1 for group in groups):
+            split.healed(now, {self._ids[each].node_id for each in active})
+            if not split.are_strangers:
+                self._report(split)
+        elif now - (last := self._last_with_two_sides(split)) > _GIVEN_UP_AFTER:
+            split.lost_other_sides(last)
+        else:
+            split.continued(groups)
+
+    def _report(self, split: Split) -> None:
+        until = {"until": split.until} if split.until else {}
+        from_start = {"from_start": True} if split.from_start else {}
+        self._emit("split", None, sides=split.sides, since=split.since, **until, **from_start)
+
+
+def _lost_from(groups: list[set[int]], unheard: dict[int, set[int]]) -> int | None:
+    """Return the place of the one of two groups whose messages are lost.
+
+    This group hears the other one, but is not heard. Return None if both hear each other, or neither does.
+    """
+    one, other = groups
+    hears = []
+    for near, far in ((one, other), (other, one)):
+        known = near & unheard.keys()
+        hears.append(bool(known) and all(far.isdisjoint(unheard[generation]) for generation in known))
+    return None if hears[0] == hears[1] else hears.index(True)
+
+
+def _sides(groups: Iterable[Collection[int]], ids: list[ChitchatId]) -> list[list[str]]:
+    """Return the node_ids of each group."""
+    return [sorted({ids[generation].node_id for generation in group}) for group in groups]
+
+
+def _groups(active: set[int], unheard: dict[int, set[int]]) -> list[set[int]]:
+    """Return the groups of nodes that hear each other, directly or through others.
+
+    A node without a recent digest connects no groups. Of those that hear it, it joins the one that hears the fewest.
+    """
+    groups: list[set[int]] = []
+    for node, missed in unheard.items():
+        touching = [
+            group for group in groups if any(each not in missed and node not in unheard[each] for each in group)
+        ]
+        groups = [group for group in groups if group not in touching] + [{node}.union(*touching)]
+    left = active - unheard.keys()
+    missed_by_all = [set.intersection(*(unheard[each] for each in group)) for group in groups]
+    for group, missed in sorted(zip(groups, missed_by_all, strict=True), key=lambda pair: -len(pair[1])):
+        group |= left - missed
+        left &= missed
+    return groups

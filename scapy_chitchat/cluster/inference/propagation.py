@@ -1,0 +1,266 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Follow how versions spread: when the last observer has a version, and when each observer has a followed one.
+
+A version begins to spread when its owner first states this version or a later one. It has to reach the observers that
+lack it and have sent a digest by then. Observers that are considered dead in the meantime are not waited for.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable
+from fnmatch import fnmatchcase
+from typing import TYPE_CHECKING, Literal
+
+import msgspec
+
+from scapy_chitchat.cluster.base.emitter import Emit
+from scapy_chitchat.cluster.base.events import Json, Result, seconds
+from scapy_chitchat.cluster.base.settings import Settings
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.nodes.key_history import Version
+from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.util.text import each_of
+
+if TYPE_CHECKING:
+    from scapy_chitchat.cluster.nodes.observer import Observer
+
+Why = Literal["no-round", "gap", "stuck", "not-read", "silent"]
+"""Why an observer lacks a version: no node has sent it there, a section did not fit the replica, the next key-value
+fits no datagram, it was sent but not read, or the observer sends nothing any more."""
+
+
+class Rung(msgspec.Struct, gc=False):
+    """When one observer had a version, or why it lacks the version."""
+
+    observer: ChitchatId
+    time: int | None
+    """Nanoseconds since the epoch; None if the observer lacks the version."""
+    why: Why | None = None
+    """Why the observer lacks the version; None if it has it."""
+
+
+class Step(Result, frozen=True, kw_only=True, gc=False):
+    """One version of a followed key, and when each observer had it."""
+
+    cluster_id: str | None
+    subject: ChitchatId
+    key: str
+    value: str
+    version: int
+    status: str
+    owner_time: int
+    """The time at which the owner first stated this version or a later one."""
+    first_time: int
+    """The time at which the content was first sent."""
+    rungs: list[Rung]
+    """The observers without the owner, in the order in which they had the version. Those that lack it are last."""
+    decimals: int = 6
+    """The decimals of a second in the capture."""
+
+    def as_dict(self) -> dict[str, Json]:
+        """Return the version as ``follow --json`` prints it.
+
+        ``time`` is when the owner had the version, and ``since`` when its content was first seen, in epoch seconds. In
+        ``observers``, ``time`` is when the observer had it, and ``seconds`` how long after the owner. Both are null if
+        the observer lacks the version, and ``why`` has the reason. Otherwise ``why`` is null.
+        """
+        return {
+            "cluster_id": self.cluster_id,
+            **self.subject._asdict(),
+            "key": self.key,
+            "value": self.value,
+            "version": self.version,
+            "status": self.status,
+            "time": seconds(self.owner_time, self.decimals),
+            "since": seconds(self.first_time, self.decimals),
+            "observers": [
+                {
+                    **rung.observer._asdict(),
+                    "time": None if rung.time is None else seconds(rung.time, self.decimals),
+                    "seconds": None if rung.time is None else seconds(rung.time - self.owner_time, self.decimals),
+                    "why": rung.why,
+                }
+                for rung in self.rungs
+            ],
+        }
+
+
+_MOST_SPREADING = 32
+"""The number of versions of one subject that are watched at a time. If there are more, the oldest is dropped."""
+
+
+class SpreadingVersion(msgspec.Struct, eq=False):
+    """A new version that some observers still lack."""
+
+    version: int
+    since: int
+    lacking: set[int]
+    """The observers that lack the version."""
+    last_time: int
+    """The time at which the last observer so far had the version."""
+    first: int | None = None
+    """The first observer that had the version."""
+    last: int | None = None
+    """The last observer so far that had the version."""
+
+    def reached(self, observer: int, time: int) -> None:
+        """Record that an observer which lacked the version has it now."""
+        self.lacking.discard(observer)
+        if self.first is None:
+            self.first = observer
+        self.last, self.last_time = observer, time
+
+    def event_fields(self, ids: list[ChitchatId]) -> dict[str, object]:
+        """Return the fields of a ``propagated`` event about this version. ``ids`` has each generation's ChitchatId."""
+        return {
+            "version": self.version,
+            "seconds": (self.last_time - self.since) / SECOND,
+            "first": ids[self.first].node_id if self.first is not None else "",
+            "last": ids[self.last].node_id if self.last is not None else "",
+        }
+
+
+class Propagation:
+    """Follows how new versions spread in one cluster: which observers have them, and which lack them."""
+
+    def __init__(self, settings: Settings, cluster_id: str, ids: list[ChitchatId], emit: Emit) -> None:
+        self._emit = emit
+        self._follow = settings.follow
+        self._cluster_id = cluster_id
+        self._ids = ids
+        self._spreading: dict[int, deque[SpreadingVersion]] = {}
+        """The versions that are watched, by subject."""
+        self.steps: deque[tuple[int, Step, set[int]]] = deque(maxlen=settings.follow_limit)
+        """The followed versions: the subject, the version, and the observers that lack it and are not dead."""
+        self._followed: dict[int, list[tuple[Step, set[int]]]] = {}
+        """The followed versions that some observers lack, by subject."""
+        self._dead_since: dict[int, int] = {}
+        """The time at which an observer was considered dead. It is not waited for until it sends a digest again."""
+
+    def watch_version(self, subject: int, version: int, time: int, observers: Iterable[Observer]) -> None:
+        """Watch a new version of a subject until all ``observers`` have it. The subject stated it at ``time``."""
+        lacking = {
+            observer.generation
+            for observer in observers
+            if observer.has_stated
+            and observer.last_digest_at >= self._dead_since.get(observer.generation, 0)
+            and observer.replicas.max_version_of(subject) < version
+        }
+        lacking.discard(subject)
+        if lacking:
+            spreading = self._spreading.setdefault(subject, deque(maxlen=_MOST_SPREADING))
+            spreading.append(SpreadingVersion(version, time, lacking, last_time=time))
+
+    def replica_advanced(self, subject: int, observer: int, version: int, time: int) -> None:
+        """Record that an observer has a higher version of a subject. Report those that all observers have now."""
+        if subject in self._spreading or subject in self._followed:
+            for spreading in self.note_replica(subject, observer, version, time):
+                self._emit("propagated", subject, **spreading.event_fields(self._ids))
+
+    def observer_died(self, observer: int, time: int) -> None:
+        """Record that an observer is considered dead. Report the versions that only this observer lacked."""
+        for subject, spreading in self.give_up_observer(observer, time):
+            self._emit("propagated", subject, **spreading.event_fields(self._ids))
+
+    def note_replica(self, subject: int, observer: int, version: int, time: int) -> list[SpreadingVersion]:
+        """Record that an observer has a version of a subject. Return the versions that all observers have now."""
+        if subject in self._followed:
+            self._note_followed(subject, observer, version, time)
+        watched = self._spreading.get(subject)
+        if not watched or version < watched[0].version:
+            return []
+        complete = []
+        for spreading in watched:
+            if spreading.version <= version and observer in spreading.lacking:
+                spreading.reached(observer, time)
+                if not spreading.lacking:
+                    complete.append(spreading)
+        self._remove(subject, complete)
+        return complete
+
+    def _remove(self, subject: int, complete: list[SpreadingVersion]) -> None:
+        """Stop watching those versions of a subject that all observers have (``complete``)."""
+        watched = self._spreading[subject]
+        for spreading in complete:
+            watched.remove(spreading)
+        if not watched:
+            del self._spreading[subject]
+
+    def _note_followed(self, subject: int, observer: int, version: int, time: int) -> None:
+        """Record that an observer has the followed versions of a subject, up to and including ``version``."""
+        followed = self._followed[subject]
+        for step, lacking in followed:
+            if step.version <= version and observer in lacking:
+                lacking.discard(observer)
+                step.rungs.append(Rung(self._ids[observer], time))
+        followed[:] = [(step, lacking) for step, lacking in followed if lacking]
+        if not followed:
+            del self._followed[subject]
+
+    def give_up_observer(self, observer: int, time: int) -> list[tuple[int, SpreadingVersion]]:
+        """Stop waiting for an observer that is considered dead since ``time``.
+
+        Return the versions that only this observer lacked, as pairs of subject and version.
+        """
+        self._dead_since[observer] = time
+        found = []
+        for subject, watched in list(self._spreading.items()):
+            complete = []
+            for spreading in watched:
+                if observer in spreading.lacking:
+                    spreading.lacking.discard(observer)
+                    if not spreading.lacking:
+                        complete.append(spreading)
+            self._remove(subject, complete)
+            found += [(subject, spreading) for spreading in complete if spreading.last is not None]
+        return found
+
+    def forget(self, generations: set[int]) -> None:
+        """Stop following the versions of generations that are gone from the cluster, and stop waiting for them."""
+        for generation in generations:
+            self._spreading.pop(generation, None)
+            for _, lacking in self._followed.pop(generation, ()):
+                lacking.clear()
+            self.give_up_observer(generation, 0)
+            del self._dead_since[generation]
+        for steps in self._followed.values():
+            for _, lacking in steps:
+                lacking -= generations
+
+    def follow_version(
+        self, subject: int, version: Version, owner_time: int, time: int, observers: Iterable[Observer]
+    ) -> None:
+        """Follow a new version of a key until all ``observers`` have it, if the settings select the key.
+
+        ``time`` is when its content was first sent. ``owner_time`` is when its owner first stated this version or a
+        later one; 0 if the owner has not done so.
+        """
+        if self._follow is None:
+            return
+        key, nodes = self._follow
+        node_id = self._ids[subject].node_id
+        if not (fnmatchcase(version.key, key) and any(fnmatchcase(node_id, node) for node in each_of(nodes))):
+            return
+        step = Step(
+            cluster_id=self._cluster_id,
+            subject=self._ids[subject],
+            key=version.key,
+            value=version.value,
+            version=version.version,
+            status=version.status,
+            owner_time=owner_time or time,
+            first_time=time,
+            rungs=[],
+        )
+        lacking = {each.generation for each in observers if each.has_stated and each.generation != subject}
+        self.steps.append((subject, step, lacking))
+        followed = self._followed.setdefault(subject, [])
+        followed.append((step, lacking))
+        for _, given_up in followed[:-_MOST_SPREADING]:
+            given_up.clear()
+        del followed[:-_MOST_SPREADING]
+        for observer in observers:
+            known_version = observer.replicas.max_version_of(subject)
+            if observer.generation in lacking and known_version >= version.version:
+                self.note_replica(subject, observer.generation, known_version, time)

@@ -1,0 +1,347 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Follow one cluster: pass what each of its messages shows to the parts that draw conclusions, in the right order.
+
+The tracker makes the parts and owns the observers. No part knows the tracker. Read ``take_digest`` first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from msgspec import UNSET
+
+from scapy_chitchat.cluster.base.clock import ClusterClock
+from scapy_chitchat.cluster.base.emitter import EventEmitter
+from scapy_chitchat.cluster.base.events import Event
+from scapy_chitchat.cluster.base.settings import Settings
+from scapy_chitchat.cluster.inference.anomalies import Anomalies
+from scapy_chitchat.cluster.inference.key_values import KeyValues
+from scapy_chitchat.cluster.inference.loss_accounting import LossAccounting
+from scapy_chitchat.cluster.inference.partitions import Splits
+from scapy_chitchat.cluster.inference.propagation import Propagation
+from scapy_chitchat.cluster.inference.timing import Timing
+from scapy_chitchat.cluster.inference.verdicts import Verdicts
+from scapy_chitchat.cluster.nodes.life import Life
+from scapy_chitchat.cluster.nodes.observer import Observer
+from scapy_chitchat.cluster.nodes.owners import Owners
+from scapy_chitchat.cluster.traffic.decoding import ReadSection
+from scapy_chitchat.cluster.traffic.digests import EMPTY_DIGEST, Digest, Numbers
+from scapy_chitchat.cluster.traffic.inbox import Delivered
+from scapy_chitchat.cluster.traffic.pairs import Pair
+from scapy_chitchat.cluster.traffic.peers import Peer, Peers, RecentPairs
+from scapy_chitchat.records.identity import ChitchatId
+
+
+class Tracker:
+    """One cluster, as the captured messages show it."""
+
+    def __init__(
+        self, cluster_id: str, settings: Settings, ids: list[ChitchatId], peers: Peers, events: list[Event]
+    ) -> None:
+        """Begin a cluster without messages. Its events will be added to the queue ``events``.
+
+        ``ids`` has the ChitchatIds of all generations, ``peers`` all addresses. The clusters of a capture share both.
+        """
+        self.cluster_id = cluster_id
+        self.ids = ids
+        self._rules = settings.rules
+        self.is_probed = False
+        """Whether a probe has told the keys from before the capture."""
+        self.observers: dict[int, Observer] = {}
+
+        self.clock = clock = ClusterClock()
+        self._emit = emit = EventEmitter(cluster_id, ids, clock, events).emit
+        self.owners = Owners(ids, emit)
+        self.timing = Timing(settings, ids)
+        self.anomalies = Anomalies(ids, emit)
+        self.recent_pairs = RecentPairs(peers)
+        self.propagation = Propagation(settings, cluster_id, ids, emit)
+        self.key_values = KeyValues(self.observers, ids, self.propagation, emit)
+        self.losses = LossAccounting(self.observers, self.lives, peers, self.key_values.answer_size, clock, emit)
+        self.verdicts = Verdicts(
+            self.observers, self.owners, self.timing, self.propagation, self.losses.has_traffic_of, clock, emit
+        )
+        self.splits = Splits(self.observers, self.owners, self.timing, self.recent_pairs, ids, clock, emit)
+
+    @property
+    def lives(self) -> Mapping[int, Life]:
+        """The life of each generation."""
+        return self.owners.lives
+
+    @property
+    def time(self) -> int:
+        """The time of the last message."""
+        return self.clock.time
+
+    @property
+    def interval(self) -> int:
+        """The gossip interval in nanoseconds; 0 while it is unknown."""
+        return self.timing.interval
+
+    @property
+    def predicted(self) -> float | None:
+        """The share of digest entries about other nodes that the engine predicted correctly; None if there are none."""
+        entries = sum(observer.model.entries for observer in self.observers.values())
+        wrong = sum(observer.model.wrong_entries for observer in self.observers.values())
+        return 1 - wrong / entries if entries else None
+
+    def message_captured(self, sent: Delivered, decimals: int) -> None:
+        """Advance to the next message of the cluster. Call it before passing the message's digest and delta."""
+        self.clock.message_captured(sent.time, sent.frame, decimals)
+        if sent.digest is not None:
+            self.owners.idle.digest_captured(sent.digest, sent.kind == "Syn", sent.time, self.timing.interval)
+        for _, section in sent.sections:
+            if section.fatal:
+                self.anomalies.fatal_section_sent(sent, section.fatal)
+
+    def capture_ended(self) -> None:
+        """Report what is only known after the last message."""
+        self.clock.capture_ended()
+        for observer in self.observers.values():
+            self.verdicts.round_ended(observer)
+        self.splits.update(self.time)
+
+    # --- digests: what their senders have read, and which replicas they have ---
+
+    def take_digest(
+        self, sent: Delivered, generation: int, digest: Digest, peer: Peer, answered: Delivered | None, size: int
+    ) -> None:
+        """Predict the replicas of a digest's sender from the messages that it read, then correct them by the digest.
+
+        The digest has ``size`` bytes and came in the message ``sent`` from ``generation`` at ``peer``. If ``sent`` is a
+        SynAck, ``answered`` is the Syn that it answers; None if that Syn was not captured.
+        """
+        now, heartbeat, is_syn = sent.time, sent.heartbeat, sent.kind == "Syn"
+
+        # The digest is a sign of life.
+        self.owners.add_generations(digest.places, now)
+        observer = self._observer_of(generation, peer, heartbeat)
+        if observer is None:  # the message is late, and a newer digest of its sender was already taken
+            return
+        life = self.owners.lives[generation]
+        self.owners.take_own_heartbeat(generation, heartbeat, peer.inbox, now, self.timing.interval)
+        if observer.last_digest_at < self.owners.idle.resumed:
+            self._explain_idle_period(observer, heartbeat)
+
+        # It continues the sender's last round, or shows that the round is over.
+        begins_round = is_syn and heartbeat != observer.rounds.heartbeat
+        if is_syn and not begins_round:
+            observer.rounds.continued(sent.to, now)
+        else:
+            self.verdicts.round_ended(observer, digest)
+
+        # Its heartbeat shows which messages the sender has read.
+        if observer.has_stated:
+            self._settle_inbox(observer, sent, answered, begins_round)
+        else:
+            life.first_spoke(heartbeat, now)
+            read = observer.stated_first_heartbeat(heartbeat, answered)
+            self._apply_messages(observer, read)
+
+        # Its entries show what the sender really has.
+        self._correct_replicas(observer, digest)
+        self.verdicts.report_dropped(observer)
+        self.anomalies.check_digest(generation, digest, size)
+        self.anomalies.check_address(generation, sent.source, sent.to)
+
+        # The steps above compare with the previous digest and round, so these are replaced last.
+        life.spoke(now, sent.frame)
+        if begins_round:
+            self.timing.round_began(observer.rounds, now)
+            observer.began_round(sent.to, now, life.stalled, self.timing.interval)
+            self.splits.update(now)
+
+    def repeat_digest(self, syn: Delivered, generation: int) -> bool:
+        """Record one more Syn of a generation's round. Return False if it needs ``take_digest`` instead."""
+        observer = self.observers.get(generation)
+        if (
+            observer is None
+            or observer.last_digest is not syn.digest
+            or observer.heartbeat != observer.rounds.heartbeat
+        ):
+            return False
+        observer.repeated_digest(syn.to, syn.time)
+        self.owners.lives[generation].spoke(syn.time, syn.frame)
+        return True
+
+    def _observer_of(self, generation: int, peer: Peer, heartbeat: int) -> Observer | None:
+        """Return the ``Observer`` for a generation whose new digest states this heartbeat; None if it came late.
+
+        A heartbeat lower than the last one means a late digest, or a restart with the same generation_id. After a
+        restart, the generation gets a new ``Observer``.
+        """
+        observer = self.observers.get(generation)
+        if observer is not None:
+            observer.spoke_from(peer)
+            if heartbeat >= observer.heartbeat:
+                return observer
+            has_restarted = self.owners.take_lower_heartbeat(
+                generation, heartbeat, observer.heartbeat, observer.last_digest_at, self.time
+            )
+            if not has_restarted:
+                return None
+            self.key_values.subject_restarted(generation)
+            del self.observers[generation]
+        observer = self.observers[generation] = Observer(generation, self._rules)
+        observer.spoke_from(peer)
+        return observer
+
+    def _explain_idle_period(self, observer: Observer, heartbeat: int) -> None:
+        """Learn from an observer's first heartbeat after an idle period whether the capture has a gap there."""
+        if self.interval and self.losses.has_traffic_of(observer.generation):
+            rounds = (self.time - observer.last_digest_at) // self.interval
+            self.owners.idle.explain(heartbeat - observer.heartbeat, rounds)
+
+    def _settle_inbox(
+        self, observer: Observer, sent: Delivered, answered: Delivered | None, begins_round: bool
+    ) -> None:
+        """Apply the messages that an observer has read before its message ``sent``, and account for the others."""
+        result = observer.stated_heartbeat(sent, answered, begins_round)
+        self._apply_messages(observer, result.read)
+        self.losses.inbox_settled(observer, result, begins_round, self.timing.interval, self.anomalies.loopback)
+        for message in result.read:
+            message.settle_as_read()
+        for message in result.lost:
+            message.settle_as_lost()
+
+    def _apply_messages(self, observer: Observer, messages: list[Delivered]) -> None:
+        """Predict the replicas of an observer after it has read these messages. Report sections that do not fit."""
+        generation, now = observer.generation, self.clock.time
+        for message in messages:
+            if message.cluster_id != self.cluster_id:
+                continue
+            for effect in observer.read_message(message, self.timing.detector):
+                if effect.version_after > effect.version_before:
+                    self.propagation.replica_advanced(effect.subject, generation, effect.version_after, now)
+                if effect.kind in ("gap", "inapplicable") or (effect.kind == "reset" and effect.version_before):
+                    self._emit(
+                        effect.kind,
+                        effect.subject,
+                        generation,
+                        from_version_excluded=effect.section.from_version_excluded,
+                        max_version=effect.section.max_version,
+                        last_gc_version=effect.section.last_gc_version,
+                    )
+
+    def _correct_replicas(self, observer: Observer, digest: Digest) -> None:
+        """Correct an observer's replicas by its own digest, and pass on what no captured message had shown."""
+        generation, now = observer.generation, self.clock.time
+        own_before = observer.replicas.get(generation) if observer.has_stated else None
+        for wrong in observer.sent_digest(digest, now, self.timing.detector):
+            _, _, version = wrong.stated
+            if version > wrong.predicted_version:
+                self.propagation.replica_advanced(wrong.subject, generation, version, now)
+            self.owners.take_claim(wrong.subject, wrong.stated, self.clock.frame, now, self.timing.interval)
+        self._take_own_entry(observer, own_before, digest[generation])
+
+    def _take_own_entry(self, observer: Observer, before: Numbers | None, stated: Numbers) -> None:
+        """Report what has changed in an observer's own numbers, from ``before`` (None: first digest) to ``stated``."""
+        generation, now = observer.generation, self.clock.time
+        self.owners.take_own_numbers(generation, before, stated, now)
+        _, gc_version_before, version_before = before or (0, 0, 0)
+        _, gc_version, version = stated
+        if version != version_before:
+            observer.model.correct_replica(generation, version_before, stated)
+        if before is None:
+            return
+        if version > version_before:
+            self.propagation.watch_version(generation, version, now, self.observers.values())
+        if gc_version > gc_version_before:
+            for tombstone in self.key_values.gc_version_rose(generation, gc_version_before, gc_version):
+                self.timing.tombstone_collected(tombstone.since, observer.rounds.start, now)
+
+    # --- deltas: the contents of subjects ---
+
+    def add_delta(
+        self, sender: int | None, sections: tuple[tuple[int, ReadSection], ...], digest: Digest | None
+    ) -> tuple[int, ...]:
+        """Add the sections of a delta to the histories of their subjects. Return the sender_version of each section.
+
+        The ``digest`` of a SynAck has these versions. An Ack has no digest: they come from the replicas of ``sender``.
+        """
+        observer = self.observers.get(sender) if sender is not None else None
+        numbers = digest if digest is not None else observer.replicas if observer else EMPTY_DIGEST
+        lives, now = self.owners.lives, self.clock.time
+        sender_versions = []
+        for subject, section in sections:
+            sender_version = max(section.max_version, numbers.max_version_of(subject))
+            sender_versions.append(sender_version)
+            if subject not in lives:
+                self.owners.add_generations({subject: 0}, now)
+            life = lives[subject]
+            if subject != sender and sender_version > life.versions.claimed:
+                life.versions.other_claimed(sender_version, self.clock.frame, now)
+            self.key_values.section_sent(subject, life, section, sender_version, now)
+            self.anomalies.check_section(subject, section, sender_version, is_first=len(sender_versions) == 1)
+        return tuple(sender_versions)
+
+    def add_held_delta(self, sent: Delivered, decimals: int) -> None:
+        """Add the delta of an earlier message, whose cluster was unknown then. Its events get that message's time."""
+        self.clock.move_to(sent.time, sent.frame, decimals)
+        self.add_delta(None, sent.sections, sent.digest)
+
+    def add_probed_delta(self, sections: tuple[tuple[int, ReadSection], ...]) -> None:
+        """Add the keys from before the capture, which a probe has got. Their events get the first message's time."""
+        self.is_probed = True
+        with self.clock.at_start():
+            self.add_delta(None, sections, None)
+
+    # --- the outcomes of requests ---
+
+    def syn_refused(self, pair: Pair, advertisers: Iterable[int]) -> None:
+        """Report a BadCluster from the source of a pair. ``advertisers`` are the generations with that address."""
+        refuser, asker = pair.source, pair.destination
+        was_member = not self.lives.keys().isdisjoint(advertisers)
+        self._emit(
+            "bad-cluster",
+            asker.generation,
+            refuser.generation,
+            to=refuser.address,
+            other_cluster=refuser.cluster_id,
+            why="a member had this address" if was_member else UNSET,
+        )
+
+    def settle_request(self, request: Delivered, pair: Pair, now: int, frame: int) -> None:
+        """Record what became of a request that has waited long enough, at the message with this time and frame."""
+        self.recent_pairs.request_settled(pair, now)
+        if request.read_at:
+            pair.settle(request)
+        else:
+            self.losses.request_timed_out(request, pair, now, frame, self.interval)
+
+    # --- memory ---
+
+    def forget_silent_observers(self, before: int) -> None:
+        """Forget the replicas of all generations without a sign of life since ``before``, in nanoseconds since 1970.
+
+        The generations themselves stay, because other nodes name a dead node for hours.
+        """
+        last_signs = {
+            each: max(observer.last_digest_at, self.lives[each].last_rise) for each, observer in self.observers.items()
+        }
+        silent = {generation for generation, time in last_signs.items() if time < before}
+        for generation in silent:
+            self.losses.observer_retired(generation)
+            del self.observers[generation]
+        if silent:
+            self.propagation.forget(silent)
+            self.timing.forget(silent)
+
+    def forget(self, before: int) -> set[int]:
+        """Forget the generations that sent nothing and were not named since the time ``before``, and return them."""
+        self.splits.forget(before)
+        self.recent_pairs.forget(before)
+        for life in self.lives.values():
+            life.forget_absences(before)
+        lasting = [observer for observer in self.observers.values() if observer.last_digest_at >= before]
+        named = {subject for observer in lasting for subject in observer.last_digest}
+        gone = {each for each, life in self.lives.items() if life.last_seen < before and each not in named}
+        if not gone:
+            return gone
+        for generation in gone:
+            self.observers.pop(generation, None)
+        for observer in self.observers.values():
+            observer.forget_generations(gone)
+        for part in (self.owners, self.anomalies, self.propagation, self.timing, self.key_values, self.losses):
+            part.forget(gone)
+        return gone

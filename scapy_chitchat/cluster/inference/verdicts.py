@@ -1,0 +1,110 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Report what each observer decides about each subject: ``alive``, ``dead``, then ``dropped``, and last ``forgotten``.
+
+No message states a verdict. It is calculated from the observer's failure detector (nodes/failure_detector.py) at the
+end of each round. Only ``dropped`` is visible, in the observer's digests. How outputs combine the verdicts of all
+observers is in nodes/liveness_rules.py.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+
+from scapy_chitchat.cluster.base.clock import ClusterClock
+from scapy_chitchat.cluster.base.emitter import Emit
+from scapy_chitchat.cluster.inference.propagation import Propagation
+from scapy_chitchat.cluster.inference.timing import Timing
+from scapy_chitchat.cluster.nodes.liveness_rules import ROUNDS_UNTIL_SILENT
+from scapy_chitchat.cluster.nodes.observer import Observer
+from scapy_chitchat.cluster.nodes.owners import Owners
+from scapy_chitchat.cluster.traffic.digests import Digest
+
+
+class Verdicts:
+    """Lets the observers of one cluster judge their subjects, and reports the changes.
+
+    ``has_traffic_of`` returns whether the capture would show the messages of a generation.
+    """
+
+    def __init__(
+        self,
+        observers: Mapping[int, Observer],
+        owners: Owners,
+        timing: Timing,
+        propagation: Propagation,
+        has_traffic_of: Callable[[int], bool],
+        clock: ClusterClock,
+        emit: Emit,
+    ) -> None:
+        self._observers = observers
+        self._owners = owners
+        self._timing = timing
+        self._propagation = propagation
+        self._has_traffic_of = has_traffic_of
+        self._clock = clock
+        self._emit = emit
+
+    def round_ended(self, observer: Observer, digest: Digest | None = None) -> None:
+        """Let an observer decide which subjects are alive at the end of its last round, unless it has done so.
+
+        ``digest`` is the observer's first digest after this round; None if it has not sent one yet.
+        """
+        if observer.rounds.is_judged or not self._clock.has_times:
+            return
+        observer.rounds.judged()
+        for subject in observer.detector.subjects_to_judge(observer.rounds.end):
+            if subject != observer.generation:
+                self._judge(observer, subject, digest or observer.last_digest)
+            observer.detector.schedule_verdict(subject, self._timing.detector)
+        if observer.dropped and self._timing.dead_grace:
+            self._forget_long_dead(observer, self._timing.dead_grace)
+        has_new_settings = self._timing.round_judged(observer)
+        if has_new_settings:
+            for each in self._observers.values():
+                each.detector.judge_all_again()
+
+    def _judge(self, observer: Observer, subject: int, digest: Digest) -> None:
+        """Report whether an observer considers a subject alive, if that has changed.
+
+        ``digest`` is the observer's next digest, which proves the heartbeats that it had read by then.
+        """
+        now, settings = observer.rounds.end, self._timing.detector
+        window = observer.detector.window_of(subject)
+        is_alive = window.verdict(now, settings)
+        if is_alive is None:
+            window.become_unknown()
+        elif is_alive:
+            was_read = subject in digest and digest.heartbeat_of(subject) >= observer.replicas.heartbeat_of(subject)
+            if was_read and not window.alive:
+                window.live()
+                self._emit("alive", subject, observer.generation, phi=window.phi(now, settings))
+        else:
+            if window.alive or window.incomplete_since:
+                self._emit("dead", subject, observer.generation, phi=window.phi(now, settings))
+                self._propagation.observer_died(subject, self._clock.time)
+                silence = self._proven_silence(subject, now)
+                self._owners.report_silence(subject, silence, observer.generation, observer.rounds.pause_before, now)
+            window.die(now)
+
+    def _proven_silence(self, generation: int, now: int) -> int:
+        """Return for how many nanoseconds a generation has given no sign of life; 0 if its silence is not proved."""
+        silence = now - self._owners.lives[generation].last_rise
+        is_long = silence > ROUNDS_UNTIL_SILENT * self._timing.interval > 0
+        return silence if is_long and self._has_traffic_of(generation) else 0
+
+    def _forget_long_dead(self, observer: Observer, grace: int) -> None:
+        """Let an observer forget the dropped subjects that it has considered dead for the whole grace period."""
+        for subject in list(observer.dropped):
+            window = observer.detector.windows.get(subject)
+            if window and window.judged_dead and observer.rounds.end >= window.judged_dead + grace:
+                observer.forget_subject(subject)
+                self._emit("forgotten", subject, observer.generation)
+
+    def report_dropped(self, observer: Observer) -> None:
+        """Report the subjects that an observer's new digest no longer names."""
+        for subject in observer.update_dropped():
+            self._emit("dropped", subject, observer.generation)
+            window = observer.detector.windows.get(subject)
+            if window and window.judged_dead:
+                self._timing.subject_dropped(window.judged_dead, observer.rounds.start, self._clock.time)
+        observer.limit_dropped()

@@ -1,0 +1,166 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Model the failure detector of one observer: a window of intervals (phi_window.py) for each subject.
+
+In a large cluster, each message raises hundreds of heartbeats. Two things make this fast:
+
+- Risen heartbeats are collected in batches, one per message, and entered into the windows only when these are needed.
+- A subject is judged only if its verdict may have changed. That time is a column of the observer's ``Replicas``.
+
+A batch names subjects by their places in the columns. So call ``flush`` before replicas are removed or rearranged.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections import defaultdict
+from collections.abc import Iterable
+
+from scapy_chitchat.cluster.nodes.phi_window import DetectorSettings, Window
+from scapy_chitchat.cluster.traffic.digests import FOREVER, Digest, Replicas
+
+_MOST_BATCHES = 64
+"""The number of messages whose heartbeats wait until they are entered into the windows."""
+
+
+class FailureDetector:
+    """The heartbeats that one generation has read, and when it has to judge each subject again."""
+
+    def __init__(self, generation: int, replicas: Replicas) -> None:
+        self._generation = generation
+        self._replicas = replicas
+        self._windows: dict[int, Window] = {}
+        self._risen = array("I")
+        """The places of subjects whose heartbeats rose, and that are not entered into the windows yet."""
+        self._batches: list[tuple[int, int]] = []
+        """The time of each message with risen heartbeats, and how many of ``_risen`` there were after the message."""
+        self._proven = 0
+        """How many of ``_risen`` are proven by a digest of the observer."""
+        self._settings: DetectorSettings
+        """The settings at the time of the last batch."""
+
+    @property
+    def windows(self) -> dict[int, Window]:
+        """The intervals between the heartbeats of each subject, as the observer's failure detector has them."""
+        if self._risen:
+            self._fill_windows()
+        return self._windows
+
+    def window_of(self, subject: int) -> Window:
+        """Return the window of a subject. One whose heartbeat never rose gets an empty window."""
+        return self.windows.setdefault(subject, Window())
+
+    def expect_unknown_intervals(self, digest: Digest, now: int) -> None:
+        """Record that the observer knew the subjects of its first digest before the capture began.
+
+        The digest came at ``now``. A verdict is unknown as long as intervals from before the capture could change it.
+        """
+        self._clear_batches()
+        self._windows = {subject: Window(now) for subject in digest}
+
+    def forget(self, subjects: Iterable[int]) -> None:
+        """Remove the windows of subjects. Call it before their replicas are removed."""
+        self.flush()
+        for subject in subjects:
+            self._windows.pop(subject, None)
+
+    # --- heartbeats ---
+
+    def heartbeats_rose(self, places: list[int], now: int, settings: DetectorSettings) -> None:
+        """Record that one message has raised the heartbeats of the subjects at these places."""
+        if places:
+            self._risen.fromlist(places)
+            self._batches.append((now, len(self._risen)))
+            self._settings = settings
+
+    def correct(
+        self, digest: Digest, previous: Digest, differing: Iterable[int], now: int, settings: DetectorSettings
+    ) -> None:
+        """Record the heartbeats that rose in uncaptured messages, and remove those that the observer has not read.
+
+        ``differing`` are the subjects that the observer's own ``digest`` states otherwise than predicted. ``previous``
+        is its digest before that. Call this before the replicas are corrected.
+        """
+        replicas = self._replicas
+        risen, unread = [], set()
+        for subject in differing:
+            heartbeat, predicted = digest.heartbeat_of(subject), replicas.heartbeat_of(subject)
+            if heartbeat > predicted > 0:
+                risen.append(replicas.postpone_verdict(subject, now))
+            elif predicted > heartbeat > 0 and previous.heartbeat_of(subject) == heartbeat:
+                unread.add(replicas.places[subject])
+                replicas.judge_next_round(subject)
+        if unread:
+            self._remove_unread(unread)
+        self.heartbeats_rose(risen, now, settings)
+        if len(self._batches) >= _MOST_BATCHES:
+            self._fill_windows()
+        self._proven = len(self._risen)
+
+    def flush(self) -> None:
+        """Enter the waiting heartbeats into the windows."""
+        if self._risen:
+            self._fill_windows()
+
+    def _fill_windows(self) -> None:
+        """Add the risen heartbeats of several messages to the windows of their subjects: faster than one by one."""
+        settings, begin = self._settings, 0
+        times_of: defaultdict[int, list[int]] = defaultdict(list)
+        for now, end in self._batches:
+            for place in self._risen[begin:end]:
+                times_of[place].append(now)
+            begin = end
+        self._clear_batches()
+        windows, judge_later = self._windows, self._replicas.judge_later
+        subjects = dict(zip(self._replicas.places.values(), self._replicas.places, strict=True))
+        for place, times in times_of.items():
+            subject = subjects[place]
+            window = windows.get(subject)
+            if window is None:
+                window = windows[subject] = Window()
+            window.report_all(times, settings)
+            patience = window.patience(settings, _MOST_BATCHES)
+            judge_later(place, patience, times[-1] + patience)
+
+    def _clear_batches(self) -> None:
+        self._risen, self._batches, self._proven = array("I"), [], 0
+
+    def _remove_unread(self, places: set[int]) -> None:
+        """Remove the last recorded heartbeats of some subjects, because the observer has not read them after all.
+
+        ``places`` are the indexes of these subjects in the columns of the replicas.
+        """
+        risen, begin, batches = array("I"), 0, []
+        for now, end in self._batches:
+            for number in range(begin, end):
+                if number < self._proven or self._risen[number] not in places:
+                    risen.append(self._risen[number])
+            batches.append((now, len(risen)))
+            begin = end
+        self._risen, self._batches = risen, batches
+
+    # --- when to judge ---
+
+    def judge_all_again(self) -> None:
+        """Let the observer judge all subjects in its next round, after the settings of its detector were corrected."""
+        self.flush()
+        for subject in self._replicas:
+            self._replicas.judge_next_round(subject)
+
+    def subjects_to_judge(self, now: int) -> list[int]:
+        """Return the subjects about which the observer's verdict may have changed by the time ``now``."""
+        found = self._replicas.subjects_to_judge(now)
+        if found and self._risen:
+            self._fill_windows()
+            found = self._replicas.subjects_to_judge(now)
+        return found
+
+    def schedule_verdict(self, subject: int, settings: DetectorSettings) -> None:
+        """Decide when the observer judges a subject again. Call it after each verdict about the subject."""
+        place, window = self._replicas.places[subject], self._windows.get(subject)
+        if window is None or window.alive is False or subject == self._generation:
+            self._replicas.judge_later(place, -1, FOREVER)  # until the next heartbeat; never for the observer itself
+        elif window.alive:
+            until = window.last + window.patience(settings, 0)
+            self._replicas.judge_later(place, window.patience(settings, _MOST_BATCHES), until)
+        else:
+            self._replicas.judge_next_round(subject)

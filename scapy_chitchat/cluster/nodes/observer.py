@@ -1,0 +1,171 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Follow one generation that sends digests.
+
+An observer keeps three parts in step with what the node reads and sends: its replicas (replica_model.py), its failure
+detector (failure_detector.py) and its rounds (rounds.py). It emits no events, but returns what has changed.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Collection
+from typing import NamedTuple
+
+from scapy_chitchat.cluster.base.settings import RulesName
+from scapy_chitchat.cluster.nodes.failure_detector import FailureDetector
+from scapy_chitchat.cluster.nodes.liveness_rules import longest_silence
+from scapy_chitchat.cluster.nodes.phi_window import DetectorSettings
+from scapy_chitchat.cluster.nodes.replica_model import Misprediction, ReplicaModel, SectionEffect
+from scapy_chitchat.cluster.nodes.rounds import Rounds
+from scapy_chitchat.cluster.traffic.digests import EMPTY_DIGEST, Digest
+from scapy_chitchat.cluster.traffic.inbox import Delivered, Inbox, InboxResult
+from scapy_chitchat.cluster.traffic.peers import Peer
+
+_MOST_EARLIER = 16
+"""The number of own max_versions that are kept. They cover a longer time than a node waits for heartbeats."""
+_VERSIONS_PER_SILENCE = 12
+"""The number of own max_versions that are kept within ``longest_silence``. It must be below ``_MOST_EARLIER``."""
+_MOST_DROPPED = 64
+"""The number of subjects that an observer no longer names, but that are kept. In larger clusters there are more."""
+_INITIAL_HEARTBEAT = 1
+"""The heartbeat of a node before its first round, and before it reads a message."""
+
+
+class OwnVersion(NamedTuple):
+    """The max_version that an observer stated of itself at some time."""
+
+    time: int
+    version: int
+
+
+class Observer:
+    """A generation that sends digests, with what it knows about all subjects."""
+
+    def __init__(self, generation: int, rules: RulesName | None) -> None:
+        self.generation = generation
+        self.inbox = Inbox()
+        self.model = ReplicaModel.empty(generation, rules)
+        self.replicas = self.model.replicas
+        self.detector = FailureDetector(generation, self.replicas)
+        self.rounds = Rounds()
+
+        self.heartbeat = 0
+        self.last_digest = EMPTY_DIGEST
+        self.last_digest_at = 0
+        self.has_stated = False
+        """Whether the observer has sent a digest."""
+        self.started_in_capture = False
+        """Whether its first digest was that of a node that had just started."""
+        self.own_versions: deque[OwnVersion] = deque(maxlen=_MOST_EARLIER)
+        self.dropped: dict[int, int] = {}
+        """The subjects that its digests no longer name, each with the time of the first digest without the subject."""
+
+    # --- messages that the observer reads ---
+
+    def spoke_from(self, peer: Peer) -> None:
+        """Record that the observer has sent from this address, and so reads the messages that wait there."""
+        self.inbox = peer.inbox
+
+    def stated_first_heartbeat(self, heartbeat: int, answered: Delivered | None) -> list[Delivered]:
+        """Record the heartbeat in the observer's first digest, and return the messages that it has read before.
+
+        ``answered`` is the Syn that the digest answers. If it is None, nothing proves that any message was read.
+        """
+        self.heartbeat = heartbeat
+        self.model.take_own_entry((heartbeat, 0, 0))
+        rise = max(0, heartbeat - _INITIAL_HEARTBEAT)
+        if answered is None:
+            self.started_in_capture = rise <= 1
+            self.inbox.flush(everything=self.started_in_capture)
+            return []
+        self.started_in_capture = rise <= len(self.inbox.waiting)
+        arrived = self.inbox.flush(everything=False)
+        return arrived[-rise:] if rise else []
+
+    def stated_heartbeat(self, sent: Delivered, answered: Delivered | None, begins_round: bool) -> InboxResult:
+        """Record the heartbeat in the observer's message ``sent``, and return what it has read since its last digest.
+
+        The heartbeat rises by one for each message, and by one more if the new digest begins a round. ``answered`` is
+        the Syn that a SynAck answers; None if that Syn was not captured.
+        """
+        reads = sent.heartbeat - self.heartbeat - begins_round
+        self.heartbeat = sent.heartbeat
+        return self.inbox.settle(reads, sent.time, sent.kind == "SynAck", answered)
+
+    def read_message(self, message: Delivered, settings: DetectorSettings) -> list[SectionEffect]:
+        """Predict what the observer knows after it has read a message. Return the effects of its sections."""
+        if message.digest is not None:
+            now = message.read_at or message.time
+            risen = self.model.read_digest(message.digest, now)
+            self.detector.heartbeats_rose(risen, now, settings)
+        return self.model.read_delta(message) if message.sections else []
+
+    # --- digests that the observer sends ---
+
+    def sent_digest(self, digest: Digest, now: int, settings: DetectorSettings) -> list[Misprediction]:
+        """Correct the observer by its own digest. Return the entries about others that were predicted wrongly."""
+        is_first = not self.has_stated
+        if is_first:
+            self.detector.flush()
+            self.model.keep_only(digest)
+        self.model.take_own_entry(digest[self.generation])
+        differing = self.replicas.differing_subjects(digest, self.generation)
+        self.detector.correct(digest, self.last_digest, differing, now, settings)
+        wrong = self.model.correct(digest, differing, is_first=is_first)
+        if self.replicas.order is not digest.places:
+            self.detector.flush()
+            self.replicas.arrange(digest.places)
+        if is_first and not self.started_in_capture:
+            self.detector.expect_unknown_intervals(digest, now)
+        self.last_digest, self.last_digest_at = digest, now
+        self.has_stated = True
+        return wrong
+
+    def repeated_digest(self, to: str, now: int) -> None:
+        """Record one more Syn of the observer's round. It has the same digest, and goes to the address ``to``."""
+        self.model.digest_repeated(self.last_digest)
+        self.rounds.continued(to, now)
+        self.last_digest_at = now
+
+    def began_round(self, to: str, now: int, last_stall: tuple[int, int], interval: int) -> None:
+        """Record that the last digest began a round. Sample the own max_version, which shows how fast keys change."""
+        self.rounds.began(self.heartbeat, to, now, last_stall)
+        spacing = longest_silence(interval) // _VERSIONS_PER_SILENCE
+        if not self.own_versions or now - self.own_versions[-1].time >= spacing:
+            self.own_versions.append(OwnVersion(now, self.last_digest.max_version_of(self.generation)))
+
+    def own_version_before(self, age: int) -> OwnVersion | None:
+        """Return the observer's max_version at least ``age`` nanoseconds before its last digest, or None."""
+        return next((each for each in reversed(self.own_versions) if each.time <= self.last_digest_at - age), None)
+
+    # --- subjects that are gone ---
+
+    def update_dropped(self) -> Collection[int]:
+        """Update ``dropped`` from the last digest. Return the subjects that it is the first to omit."""
+        named = self.last_digest.places
+        if not self.dropped and len(named) == len(self.replicas.places):
+            return ()
+        for subject in [subject for subject in self.dropped if subject in named]:
+            del self.dropped[subject]
+        omitted = self.replicas.keys() - named.keys() - self.dropped.keys()
+        for subject in omitted:
+            self.dropped[subject] = self.last_digest_at
+        return omitted
+
+    def limit_dropped(self) -> None:
+        """Forget the subjects that were dropped first, if there are too many."""
+        while len(self.dropped) > _MOST_DROPPED and len(self.dropped) > len(self.last_digest):
+            self.forget_subject(next(iter(self.dropped)))
+
+    def forget_subject(self, subject: int) -> None:
+        """Remove a subject that the observer has forgotten."""
+        self.detector.forget([subject])
+        self.model.forget_subject(subject)
+        self.dropped.pop(subject, None)
+
+    def forget_generations(self, generations: set[int]) -> None:
+        """Remove what the observer knows about generations that are gone from the whole cluster."""
+        self.detector.forget(generations)
+        self.model.forget_generations(generations)
+        for generation in generations:
+            self.dropped.pop(generation, None)

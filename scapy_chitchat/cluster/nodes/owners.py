@@ -1,0 +1,214 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Keep the generations of a cluster, each with its life (life.py), and decide which has a node_id or an address now.
+
+Two generations may claim the same node_id or address. The one whose heartbeat rises has it. If both heartbeats rise,
+there are two live nodes.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+
+from scapy_chitchat.cluster.base.emitter import Emit
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.nodes.idle_periods import IdlePeriods
+from scapy_chitchat.cluster.nodes.life import Life
+from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause, longest_silence
+from scapy_chitchat.cluster.traffic.addresses import why_unreachable
+from scapy_chitchat.cluster.traffic.digests import Numbers, Places
+from scapy_chitchat.cluster.traffic.inbox import Inbox
+from scapy_chitchat.records.identity import ChitchatId
+
+
+class Owners:
+    """The generations of one cluster, and which of them has each node_id and each address now."""
+
+    def __init__(self, ids: list[ChitchatId], emit: Emit) -> None:
+        self._ids = ids
+        self._emit = emit
+        self.lives: dict[int, Life] = {}
+        self._owner_of: dict[str, int] = {}
+        """The generation that has a node_id, or an address. Addresses begin with a space here."""
+        self._last_named: Places | None = None
+        """The generations that the last digest named."""
+        self._active: set[int] = set()
+        """All generations whose heartbeat rose recently, and maybe some others."""
+        self._reported_silences: dict[int, int] = {}
+        """By generation: the beginning of the last silence that an event has reported."""
+        self.idle = IdlePeriods()
+
+    def add_generations(self, named: Places, now: int) -> None:
+        """Add the generations that no digest has named before. ``named`` are all generations of the last digest."""
+        if named is self._last_named or named.keys() <= self.lives.keys():
+            self._last_named = named
+            return
+        self._last_named = named
+        for generation in [generation for generation in named if generation not in self.lives]:
+            self.lives[generation] = Life.first_named(now)
+            self._emit("joined", generation)
+            for name in self._names_of(generation):
+                self._owner_of.setdefault(name, generation)
+            if why := why_unreachable(self._ids[generation]):
+                self._emit("odd-address", generation, addresses=[self._ids[generation].gossip_advertise_addr], why=why)
+
+    def _names_of(self, generation: int) -> tuple[str, str]:
+        """Return the two names that only one living generation may have, such as ``("node-1", " 10.0.0.1:7280")``.
+
+        The space distinguishes an address from a node_id.
+        """
+        node_id, _, address = self._ids[generation]
+        return node_id, f" {address}"
+
+    def forget(self, generations: set[int]) -> None:
+        """Forget generations that are gone from the cluster, and which node_ids and addresses they had."""
+        self._last_named = None
+        for generation in generations:
+            del self.lives[generation]
+            self._reported_silences.pop(generation, None)
+        self._owner_of = {name: each for name, each in self._owner_of.items() if each not in generations}
+
+    def live(self, interval: int) -> dict[int, Life]:
+        """Return the generations that are not replaced, and whose heartbeats rose about as late as any other."""
+        lives = {generation: self.lives[generation] for generation in sorted(self._active) if generation in self.lives}
+        since = max((life.last_rise for life in lives.values()), default=0) - longest_silence(interval)
+        # the next heartbeat adds a generation again
+        self._active = {generation for generation, life in lives.items() if life.last_rise > since}
+        return {each: life for each, life in lives.items() if life.last_rise > since and not life.replaced_at}
+
+    def current(self) -> set[int]:
+        """Return the current generations: for each node_id those that live, or else the youngest."""
+        by_name: defaultdict[str, list[int]] = defaultdict(list)
+        for generation in self.lives:
+            by_name[self._ids[generation].node_id].append(generation)
+        found: set[int] = set()
+        for generations in by_name.values():
+            living = [each for each in generations if self.lives[each].lives_since and not self.lives[each].replaced_at]
+            found.update(living or [max(reversed(generations), key=lambda each: self._ids[each].generation_id)])
+        return found
+
+    # --- signs of life ---
+
+    def take_own_heartbeat(self, generation: int, heartbeat: int, inbox: Inbox, now: int, interval: int) -> None:
+        """Record the heartbeat that a generation states of itself. ``inbox`` has the messages to the generation."""
+        life = self.lives[generation]
+        is_routine = life.stated_heartbeat(heartbeat, inbox, now)
+        if not is_routine:
+            self._raise_heartbeat(generation, life, heartbeat, now, interval, is_own=True)
+        if life.pause and (stall := life.spoke_after_pause(interval)):
+            self._emit_silence(generation, "subject", stall.since, stall.until)
+
+    def take_claim(self, subject: int, stated: Numbers, frame: int | None, now: int, interval: int) -> None:
+        """Record the numbers that another node has ``stated`` for a subject, in the frame with the number ``frame``."""
+        life = self.lives[subject]
+        has_risen = life.other_claimed(stated, frame, now)
+        if has_risen:
+            heartbeat, _, _ = stated
+            self._raise_heartbeat(subject, life, heartbeat, now, interval, is_own=False)
+
+    def _raise_heartbeat(
+        self, generation: int, life: Life, heartbeat: int, now: int, interval: int, *, is_own: bool
+    ) -> None:
+        """Record a new highest heartbeat, which proves that the generation lives. ``is_own``: it is the sender."""
+        life.heartbeat_rose(heartbeat, now, interval, self.idle.resumed)
+        self._active.add(generation)
+        patience = longest_pause(interval)
+        if life.replaced_at and not is_own and now - life.replaced_at < patience:
+            return
+        if life.replaced_at or not life.lives_since:
+            life.came_alive(now)
+            for name in self._names_of(generation):
+                other = self._owner_of.setdefault(name, generation)
+                if other != generation and other not in life.rivals:
+                    life.rival_appeared(other)
+                    self.lives[other].rival_appeared(generation)
+        if life.rivals:
+            self._settle_rivalry(generation, life, now, patience, is_own=is_own)
+
+    def report_silence(self, subject: int, silence: int, observer: int, pause: int, now: int) -> None:
+        """Report a silence of the observer or the subject that explains why the observer considers the subject dead.
+
+        ``pause`` is how long the observer stalled before its verdict, and ``silence`` how long the subject has
+        given no sign of life. Each is 0 if nothing proves it. If both are proven, only the pause is reported.
+        """
+        if pause:
+            self._emit_silence(observer, "observer", now - pause, now)
+        elif silence:
+            self._emit_silence(subject, "subject", now - silence, now)
+        else:
+            self.lives[subject].doubted()
+
+    def _emit_silence(self, generation: int, who: str, since: int, now: int) -> None:
+        if self._reported_silences.get(generation, 0) != since:
+            self._reported_silences[generation] = since
+            self._emit("silent", generation, seconds=(now - since) / SECOND, silent=who)
+
+    # --- two generations with one node_id or address ---
+
+    def _settle_rivalry(self, generation: int, life: Life, now: int, patience: int, *, is_own: bool) -> None:
+        """Decide which of several generations with the same node_id or address has it now, if heartbeats prove it.
+
+        ``generation`` has just proved that it lives. Another generation is gone if its heartbeat has not risen for
+        ``patience`` nanoseconds, or if ``generation`` itself (``is_own``) has its node_id and speaks from its address.
+        """
+        for other in list(life.rivals):
+            rival = self.lives.get(other)
+            if rival is not None:
+                has_its_name = self._ids[other].node_id == self._ids[generation].node_id
+                is_successor = is_own and has_its_name and rival.inbox is life.inbox
+                if is_successor or now - max(rival.last_rise, self.idle.resumed) > patience:
+                    self._replace(other, rival, generation, life, now)
+                elif min(life.last_rise, rival.last_rise) - max(life.lives_since, rival.lives_since) > patience:
+                    is_later = life.first_seen >= rival.first_seen
+                    self._report_both(*((generation, other) if is_later else (other, generation)))
+                else:
+                    continue
+                rival.rivalry_ended(generation)
+            life.rivalry_ended(other)
+
+    def _replace(self, gone: int, gone_life: Life, generation: int, life: Life, now: int) -> None:
+        """Give a live generation the node_id or address of one that is gone. Report this if the live one is younger."""
+        for name in self._names_of(generation):
+            if self._owner_of.get(name) == gone:
+                self._owner_of[name] = generation
+        before, after = self._ids[gone], self._ids[generation]
+        is_younger = life.first_seen > gone_life.first_seen
+        if before.node_id == after.node_id:
+            gone_life.replaced(now)
+            if is_younger:
+                silence = (now - gone_life.last_rise) / SECOND
+                self._emit("restarted", generation, earlier_generation_id=before.generation_id, seconds=silence)
+        elif is_younger:
+            addresses = [after.gossip_advertise_addr]
+            self._emit("address-taken", generation, earlier_node_id=before.node_id, addresses=addresses)
+
+    def _report_both(self, generation: int, earlier: int) -> None:
+        """Report that ``generation`` and an ``earlier`` one both live, and have the same node_id or address."""
+        one, two = self._ids[generation], self._ids[earlier]
+        if one.node_id == two.node_id:
+            addresses = [two.gossip_advertise_addr, one.gossip_advertise_addr]
+            self._emit("same-name", generation, earlier_generation_id=two.generation_id, addresses=addresses)
+        else:
+            why = f"{two.node_id} advertises it, too"
+            self._emit(
+                "odd-address", generation, addresses=[one.gossip_advertise_addr], earlier_node_id=two.node_id, why=why
+            )
+
+    # --- the numbers that a generation states of itself ---
+
+    def take_lower_heartbeat(self, generation: int, heartbeat: int, before: int, stated_at: int, now: int) -> bool:
+        """Record that a generation's heartbeat fell. Return True if it has restarted, and False if its message is late.
+
+        It stated the heartbeat ``before`` at the time ``stated_at``.
+        """
+        has_restarted = self.lives[generation].heartbeat_fell(heartbeat, before, stated_at, now)
+        if not has_restarted:
+            return False
+        self._active.add(generation)
+        silence = (now - stated_at) / SECOND
+        self._emit("restarted", generation, earlier_generation_id=self._ids[generation].generation_id, seconds=silence)
+        return True
+
+    def take_own_numbers(self, generation: int, before: Numbers | None, stated: Numbers, now: int) -> None:
+        """Record that a generation's numbers went from ``before`` to ``stated``, and report what they contradict."""
+        for what in self.lives[generation].stated_numbers(before, stated, now):
+            self._emit("contradiction", generation, what=what)

@@ -1,0 +1,267 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Predict the replicas of one observer from the messages that it reads, and correct them by its own digests.
+
+How often the predictions are right is counted. This measures both the capture and the engine. A wrong prediction may
+also show that the observer runs another version of the crate, which has other rules (delta_rules.py).
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+import msgspec
+
+from scapy_chitchat.cluster.base.settings import RulesName
+from scapy_chitchat.cluster.nodes.delta_rules import DEFAULT, RULES, Kind, Rules, like, outcome
+from scapy_chitchat.cluster.nodes.key_history import NEVER, NO_GAPS, Gaps, add_range
+from scapy_chitchat.cluster.traffic.decoding import ReadSection
+from scapy_chitchat.cluster.traffic.digests import Digest, Numbers, Replicas
+from scapy_chitchat.cluster.traffic.inbox import Delivered
+
+_MOST_CUTS = 8
+"""The number of sections cut short, one after the other, whose senders are remembered."""
+
+
+class SectionEffect(msgspec.Struct, gc=False):
+    """What an observer does with a section that has something new, and the replica's max_version before and after."""
+
+    subject: int
+    section: ReadSection
+    kind: Kind
+    version_before: int
+    version_after: int
+
+
+class Misprediction(msgspec.Struct, gc=False):
+    """An entry of an observer's digest that differs from the predicted replica."""
+
+    subject: int
+    predicted_version: int
+    stated: Numbers
+
+
+@dataclass(slots=True, eq=False)
+class ReplicaModel:
+    """The replicas that one generation has of all subjects, as far as the capture shows them."""
+
+    generation: int
+    rules: Rules
+    possible_rules: set[RulesName]
+    """The rules that agree with everything that the observer has done."""
+    replicas: Replicas = field(default_factory=Replicas)
+    gaps: dict[int, Gaps] = field(default_factory=dict)
+    """The gaps of the replicas that have any, by subject."""
+    forgotten: dict[int, int] = field(default_factory=dict)
+    """The subjects that the observer has forgotten, each with the last heartbeat."""
+    blocked: set[int] = field(default_factory=set)
+    """The subjects whose last section did not fit the replica."""
+    alternatives: dict[int, list[tuple[Rules, Numbers, Gaps]]] = field(default_factory=dict)
+    """The results that other rules would have had for a subject. The next digest shows which one is right."""
+    entries: int = 0
+    """The number of entries in the observer's digests that were predicted."""
+    wrong_entries: int = 0
+
+    @classmethod
+    def empty(cls, generation: int, rules: RulesName | None) -> ReplicaModel:
+        """Return a model without replicas. If ``rules`` is None, the observer's digests will show which it has."""
+        return cls(generation, RULES[rules or DEFAULT], {rules} if rules else set(RULES))
+
+    def trial(self) -> ReplicaModel:
+        """Return a copy with the present rules, which can read messages without changing this model."""
+        return ReplicaModel(
+            self.generation, self.rules, {self.rules.name}, self.replicas.copy(), dict(self.gaps), dict(self.forgotten)
+        )
+
+    # --- messages that the observer reads ---
+
+    def read_digest(self, digest: Digest, now: int) -> list[int]:
+        """Add the new subjects of a digest, and raise heartbeats. Return the places of those that rose."""
+        for subject in self.replicas.missing_subjects(digest):
+            heartbeat = digest.heartbeat_of(subject)
+            if heartbeat > self.forgotten.get(subject, -1):
+                self.forgotten.pop(subject, None)
+                self.replicas[subject] = (heartbeat, 0, 0)
+        return self.replicas.take_heartbeats(digest, self.generation, now)
+
+    def read_delta(self, message: Delivered) -> list[SectionEffect]:
+        """Apply the sections of a message. Return the effect of each one that has something new."""
+        effects = []
+        for (subject, section), sender_version in zip(message.sections, message.sender_versions, strict=True):
+            effect = self._read_section(subject, section, sender_version)
+            if effect is not None:
+                effects.append(effect)
+        return effects
+
+    def _read_section(self, subject: int, section: ReadSection, sender_version: int) -> SectionEffect | None:
+        """Predict the observer's replica of a subject after it has read a section.
+
+        Return None if the section has nothing new, or is about the observer itself or an unknown subject.
+        """
+        replicas = self.replicas
+        _, gc_version, start, key_values, reached, _ = section
+        place = replicas.places.get(subject)
+        if subject == self.generation or (place is None and not self.rules.creates):
+            return None
+        if (
+            place is not None
+            and start <= (version := replicas.max_versions[place])
+            and gc_version <= replicas.gc_versions[place] < reached
+            and (sender_version <= reached or reached <= version)
+            and key_values
+            and subject not in self.gaps
+        ):
+            # nearly every section is as plain as this, and all rules treat it in the same way
+            if reached <= version:
+                return None
+            replicas.max_versions[place] = reached
+            self.blocked.discard(subject)
+            return SectionEffect(subject, section, "apply", version, reached)
+        before = replicas.get(subject, (0, 0, 0))
+        kind, after = outcome(self.rules, before, section)
+        gaps = self.gaps.get(subject, NO_GAPS)
+        self._try_other_rules(subject, before, gaps, section, sender_version, after)
+        _, _, version_before = before
+        _, _, version_after = after
+        if kind in ("apply", "reset"):
+            replicas[subject] = after
+            self._set_gaps(subject, gaps_after(gaps, kind, section, sender_version, version_before))
+            self.blocked.discard(subject)
+        elif kind == "old":
+            return None
+        else:
+            self.blocked.add(subject)
+        return SectionEffect(subject, section, kind, version_before, version_after)
+
+    def _try_other_rules(
+        self, subject: int, before: Numbers, gaps: Gaps, section: ReadSection, sender_version: int, after: Numbers
+    ) -> None:
+        """Remember what observers with the rules of other crate versions would do with a section.
+
+        The next digest shows which rules are right. The present rules turn the numbers ``before`` into ``after``.
+        """
+        _, gc_version, version_before = before
+        is_plain = section.key_values and section.last_gc_version <= gc_version < section.max_version
+        if is_plain or len(self.possible_rules) == 1:
+            return
+        for name in self.possible_rules:
+            kind, other = outcome(RULES[name], before, section)
+            if other != after:
+                is_taken = kind in ("apply", "reset")
+                other_gaps = gaps_after(gaps, kind, section, sender_version, version_before) if is_taken else gaps
+                self.alternatives.setdefault(subject, []).append((RULES[name], other, other_gaps))
+
+    def _set_gaps(self, subject: int, gaps: Gaps) -> None:
+        if gaps != NO_GAPS:
+            self.gaps[subject] = gaps
+        else:
+            self.gaps.pop(subject, None)
+
+    # --- digests that the observer sends ---
+
+    def keep_only(self, digest: Digest) -> None:
+        """Remove the predicted replicas that the observer's first digest does not name."""
+        for subject in self.replicas.keys() - digest.keys():
+            del self.replicas[subject]
+
+    def take_own_entry(self, numbers: Numbers) -> None:
+        """Record the numbers that the observer states of itself, which cannot be predicted."""
+        self.replicas[self.generation] = numbers
+
+    def correct(self, digest: Digest, differing: list[int], *, is_first: bool) -> list[Misprediction]:
+        """Correct the ``differing`` replicas by the observer's own digest. Return those that no known rules explain.
+
+        The entries of its first digest do not count as predicted.
+        """
+        replicas = self.replicas
+        wrong = []
+        for subject in differing:
+            stated, is_known = digest[subject], subject in replicas.places
+            heartbeat, _, version = stated
+            predicted_heartbeat, _, predicted_version = replicas.get(subject, (0, 0, 0))
+            if is_known and predicted_heartbeat == heartbeat and predicted_version == version:
+                replicas[subject] = stated
+                continue
+            if is_known and subject in self.alternatives and self._switch_rules(subject, stated):
+                continue
+            self.correct_replica(subject, predicted_version, stated)
+            wrong.append(Misprediction(subject, predicted_version, stated))
+        if not is_first:
+            self.entries += len(digest.places) - 1
+            self.wrong_entries += len(wrong)
+        if self.alternatives:
+            self._rule_out(digest)
+        return wrong
+
+    def digest_repeated(self, digest: Digest) -> None:
+        """Count the entries about others as correctly predicted when the observer sends a digest again."""
+        self.entries += len(digest.places) - (self.generation in digest.places)
+
+    def correct_replica(self, subject: int, predicted_version: int, stated: Numbers) -> None:
+        """Set a replica to the ``stated`` numbers. The versions above the predicted one were not captured: a gap."""
+        self.replicas[subject] = stated
+        _, gc_version, version = stated
+        gaps = self.gaps.get(subject, NO_GAPS)
+        if version < predicted_version:
+            gaps, predicted_version = NO_GAPS, 0
+        if version > predicted_version:
+            gaps = gaps._replace(unknown=add_range(gaps.unknown, predicted_version, version))
+        if gc_version > version:
+            gaps = gaps._replace(cuts=((0, NEVER),))
+        self._set_gaps(subject, gaps)
+
+    def _switch_rules(self, subject: int, stated: Numbers) -> bool:
+        """Give the observer the rules that predicted the stated numbers of a subject. Return False if none did."""
+        heartbeat, _, version = stated
+        for rules, (other_heartbeat, _, other_version), gaps in self.alternatives[subject]:
+            if other_version == version and other_heartbeat <= heartbeat:
+                self.possible_rules -= like(self.rules.name)
+                self.rules = rules
+                self.replicas[subject] = stated
+                self._set_gaps(subject, gaps)
+                return True
+        return False
+
+    def _rule_out(self, digest: Digest) -> None:
+        """Rule out the crate versions whose rules predict other numbers than the observer's digest states."""
+        for subject, alternatives in self.alternatives.items():
+            if subject in digest and digest[subject] == self.replicas.get(subject):
+                for rules, (_, _, version), _ in alternatives:
+                    if rules is not self.rules and version != digest.max_version_of(subject):
+                        self.possible_rules -= like(rules.name)
+        self.alternatives.clear()
+
+    # --- subjects that are gone ---
+
+    def forget_subject(self, subject: int) -> None:
+        """Remove the replica of a subject that the observer has forgotten."""
+        heartbeat = self.replicas.heartbeat_of(subject)
+        del self.replicas[subject]
+        self.gaps.pop(subject, None)
+        if self.rules.remembers:
+            self.forgotten[subject] = heartbeat
+            while len(self.forgotten) > self.rules.remembers:
+                del self.forgotten[next(iter(self.forgotten))]
+
+    def forget_generations(self, generations: set[int]) -> None:
+        """Remove all traces of generations that are gone from the whole cluster."""
+        for generation in generations:
+            if generation in self.replicas:
+                del self.replicas[generation]
+            for by_subject in (self.gaps, self.alternatives, self.forgotten):
+                by_subject.pop(generation, None)
+        self.blocked -= generations
+
+
+def gaps_after(gaps: Gaps, kind: Kind, section: ReadSection, sender_version: int, version_before: int) -> Gaps:
+    """Return the gaps of a replica after its observer has taken a section. Its max_version was ``version_before``.
+
+    ``kind`` is ``apply``, or ``reset`` if the replica started again from the section.
+    """
+    start, reached = section.from_version_excluded, section.max_version
+    if kind == "reset":
+        gaps, version_before = NO_GAPS._replace(lost_up_to=start), start
+    if not gaps.cuts and sender_version <= reached:
+        return gaps
+    earlier_cuts = [(after, version) for after, version in gaps.cuts if after < version_before]
+    cuts = [*earlier_cuts, (version_before, sender_version)][-_MOST_CUTS:]
+    return gaps._replace(cuts=tuple(cuts) if any(version > reached for _, version in cuts) else ())

@@ -1,0 +1,136 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Describe how much of a cluster's traffic a capture has, and what cannot be known because of the rest."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from typing import TYPE_CHECKING, TypeAlias
+
+from scapy_chitchat.cluster.base.events import Result
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.inference.loss_accounting import MISSING_SHARE
+from scapy_chitchat.util.text import printable
+
+if TYPE_CHECKING:
+    from scapy_chitchat.cluster.inference.tracker import Tracker
+    from scapy_chitchat.cluster.traffic.pairs import Pair
+    from scapy_chitchat.cluster.traffic.peers import Peers
+    from scapy_chitchat.records.identity import ChitchatId
+
+GenerationPair: TypeAlias = "tuple[int, int | None, Pair]"
+"""The generation that sends, the generation that receives (None if it is unknown), and the messages."""
+
+
+class PairCoverage(Result, frozen=True, kw_only=True, gc=False):
+    """The captured messages of one node to another: how many the capture has, and how fast they were answered."""
+
+    source: str
+    """The node_id of the sender."""
+    destination: str
+    """The node_id of the receiver."""
+    messages: int
+    """The number of captured messages."""
+    share: float | None
+    """The captured share of the messages, from 0 to 1; None if it cannot be known."""
+    response_time: float | None
+    """The median time in seconds until the receiver answers, as captured; None if the capture has no answer."""
+    answers: int = 0
+    """The number of answers from which ``response_time`` is calculated."""
+    unanswered: int = 0
+    """The number of Syns without an answer; 0 if the receiver has answered any Syn of the sender."""
+
+
+class Coverage(Result, frozen=True, kw_only=True, gc=False):
+    """The captured part of one cluster's traffic: by node, by pair of nodes, and as a sentence."""
+
+    cluster_id: str
+    nodes: list[str]
+    """The node_ids that were alive during the capture."""
+    captured: list[str]
+    """The node_ids whose traffic the capture has, in both directions."""
+    share: float | None
+    """The captured share of the messages that these nodes read, from 0 to 1; None if they read none."""
+    pairs: list[PairCoverage]
+    """The senders and receivers with captured messages."""
+    text: str
+    """A sentence about what the capture lacks; empty if it is complete."""
+
+
+def coverage(trackers: Collection[Tracker], peers: Peers) -> list[Coverage]:
+    """Return for each cluster how much of its traffic the capture has. ``peers`` has all captured addresses."""
+    pairs = _by_cluster(trackers, peers.pairs())
+    return [_coverage(tracker, pairs[tracker.cluster_id]) for tracker in trackers]
+
+
+def _by_cluster(
+    trackers: Collection[Tracker], pairs: Iterable[GenerationPair]
+) -> defaultdict[str, list[GenerationPair]]:
+    """Return the pairs of generations by the sender's cluster_id. Each cluster that knows the sender has the pair."""
+    clusters_of: defaultdict[int, list[str]] = defaultdict(list)
+    for tracker in trackers:
+        for generation in tracker.lives:
+            clusters_of[generation].append(tracker.cluster_id)
+    found: defaultdict[str, list[GenerationPair]] = defaultdict(list)
+    for source, destination, pair in pairs:
+        for cluster_id in clusters_of.get(source, ()):
+            found[cluster_id].append((source, destination, pair))
+    return found
+
+
+def _coverage(tracker: Tracker, generation_pairs: Iterable[GenerationPair]) -> Coverage:
+    ids, lives = tracker.ids, tracker.lives
+    nodes = sorted({ids[generation].node_id for generation, life in lives.items() if life.lives_since})
+    captured = sorted({ids[generation].node_id for generation in lives if tracker.losses.has_traffic_of(generation)})
+    pairs = [
+        pair_coverage(ids, source, destination, pair)
+        for source, destination, pair in generation_pairs
+        if destination is not None and destination in lives
+    ]
+    return Coverage(
+        cluster_id=tracker.cluster_id,
+        nodes=nodes,
+        captured=captured,
+        share=tracker.losses.share(tracker.observers),
+        pairs=pairs,
+        text=" ".join(_sentences(tracker, nodes, captured, pairs)),
+    )
+
+
+def pair_coverage(ids: Sequence[ChitchatId], source: int, destination: int, pair: Pair) -> PairCoverage:
+    """Return how many messages from one generation to another the capture has. ``ids`` has their ChitchatIds."""
+    return PairCoverage(
+        source=ids[source].node_id,
+        destination=ids[destination].node_id,
+        messages=pair.messages,
+        share=pair.messages / (pair.messages + pair.missing),
+        response_time=None if (nanoseconds := pair.response_time) is None else nanoseconds / SECOND,
+        answers=len(pair.response_times),
+        unanswered=0 if pair.answered_syns else pair.lost_syns,
+    )
+
+
+def _sentences(tracker: Tracker, nodes: list[str], captured: list[str], pairs: list[PairCoverage]) -> Iterator[str]:
+    """Yield sentences about what a capture lacks. Of all ``nodes``, it has the traffic of those in ``captured``."""
+    if not tracker.clock.has_times and tracker.clock.messages > 1:
+        yield "The frames have no time stamps. Which nodes are alive cannot be known."
+    captured_pairs = [pair for pair in pairs if pair.messages]
+    sources, destinations = {pair.source for pair in captured_pairs}, {pair.destination for pair in captured_pairs}
+    inboxes = [observer.inbox for observer in tracker.observers.values()]
+    read = sum(inbox.read_captured + inbox.read_uncaptured for inbox in inboxes)
+    uncaptured = sum(inbox.read_uncaptured for inbox in inboxes)
+    if len(nodes) < 2 or not read or uncaptured < MISSING_SHARE * read:
+        return
+    if len(sources) == 1 and not sources & destinations:
+        (only,) = sources
+        yield f"This capture shows only what {printable(only)} sent. Whether it was answered cannot be known."
+    elif len(destinations) == 1 and not sources & destinations:
+        (only,) = destinations
+        yield f"This capture shows only what {printable(only)} received. Whether it answered cannot be known."
+    elif len(captured) < len(nodes) and all({pair.source, pair.destination} & set(captured) for pair in captured_pairs):
+        yield (
+            f"This capture shows the traffic of {len(captured)} of {len(nodes)} nodes. "
+            "What the others sent to each other is known only from digests."
+        )
+    else:
+        yield f"{uncaptured / read:.0%} of the messages that nodes read are not in this capture, or arrived twice."

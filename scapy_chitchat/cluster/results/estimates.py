@@ -1,0 +1,68 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Return the estimated settings of a cluster (inference/timing.py), and how well the engine explains its messages."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from scapy_chitchat.cluster.base.units import SECOND
+
+if TYPE_CHECKING:
+    from scapy_chitchat.cluster.inference.tracker import Tracker
+
+
+class Estimate(msgspec.Struct, frozen=True, gc=False):
+    """An estimated setting in seconds, and the number of observations from which it is calculated."""
+
+    seconds: float
+    samples: int
+
+
+class Estimates(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """The estimated settings of one cluster, and how well the engine explains its messages."""
+
+    cluster_id: str | None
+    gossip_interval: Estimate | None
+    """The median time between rounds."""
+    tombstone_grace: Estimate | None
+    """The ``marked_for_deletion_grace_period``: the time from a deletion to the round in which it was collected."""
+    dead_grace: Estimate | None
+    """The ``dead_node_grace_period``: twice the time from the verdict to the first digest without the node."""
+    initial_interval: Estimate | None
+    """The ``initial_interval`` of the failure detector, which only a cluster of at most four nodes shows."""
+    predicted: float | None
+    """The share of the digest entries about others that were predicted correctly."""
+    entries: int
+    """The number of these entries."""
+    not_captured: int
+    """The number of messages that nodes read, but that were not captured."""
+    not_read: int
+    """The number of messages that their receivers never read."""
+    doubled: int
+    """The number of copies, which were skipped."""
+    unassigned: int
+    """The number of messages whose cluster is unknown."""
+
+
+def estimate(tracker: Tracker, doubled: int, unassigned: int) -> Estimates:
+    """Return the ``Estimates`` of a cluster. ``doubled`` counts copies, ``unassigned`` messages of unknown clusters."""
+    initial = tracker.timing.initial
+    return Estimates(
+        cluster_id=tracker.cluster_id,
+        gossip_interval=_estimate(tracker.timing.intervals.guess, tracker.timing.intervals.count),
+        tombstone_grace=_estimate(tracker.timing.tombstone_graces.guess, tracker.timing.tombstone_graces.count),
+        dead_grace=_estimate(tracker.timing.dead_graces.guess, tracker.timing.dead_graces.count),
+        initial_interval=_estimate(initial.guess or 0, len(initial.samples)),
+        predicted=tracker.predicted,
+        entries=sum(observer.model.entries for observer in tracker.observers.values()),
+        not_captured=tracker.losses.not_captured,
+        not_read=tracker.losses.not_read,
+        doubled=doubled,
+        unassigned=unassigned,
+    )
+
+
+def _estimate(value: int, samples: int) -> Estimate | None:
+    return Estimate(value / SECOND, samples) if samples else None

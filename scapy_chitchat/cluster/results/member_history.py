@@ -1,0 +1,140 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Collect what became of each generation of a cluster since the capture began, as plain data for a diagnosis."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import TYPE_CHECKING, NamedTuple
+
+import msgspec
+
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.nodes.life import Absence
+from scapy_chitchat.cluster.nodes.liveness_rules import Votes, is_dead_in_diagnosis, longest_pause, longest_silence
+from scapy_chitchat.cluster.results.summaries import generations_named_by, node_figures
+
+if TYPE_CHECKING:
+    from scapy_chitchat.cluster.inference.tracker import Tracker
+    from scapy_chitchat.cluster.nodes.observer import Observer
+
+_LEAVING = frozenset(("retiring", "decommissioning", "decommissioned"))
+"""The values of Quickwit's key ``ingester.status`` after SIGTERM."""
+_YEAR = 365 * 86400 * SECOND
+
+
+class Lifetime(msgspec.Struct, frozen=True, eq=False, gc=False):
+    """One generation of a node, from its start to its last sign of life."""
+
+    node_id: str
+    generation_id: int = 0
+    address: str = ""
+    started: int = 0
+    """When it started, or first appeared during the capture; 0 if that is unknown."""
+    first: int = 0
+    """When the capture first named it."""
+    last: int = 0
+    """The time of its last sign of life, or else ``first``."""
+    lived: bool = True
+    """Whether it gave a sign of life in the capture."""
+    is_gone: bool = False
+    """Whether it has been silent for long enough to count as gone."""
+    is_dropped: bool = False
+    """Whether the digests no longer name it."""
+    is_captured: bool = False
+    """Whether the capture would have shown its messages."""
+    absences: Sequence[Absence] = ()
+    """Without those that were only gaps of the capture."""
+    services: str = ""
+    """The value of Quickwit's key ``enabled_services``; empty if the capture lacks it."""
+    announced: int = 0
+    """When it announced its shutdown; 0 if it has not. Only Quickwit's indexers do so, after SIGTERM."""
+    turned_ready: int = 0
+    """When it turned READY from a value that is older than the capture; 0 if it did not."""
+    fatal: str = ""
+    """The finding and the frame of a message that makes nodes panic, if it got one as it fell silent."""
+
+
+class Past(NamedTuple):
+    """The history of a cluster."""
+
+    members: Sequence[Lifetime] = ()
+    watched: Callable[..., int] = lambda since, until, of_restart=False: until - since
+    """``IdlePeriods.watched``: the length of a time without the gaps of the capture."""
+    losses: Sequence[tuple[int, str, str]] = ()
+    """The time, the sender and the receiver of the latest lost requests."""
+
+
+def past(tracker: Tracker, observers: list[Observer], latest: int) -> Past:
+    """Return the history of a cluster. ``observers`` still send digests, and a heartbeat last rose at ``latest``."""
+    ids, named = tracker.ids, generations_named_by(observers)
+    silence, pause = longest_silence(tracker.interval), longest_pause(tracker.interval)
+    members, watched = [], tracker.owners.idle.watched
+    for generation, life in tracker.lives.items():
+        # A starting node of Quickwit fetches the states of long gone nodes, and gossips them with heartbeat 0.
+        if not life.heartbeat:
+            continue
+        node_id, generation_id, address = ids[generation]
+        # after a restart with the same generation_id, its heartbeat stays below what others know
+        last = max(life.last_rise, life.last_spoke or 0) if life.starts > 1 else life.last_rise
+        silent = watched(last, latest) if tracker.interval and observers else 0
+        count_votes = partial(_count_votes, tracker, generation, observers)
+        is_gone = is_dead_in_diagnosis(
+            count_votes, silent, tracker.interval, is_replaced=life.replaced_at > 0, has_lived=bool(life.lives_since)
+        )
+        status, announced = key_of(tracker, generation, "ingester.status")
+        got_at, fatal = tracker.anomalies.fatal.get(address, (0, ""))
+        member = Lifetime(
+            node_id=node_id,
+            generation_id=generation_id,
+            address=address,
+            started=_start(tracker, generation),
+            first=life.first_seen,
+            last=last,
+            lived=life.lives_since > 0,
+            is_gone=is_gone,
+            is_dropped=generation not in named,
+            is_captured=tracker.losses.has_traffic_of(generation),
+            absences=[
+                each
+                for each in life.absences
+                if each.has_stalled or each.has_restarted or watched(each.since, each.until) >= silence
+            ],
+            services=key_of(tracker, generation, "enabled_services")[0],
+            announced=announced if status.lower() in _LEAVING else 0,
+            turned_ready=tracker.key_values.turned_ready.get(generation, 0),
+            fatal=fatal if abs(last - got_at) <= pause else "",
+        )
+        members.append(member)
+    losses = [
+        (time, ids[one].node_id, ids[other].node_id)
+        for time, one, other in tracker.losses.lost_requests
+        if one is not None
+    ]
+    return Past(members, watched, losses)
+
+
+def _count_votes(tracker: Tracker, generation: int, observers: list[Observer]) -> Votes:
+    figures = node_figures(tracker, generation, observers, tracker.time)
+    return Votes(figures.alive, figures.dead)
+
+
+def key_of(tracker: Tracker, generation: int, key: str) -> tuple[str, int]:
+    """Return the newest value of a generation's key, and when the capture first showed it; "" and 0 without one."""
+    history = tracker.key_values.histories.get(generation)
+    version = history.newest(key) if history else None
+    return (version.value, version.since) if version else ("", 0)
+
+
+def has_start_as_id(tracker: Tracker, generation: int) -> bool:
+    """Return whether a generation_id is a time in nanoseconds since 1970. That of Quickwit is the time of the start."""
+    return abs(tracker.lives[generation].first_seen - tracker.ids[generation].generation_id) < _YEAR
+
+
+def _start(tracker: Tracker, generation: int) -> int:
+    """Return when a generation started; 0 if it is unknown. The capture's clock is preferred to that of the node."""
+    life = tracker.lives[generation]
+    appeared = life.first_seen if life.first_seen > tracker.clock.began + SECOND else 0
+    if has_start_as_id(tracker, generation) and not (appeared and life.lives_since):
+        return min(life.first_seen, tracker.ids[generation].generation_id)
+    return appeared

@@ -1,0 +1,260 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Return the state of a cluster at a time: typed, and as the JSON object of ``state --json``.
+
+Times are nanoseconds since the epoch here, and seconds in JSON. Each value is certain (a node has stated it, or it
+follows from that), presumed (it was sent to the observer, but nothing proves yet that it was read) or unknown.
+
+An observer has presumably read what was sent to it after its last digest, unless it sends nothing any more. This is
+tried on copies of its replicas, so that asking for a state changes no replica. But observers judge their subjects then.
+So an event about a verdict may come up to a round earlier than without asking.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Literal, NamedTuple
+
+import msgspec
+
+from scapy_chitchat.cluster.base.events import Result
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.nodes.delta_rules import shown
+from scapy_chitchat.cluster.nodes.key_history import NO_GAPS, Gaps, History, Ranges
+from scapy_chitchat.cluster.nodes.liveness_rules import counts_in_state
+from scapy_chitchat.cluster.nodes.observer import Observer
+from scapy_chitchat.cluster.traffic.digests import Numbers, Replicas
+
+if TYPE_CHECKING:
+    from scapy_chitchat.cluster.inference.tracker import Tracker
+
+
+_ROUNDS_PRESUMED_READ = 4
+"""The number of rounds after the last digest of an observer in which messages to it are presumed to be read."""
+
+
+class KeyValueState(msgspec.Struct, frozen=True, gc=False):
+    """A key-value of a node. A deleted one remains until it is collected."""
+
+    value: str
+    version: int
+    status: str
+    """``Set``, ``Delete`` or ``DeleteAfterTtl``."""
+    since: int | None
+    """The time at which it was first seen in this capture, in nanoseconds."""
+    certain: bool
+    """Whether no unknown version can have replaced it, if the replica is at its max_version."""
+
+
+class ReplicaState(msgspec.Struct, frozen=True, gc=False):
+    """An observer's copy of another node's state, with the observer's verdict about that node."""
+
+    node_id: str
+    generation_id: int
+    gossip_advertise_addr: str
+    heartbeat: int
+    last_gc_version: int
+    max_version: int
+    alive: bool | None
+    """The observer's last verdict; None if it cannot be known."""
+    phi: float | None
+    """The phi at the time of the state; None if it cannot be known."""
+    in_digest: bool
+    """Whether the observer still names the subject in its digests."""
+    key_values: dict[str, KeyValueState]
+    unknown_versions: list[tuple[int, int]]
+    """Ranges (after, up to] of versions that the replica may hold, but that were not sent in the capture."""
+    presumed: bool
+    """Whether this comes from a message that may not have been read, or the observer may have forgotten the subject.
+    JSON has the field only if it is true."""
+
+
+class ObserverState(msgspec.Struct, frozen=True, gc=False):
+    """A node that sent messages, with its copies of the states of all nodes, its own included."""
+
+    node_id: str
+    generation_id: int
+    gossip_advertise_addr: str
+    replicas: list[ReplicaState]
+
+
+class NodeState(msgspec.Struct, frozen=True, gc=False):
+    """The state of a node as it knows itself, or else as the best informed other node knows it."""
+
+    node_id: str
+    generation_id: int
+    gossip_advertise_addr: str
+    run: Literal["current", "earlier"]
+    """Whether this is the node's current generation."""
+    heartbeat: int
+    last_gc_version: int
+    max_version: int
+    complete: bool
+    """Whether all its key-values are known."""
+    key_values: dict[str, KeyValueState]
+    first_seen: int
+    last_seen: int
+    """The time at which a message last named it or came from it, in nanoseconds."""
+    last_spoke: int | None
+    """The time at which it last sent a message; None if it never did."""
+    heartbeat_rate: float | None
+    """The rise of its heartbeat in a second, by rounds and read messages; None if it sent fewer than two digests."""
+    stuck: bool
+    """Whether its next key-value fits no datagram, so that other nodes get no changes."""
+    rules: str | None
+    """The oldest version that behaves as the node did; None if it showed no difference between the versions."""
+
+
+class ClusterState(Result, frozen=True, gc=False):
+    """The state of one cluster at a time: its nodes, and what each observer knows about them."""
+
+    cluster_id: str | None
+    time: int
+    decimals: int
+    """The decimals of a second in the capture."""
+    messages: int
+    predicted: float | None
+    """The share of the digest entries that were predicted correctly; None if none could be predicted."""
+    nodes: list[NodeState]
+    """Each generation of each node, with the newest values that any message showed."""
+    observers: list[ObserverState]
+    """What each node that sent a digest knows about the others."""
+
+
+class PresumedReplicas(NamedTuple):
+    """The replicas that an observer has if it has read all messages in its inbox."""
+
+    observer: Observer
+    replicas: Replicas
+    gaps: dict[int, Gaps]
+    unproven: set[int]
+    """The subjects whose numbers come from messages that may not have been read."""
+
+
+def view(tracker: Tracker, time: int) -> ClusterState:
+    """Return the state of a cluster at ``time``, which must not be before the last message."""
+    for observer in tracker.observers.values():
+        if observer.rounds.end < time:
+            tracker.verdicts.round_ended(observer)
+    speaking = [observer for observer in tracker.observers.values() if observer.has_stated]
+    presumed = {observer.generation: _presume(tracker, observer) for observer in speaking}
+    best: dict[int, PresumedReplicas] = {}
+    """The first observer with the highest max_version of a generation, or the generation itself."""
+    last_rise: dict[int, int] = {}
+    """The time at which an observer last read a higher heartbeat of a generation."""
+    for known in presumed.values():
+        for each, place in known.replicas.places.items():
+            if each not in best or known.replicas.max_versions[place] > best[each].replicas.max_version_of(each):
+                best[each] = known
+        for generation, window in known.observer.detector.windows.items():
+            last_rise[generation] = max(window.last, last_rise.get(generation, 0))
+    best.update(presumed)
+    current = tracker.owners.current()
+    return ClusterState(
+        cluster_id=tracker.cluster_id,
+        time=time,
+        decimals=tracker.clock.decimals,
+        messages=tracker.clock.messages,
+        predicted=tracker.predicted,
+        nodes=[
+            _node(tracker, each, best.get(each), last_rise.get(each, 0), is_current=each in current)
+            for each in sorted(tracker.lives, key=lambda each: tracker.ids[each])
+        ],
+        observers=[
+            ObserverState(*tracker.ids[generation], _replicas(tracker, presumed[generation], time))
+            for generation in sorted(presumed, key=lambda each: tracker.ids[each][:2])
+        ],
+    )
+
+
+def _presume(tracker: Tracker, observer: Observer) -> PresumedReplicas:
+    """Return the replicas that an observer has if it has read the messages in its inbox. Do not change the observer."""
+    last = observer.last_digest_at
+    latest = last + _ROUNDS_PRESUMED_READ * tracker.interval if tracker.interval else tracker.time
+    waiting = [message for message in observer.inbox.waiting if message.read_at or last <= message.time <= latest]
+    if not waiting:
+        return PresumedReplicas(observer, observer.replicas, observer.model.gaps, set())
+    trial = observer.model.trial()
+    unproven: set[int] = set()
+    for message in waiting:
+        if message.cluster_id != tracker.cluster_id:
+            continue
+        changed: list[int] = []
+        if message.digest is not None:
+            changed += trial.replicas.missing_subjects(message.digest)
+            trial.read_digest(message.digest, message.read_at or message.time)
+        effects = trial.read_delta(message)
+        changed += (effect.subject for effect in effects if effect.kind in ("apply", "reset"))
+        if not message.read_at:
+            unproven.update(changed)
+    return PresumedReplicas(observer, trial.replicas, trial.gaps, unproven)
+
+
+def _replicas(tracker: Tracker, presumed: PresumedReplicas, time: int) -> list[ReplicaState]:
+    """Return the ``presumed`` replicas of an observer, with its verdicts if it still sends digests at ``time``."""
+    observer, replicas, gaps, unproven = presumed
+    windows = observer.detector.windows if counts_in_state(observer.last_digest_at, time, tracker.interval) else {}
+    found = []
+    for subject in sorted(replicas, key=lambda each: tracker.ids[each][:2]):
+        window, is_dropped = windows.get(subject), subject in observer.dropped
+        alive = phi = None
+        if subject == observer.generation:
+            alive = True
+        elif window is not None and window.alive is not None:
+            phi = window.phi(time, tracker.timing.detector)
+            # a dropped subject is dead until the observer forgets it, and that time must be known
+            if not is_dropped or (tracker.timing.dead_grace and window.judged_dead):
+                alive = window.alive
+        key_values, unknown = _contents(tracker, subject, replicas[subject], gaps.get(subject, NO_GAPS))
+        found.append(
+            ReplicaState(
+                *tracker.ids[subject],
+                *replicas[subject],
+                alive=alive,
+                phi=phi,
+                in_digest=not is_dropped,
+                key_values=key_values,
+                unknown_versions=list(unknown),
+                presumed=is_dropped or subject in unproven,
+            )
+        )
+    return found
+
+
+def _contents(tracker: Tracker, subject: int, numbers: Numbers, gaps: Gaps) -> tuple[dict[str, KeyValueState], Ranges]:
+    """Return the key-values of a replica by key, and the ranges of versions whose key-values are unknown."""
+    history = tracker.key_values.histories.get(subject) or History()
+    _, gc_version, max_version = numbers
+    gaps = gaps._replace(unknown=history.unknown(gaps.unknown, max_version))
+    key_values = {
+        version.key: KeyValueState(version.value, version.version, version.status, version.since, is_certain)
+        for version, is_certain in history.select(gc_version, max_version, gaps)
+    }
+    return key_values, gaps.unknown
+
+
+def _node(
+    tracker: Tracker, generation: int, best: PresumedReplicas | None, last_rise: int, *, is_current: bool
+) -> NodeState:
+    """Return the state of a generation, as the ``best`` informed observer has it: its own, if it sent a digest.
+
+    ``last_rise`` is when an observer last read a higher heartbeat of the generation.
+    """
+    life, observer = tracker.lives[generation], tracker.observers.get(generation)
+    numbers, gaps = (best.replicas[generation], best.gaps.get(generation, NO_GAPS)) if best else ((0, 0, 0), NO_GAPS)
+    key_values, unknown = _contents(tracker, generation, numbers, gaps)
+    rate = None
+    first_time, first_heartbeat = life.first_statement or (0, 0)
+    if life.first_statement and observer and observer.last_digest_at > first_time:
+        rate = (observer.heartbeat - first_heartbeat) * SECOND / (observer.last_digest_at - first_time)
+    return NodeState(
+        *tracker.ids[generation],
+        "current" if is_current else "earlier",
+        *numbers,
+        complete=best is not None and not unknown,
+        key_values=key_values,
+        first_seen=life.first_seen,
+        last_seen=max(life.last_seen, last_rise),
+        last_spoke=life.last_spoke,
+        heartbeat_rate=rate,
+        stuck=tracker.anomalies.is_stuck(generation),
+        rules=shown(observer.model.possible_rules) if observer else None,
+    )

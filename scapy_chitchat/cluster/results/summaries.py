@@ -1,0 +1,141 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Count the members and verdicts of a cluster quickly, for metrics and live views: without keys or copies of replicas.
+
+Only what holds now counts. An observer counts while it speaks. A member is the current generation of a node_id that one
+of these observers names in its digest. Verdicts are those of each observer's last round that is over. What a silent
+node knew about the others says nothing about the cluster now. ``figures`` sums up by node, ``glances`` has every pair.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from typing import NamedTuple
+
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.inference.tracker import Tracker
+from scapy_chitchat.cluster.nodes.liveness_rules import counts_in_summaries
+from scapy_chitchat.cluster.nodes.observer import Observer
+from scapy_chitchat.records.identity import ChitchatId
+
+
+class NodeFigures(NamedTuple):
+    """A member of a cluster as the other nodes know it: their verdicts, and how many of its versions they lack."""
+
+    node_id: str
+    alive: int
+    """The number of other nodes that consider it alive."""
+    dead: int
+    """The number of other nodes that consider it dead."""
+    behind: int
+    """The number of its versions that the observer furthest behind lacks."""
+    behind_in_all: int
+    """The sum of the versions that the observers lack."""
+    phi: float | None
+    """The highest phi that another node has of it now; None if it cannot be known."""
+    heard: int = 0
+    """The time in nanoseconds since 1970 at which its heartbeat last rose in a digest, or else it was first named."""
+
+
+class ClusterFigures(NamedTuple):
+    """The figures of one cluster for metrics and live views, such as its members and the size of its digests."""
+
+    cluster_id: str
+    observers: int
+    """The number of members that speak."""
+    digest_bytes: int
+    """The bytes of the largest last Syn of a member, which carries its digest; 0 if there was none."""
+    predicted: float | None
+    """The share of the digest entries that were predicted correctly, as in ``ClusterState``."""
+    interval: float
+    """The seconds between gossip rounds; 0 if they are unknown."""
+    nodes: list[NodeFigures]
+    """The members, in the order in which they were first named."""
+
+
+def figures(tracker: Tracker, syn_bytes: Mapping[int, int], time: int) -> ClusterFigures:
+    """Return the figures of a cluster at ``time``. ``syn_bytes`` has the size of each generation's last Syn."""
+    speaking = speaking_observers(tracker, time)
+    members = sorted(generations_named_by(speaking) & tracker.owners.current())
+    return ClusterFigures(
+        cluster_id=tracker.cluster_id,
+        observers=len(speaking),
+        digest_bytes=max((syn_bytes.get(observer.generation, 0) for observer in speaking), default=0),
+        predicted=tracker.predicted,
+        interval=tracker.interval / SECOND,
+        nodes=[node_figures(tracker, generation, speaking, time) for generation in members],
+    )
+
+
+def speaking_observers(tracker: Tracker, time: int) -> list[Observer]:
+    """Return the observers that are current generations and sent a digest shortly before ``time``, in nanoseconds."""
+    current = tracker.owners.current()
+    return still_speaking(tracker, (generation for generation in tracker.observers if generation in current), time)
+
+
+def still_speaking(tracker: Tracker, generations: Iterable[int], time: int) -> list[Observer]:
+    """Return the observers of those ``generations`` that sent a digest shortly before ``time``, in nanoseconds."""
+    observers = (tracker.observers[each] for each in generations if each in tracker.observers)
+    return [
+        each
+        for each in observers
+        if each.has_stated and counts_in_summaries(each.last_digest_at, time, tracker.interval)
+    ]
+
+
+def generations_named_by(observers: Iterable[Observer]) -> set[int]:
+    """Return the generations that the last digests of these observers name."""
+    digests = [observer.last_digest for observer in observers]
+    places = {id(digest.places): digest.places for digest in digests}  # mostly one object
+    return set().union(*places.values())
+
+
+def node_figures(tracker: Tracker, generation: int, speaking: Collection[Observer], time: int) -> NodeFigures:
+    """Return what other nodes know about a generation at ``time``. ``speaking`` observers still send digests."""
+    versions = [observer.replicas.max_version_of(generation) for observer in speaking]
+    newest = max([tracker.lives[generation].versions.claimed, *versions])
+    windows = [observer.detector.windows.get(generation) for observer in speaking if observer.generation != generation]
+    judged = [window for window in windows if window is not None and window.alive is not None]
+    alive = sum(window.alive is True for window in judged)
+    phis = [phi for window in judged if (phi := window.phi(time, tracker.timing.detector)) is not None]
+    return NodeFigures(
+        node_id=tracker.ids[generation].node_id,
+        alive=alive,
+        dead=len(judged) - alive,
+        behind=newest - min(versions, default=newest),
+        behind_in_all=sum(newest - version for version in versions),
+        phi=max(phis, default=None),
+        heard=tracker.lives[generation].last_rise,
+    )
+
+
+class Judged(NamedTuple):
+    """An observer's verdict about a subject, and the phi that its failure detector has for the subject."""
+
+    subject: ChitchatId
+    alive: bool | None
+    """The last verdict; None if it cannot be known."""
+    phi: float | None
+    """Phi at the last message; None if it cannot be known."""
+
+
+class Glance(NamedTuple):
+    """The verdicts of one observer about all other generations."""
+
+    observer: ChitchatId
+    judged: list[Judged]
+
+
+def glances(tracker: Tracker, time: int) -> list[Glance]:
+    """Return the verdicts of all observers that still send digests at ``time``, in nanoseconds since 1970."""
+    ids, detector = tracker.ids, tracker.timing.detector
+    return [
+        Glance(
+            ids[observer.generation],
+            [
+                Judged(ids[subject], window.alive, None if window.alive is None else window.phi(time, detector))
+                for subject, window in observer.detector.windows.items()
+                if subject != observer.generation and subject not in observer.dropped
+            ],
+        )
+        for observer in speaking_observers(tracker, time)
+    ]

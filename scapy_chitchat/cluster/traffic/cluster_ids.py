@@ -1,0 +1,51 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Find the cluster_id of each message without running the engine, for filters and exports."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scapy_chitchat.cluster.traffic.decoding import Roster
+from scapy_chitchat.cluster.traffic.peers import Peers
+from scapy_chitchat.records.outlines import outline
+from scapy_chitchat.wire.headers import type_of
+from scapy_chitchat.wire.protocol import MessageType
+
+if TYPE_CHECKING:
+    from scapy_chitchat.capture import CapturedMessage
+
+MOST_ADDRESSES = 100_000
+"""The number of addresses that ``Exchanges`` remembers. When there are more, all are forgotten."""
+
+
+class Exchanges:
+    """Finds the cluster of each message. Only a Syn names it, so pass all messages in the order of the capture."""
+
+    def __init__(self) -> None:
+        self._peers = Peers(Roster())
+
+    def cluster_of(self, captured: CapturedMessage) -> str | None:
+        """Return the cluster_id of a message; None if no Syn has named the cluster yet."""
+        _, _, _, source, source_port, destination, port, data, _, _, _, _, _, network = captured.datagram
+        if len(self._peers) >= MOST_ADDRESSES:
+            self._peers = Peers(Roster())
+        sender = self._peers.at(source, source_port, network)
+        receiver = self._peers.at(destination, port, network)
+        pair = self._peers.pair(sender, receiver)
+        kind = type_of(data)
+        if kind is MessageType.Syn:
+            # a node sends the same Syn to several peers in a round
+            cluster_id = sender.cluster_id if data == sender.last_data else _cluster_id_in(captured)
+            if cluster_id is not None:
+                pair.syn_named(cluster_id)
+                sender.sent_syn(data)
+                return cluster_id
+        return pair.cluster_of(kind.name if kind else None)
+
+
+def _cluster_id_in(syn: CapturedMessage) -> str | None:
+    """Return the cluster_id in a Syn, even if a node refuses the Syn for another reason."""
+    try:
+        return (syn.outline or outline(syn.datagram.data, syn.limit)).cluster_id
+    except ValueError:
+        return syn.values().get("cluster_id")

@@ -1,0 +1,66 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Recognize the messages that a capture has twice."""
+
+from __future__ import annotations
+
+from collections import deque
+
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.traffic.pairs import Pair
+
+_MOST_COPIED = 100_000
+"""The number of messages of which a copy may come."""
+
+
+class CopyFilter:
+    """Finds messages that the capture has twice, because it was made in two places, such as both ends of a slow link.
+
+    ``sightings`` has removed copies that are a moment apart, if the program uses it. A SynAck never repeats, because
+    each states another heartbeat. So an equal one is a copy, or the network doubled it, and the receiver reads it
+    twice. A capture in two places has nearly every SynAck twice, a network doubles a few. Equal Syns and Acks are
+    copies where SynAcks are.
+    """
+
+    def __init__(self) -> None:
+        self._recent: deque[tuple[int, tuple[Pair, bytes]]] = deque()
+        self._waiting: dict[tuple[Pair, bytes], tuple[int, bool]] = {}
+        """The messages of which a copy may come, each with its time and whether it is a SynAck without a copy."""
+        self.count = 0
+        """The number of copies."""
+
+    def has(self, pair: Pair, data: bytes, kind: str, now: int) -> bool:
+        """Return whether the capture already has this message between the same addresses. If not, remember it."""
+        is_syn_ack = kind == "SynAck"
+        if not is_syn_ack and not self._expects_copies(pair):
+            return False
+        recent, waiting = self._recent, self._waiting
+        while recent and (recent[0][0] < now - SECOND or len(recent) > _MOST_COPIED):
+            time, old = recent.popleft()
+            since, is_single = waiting.get(old, (0, False))
+            if since == time:
+                old_pair, _ = old
+                if is_single:
+                    old_pair.syn_ack_captured(is_repeated=False)
+                del waiting[old]
+        message = pair, data
+        if message not in waiting:
+            waiting[message] = now, is_syn_ack
+            recent.append((now, message))
+            return False
+        if is_syn_ack:
+            since, is_single = waiting[message]
+            if is_single:
+                pair.syn_ack_captured(is_repeated=True)
+            waiting[message] = since, False
+        if not self._expects_copies(pair):
+            return False
+        self.count += 1
+        if not is_syn_ack:
+            del waiting[message]
+        return True
+
+    def _expects_copies(self, pair: Pair) -> bool:
+        """Return whether the capture has most SynAcks between the two nodes of a pair twice."""
+        repeated = pair.repeated_syn_acks + pair.back.repeated_syn_acks
+        single = pair.single_syn_acks + pair.back.single_syn_acks
+        return repeated >= single if repeated or single else self.count > 0

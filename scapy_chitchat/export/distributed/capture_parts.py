@@ -1,0 +1,122 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Reads captures in parts that follow each other.
+
+A part ends with the captures that were open when it began: one file of a ring, or one file of each ring if several were
+captured side by side. A ``CapturePlace`` has all that the next part must know: the fragments that wait, the clusters
+between addresses, the number of the last message. The messages are therefore the same as if one process read all.
+"""
+
+from __future__ import annotations
+
+import copyreg
+import struct
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from itertools import chain
+
+from scapy_chitchat.capture import (
+    CapturedMessage,
+    CaptureError,
+    CaptureFile,
+    DatagramReader,
+    Frame,
+    MessageFilter,
+    Unwrap,
+)
+from scapy_chitchat.capture.files.reader import merged
+from scapy_chitchat.capture.messages import read_datagrams
+from scapy_chitchat.cluster import Exchanges
+
+# a place and the engine remember how to read messages they have met, and pickle refuses a Struct otherwise
+copyreg.pickle(struct.Struct, lambda layout: (struct.Struct, (layout.format,)))
+
+
+@dataclass(frozen=True)
+class Captures:
+    """The captures of an export, and how to read them."""
+
+    files: tuple[str, ...]
+    begins: tuple[float, ...]
+    """When each capture begins, in seconds since the epoch; empty if they are read one after the other."""
+    ports: tuple[int, ...] = ()
+    dedup: bool = False
+    skip_bytes: int = 0
+    stream_limit: int = 0
+    unwrap: Unwrap | None = field(default=None, repr=False)
+    """Not in the text by which an earlier version notes what it exports."""
+
+
+@dataclass
+class CapturePlace:
+    """A place between two parts of the captures, with all that is needed to continue reading there."""
+
+    reader: DatagramReader
+    exchanges: Exchanges = field(default_factory=Exchanges)
+    read: dict[int, int] = field(default_factory=dict)
+    """The number of frames that were read of each open capture."""
+    ended: set[int] = field(default_factory=set)
+    """The captures that were read to their end."""
+    messages: int = 0
+    """The number of messages so far."""
+    troubles: list[str] = field(default_factory=list)
+    """What is wrong with the captures so far, a line each."""
+    is_end: bool = False
+    """True at the end of all captures."""
+
+
+class _PartEnds(Exception):
+    """Raised when the next frame belongs to the next part of the captures."""
+
+
+class CapturePart:
+    """The messages of one part of the captures. While they are read, ``place`` moves to the end of the part."""
+
+    def __init__(self, captures: Captures, place: CapturePlace) -> None:
+        self.captures = captures
+        self.place = place
+        self._begun = set(place.read)
+        """The captures that were open at the beginning. The part ends when all of them have ended."""
+
+    def __iter__(self) -> Iterator[CapturedMessage]:
+        captures, place = self.captures, self.place
+        wanted = MessageFilter(frozenset(captures.ports), unwrap=captures.unwrap, skip_bytes=captures.skip_bytes)
+        try:
+            for datagram in read_datagrams(self._frames(), place.reader, wanted):
+                place.messages += 1
+                yield CapturedMessage(datagram, captures.stream_limit)
+        except _PartEnds:
+            # one frame too many was read of each open capture
+            place.read = {number: count - 1 for number, count in place.read.items() if count > 1}
+        else:
+            place.is_end = True
+
+    def _frames(self) -> Iterator[Frame]:
+        """Yield the frames of this part. Raises _PartEnds after the last frame, unless all captures end there."""
+        left = [number for number in range(len(self.captures.files)) if number not in self.place.ended]
+        begins = self.captures.begins
+        frames = (
+            merged({number: begins[number] for number in left}, self._read)
+            if begins
+            else chain.from_iterable(map(self._read, left))
+        )
+        for frame in frames:
+            if self._begun <= self.place.ended:
+                raise _PartEnds
+            yield frame
+
+    def _read(self, number: int) -> Iterator[Frame]:
+        """Yield the frames of one capture, without the frames of earlier parts. ``number``: the capture's index."""
+        place = self.place
+        already_read = place.read.get(number, 0)
+        if not self._begun:
+            self._begun = {number}
+        try:
+            with CaptureFile(self.captures.files[number]) as frames:
+                for count, frame in enumerate(frames, 1):
+                    if count > already_read:
+                        place.read[number] = count
+                        yield frame
+        except CaptureError as error:
+            place.troubles.append(str(error))
+        place.read.pop(number, None)
+        place.ended.add(number)

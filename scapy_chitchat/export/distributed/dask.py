@@ -1,0 +1,77 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Runs the steps of an export on a Dask cluster."""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import CancelledError, Executor
+from contextlib import ExitStack, contextmanager
+from typing import Any
+
+from distributed import Client, LocalCluster
+from distributed.comm.core import CommClosedError
+
+from scapy_chitchat.util.signals import without_interrupts
+
+LOCAL = "local"
+"""The address that means: start a cluster on this machine, and end it with the export."""
+
+SPARE = 1
+"""The number of steps beyond the number of workers, so that no worker waits for its next one."""
+
+PATIENCE = 60
+"""Seconds to wait for a worker when there is none."""
+
+CONTINUE = "run the same command again to continue"
+"""The advice when an export is interrupted."""
+
+
+class NoCluster(Exception):
+    """The Dask cluster cannot be reached, or has no workers. The message is one line."""
+
+
+@contextmanager
+def dask(address: str, workers: int) -> Iterator[tuple[Executor, Callable[[], int]]]:
+    """Connect to a Dask cluster for the length of a ``with`` block. Raises NoCluster.
+
+    Yields an executor for the steps of an export, and a function that returns how many steps it can take at once.
+    ``address``: that of the cluster's scheduler, or LOCAL to start a cluster with so many ``workers`` on this machine.
+    """
+    for name in ("distributed", "distributed.client", "tornado.application"):  # the command reports what matters
+        logging.getLogger(name).setLevel(logging.CRITICAL)
+    with ExitStack() as opened:
+        try:
+            if address == LOCAL:
+                with without_interrupts():
+                    cluster: Any = LocalCluster(  # type: ignore[no-untyped-call]
+                        n_workers=workers, threads_per_worker=1, dashboard_address=None, silence_logs=logging.CRITICAL
+                    )
+                opened.enter_context(cluster)
+                address = cluster.scheduler_address
+            client: Any = Client(address, timeout=20, set_as_default=False)  # type: ignore[no-untyped-call]
+            opened.enter_context(client)
+        except (OSError, ValueError) as error:
+            reason = str(error) or type(error).__name__
+            raise NoCluster(f"{address}: no scheduler of Dask answers there: {reason}") from None
+
+        last_worker_at = time.monotonic()
+
+        def capacity() -> int:
+            nonlocal last_worker_at
+            threads = sum(client.nthreads().values())
+            now = time.monotonic()
+            if threads:
+                last_worker_at = now
+            elif now - last_worker_at > PATIENCE:
+                raise NoCluster(f"{address}: no worker for {PATIENCE} seconds: {CONTINUE}")
+            return int(threads) + SPARE
+
+        executor = client.get_executor(pure=False)
+        try:
+            yield executor, capacity
+        except (CancelledError, CommClosedError):
+            raise NoCluster(f"{address}: the scheduler is gone: {CONTINUE}") from None
+        finally:
+            executor.shutdown(wait=False)

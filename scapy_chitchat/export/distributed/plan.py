@@ -1,0 +1,200 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Plans a shared export: which step can be done next, by any worker.
+
+One step after the other walks through the captures, and only finds out where each part ends and which cluster each
+address speaks of. After that, any worker can make the tables of a part's messages. The events need one engine, which
+goes from part to part.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Callable, Iterator
+from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait
+from contextlib import suppress
+from hashlib import sha256
+from importlib import resources
+from pathlib import Path
+from typing import Any, NamedTuple, TypeAlias
+
+import msgspec
+
+from scapy_chitchat.export.distributed.capture_parts import CapturePlace
+from scapy_chitchat.export.distributed.store import Store
+from scapy_chitchat.export.distributed.tasks import (
+    CORRECTIONS,
+    NOTES,
+    TableSizes,
+    Work,
+    export_events,
+    export_messages,
+    local_writer,
+    place_before,
+    walk,
+)
+from scapy_chitchat.util.file_formats import Format
+from scapy_chitchat.util.output_files import UNFINISHED
+
+ACTIONS = (export_events, walk, export_messages)
+"""The functions that do steps. Those that others wait for come first."""
+
+_EVENTS, _WALK, _MESSAGES = range(3)
+_NOTES = ("events", "walk", "rows")
+"""The names of the notes that these functions leave."""
+_ANY_NOTE = rf"(work|{CORRECTIONS}|({'|'.join(_NOTES)}|place|engine)-\d{{6,}})"
+_NOTE_NAME = re.compile(rf"{_ANY_NOTE}|_{_ANY_NOTE}-\w+{re.escape(UNFINISHED)}")
+
+Step: TypeAlias = "tuple[int, int]"
+"""The number of one of ACTIONS, and the number of the part."""
+
+POLL_AFTER = 5
+"""Seconds after which the number of workers is looked up again, even if no step is done."""
+
+FORMAT = Format("scapy-chitchat.unfinished-export", 3)
+"""The format of the notes. The tables of messages are kept from version 2 on."""
+_FIRST_KEPT = 2
+
+
+def source_hash() -> str:
+    """Return a hash of this package's source. An export that was begun with another hash is not continued in full.
+
+    Its pickles are deleted unread, so pickled classes may move and change. Only ``repr(Work)`` must stay the same.
+    """
+    package = Path(str(resources.files("scapy_chitchat")))
+    files = sorted(package.rglob("*.py"))
+    return sha256(b"".join(path.read_bytes() for path in files)).hexdigest()
+
+
+class NotOurs(Exception):
+    """The folder for the tables contains something other than this export. The error's text is one line."""
+
+
+class ExportOutcome(NamedTuple):
+    """The result of an export: how many messages were read, and how many files and rows were written."""
+
+    place: CapturePlace
+    """The end of the captures."""
+    files: Counter[str]
+    rows: Counter[str]
+    """The numbers of files and of rows, by table."""
+    corrections: list[str]
+    """What was corrected in the captures to find events, such as a wrong clock, a line each."""
+
+
+class InlineExecutor(Executor):
+    """Does each step in this thread, so that Ctrl-C ends it."""
+
+    def submit(self, step: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
+        """Do a step now, and return a future that has its result."""
+        done: Future[Any] = Future()
+        done.set_result(step(*args, **kwargs))
+        return done
+
+
+class ExportPlan:
+    """Plans and runs the steps of an export that several processes share. It also continues an interrupted export."""
+
+    def __init__(self, work: Work, *, anew: bool = False, on_deleting: Callable[[], None] = lambda: None) -> None:
+        """Begin or continue the export ``work``. ``anew``: first delete the tables of any export in the folder.
+
+        ``on_deleting``: is called before the first of them is deleted.
+
+        Without ``anew``, raises NotOurs if the folder contains anything but this unfinished export, and NewerFormat if
+        a newer version of this package has begun it.
+        """
+        self._work = work
+        self._store = Store(work.folder)
+        options = f"{work!r}{work.captures.unwrap or ''}"
+        own = f"{FORMAT}\n{options}\n{source_hash()}"
+        noted = ""
+        if not anew:
+            with suppress(FileNotFoundError):
+                noted = self._store.read(f"{NOTES}/work").decode()
+        format_line, noted_options, *_ = *noted.split("\n"), ""
+        version = FORMAT.version_in(format_line) or 0
+        self.is_carried_over = version >= _FIRST_KEPT and noted_options == options and noted != own
+        """True if another version of this package began this export. Only its tables of messages are kept."""
+        is_earlier = version < FORMAT.version and repr(work.captures.files) in noted
+        self.is_started_over = is_earlier and not self.is_carried_over
+        """True if an earlier version began this export, and nothing of it can be kept."""
+        if anew or self.is_started_over:
+            self._store.clear(on_deleting=on_deleting)
+            self._remove_notes()
+        elif self.is_carried_over:
+            self._store.clear(["events"])
+            self._remove_notes(keep_rows=True)
+        elif noted and noted != own:
+            raise NotOurs("an export of other captures, or with other options, is unfinished there")
+        elif not noted and self._store.names(""):
+            raise NotOurs("the folder is not empty")
+        self._store.write(f"{NOTES}/work", own.encode())
+        self._notes = self._store.names(NOTES)
+        """The notes of the steps that were done before."""
+        self._walked = 0
+        """The number of parts whose end is known."""
+        self._with_events = 0
+        """The number of parts whose events are written."""
+
+    def run(self, executor: Executor, capacity: Callable[[], int]) -> ExportOutcome:
+        """Have ``executor`` do all steps of the export. ``capacity`` returns how many it can take at once."""
+        ready: list[Step] = [(_WALK, 0)]
+        running: dict[Future[None], Step] = {}
+        while ready or running:
+            most = capacity()
+            while ready and len(running) < most:
+                step = min(ready)
+                ready.remove(step)
+                action, number = step
+                if f"{_NOTES[action]}-{number:06}" in self._notes:
+                    ready += self._next_steps(step)
+                else:
+                    running[executor.submit(ACTIONS[action], self._work, number)] = step
+            for future in wait(running, POLL_AFTER, FIRST_COMPLETED).done if running else ():
+                future.result()
+                ready += self._next_steps(running.pop(future))
+        return self._finish()
+
+    def _next_steps(self, done: Step) -> Iterator[Step]:
+        """Yield the steps that can begin after the step ``done``. A step is an index in ACTIONS and a part's number."""
+        action, number = done
+        if action == _WALK:
+            self._walked += 1
+            if self._work.tables_of_messages:
+                yield _MESSAGES, number
+            if "events" in self._work.tables and self._with_events == number:
+                yield _EVENTS, number
+            if not place_before(self._work, number + 1).is_end:
+                yield _WALK, number + 1
+        elif action == _EVENTS:
+            self._with_events += 1
+            if self._with_events < self._walked:
+                yield _EVENTS, number + 1
+
+    def _finish(self) -> ExportOutcome:
+        """Return the result of the export, and delete the notes that its steps have left."""
+        files: Counter[str] = Counter()
+        rows: Counter[str] = Counter()
+        for name in self._store.names(NOTES):
+            if name.startswith(("events-", "rows-")) and _NOTE_NAME.fullmatch(name):
+                sizes = msgspec.json.decode(self._store.read(f"{NOTES}/{name}"), type=TableSizes)
+                for table, (file_count, row_count) in sizes.items():
+                    files[table] += file_count
+                    rows[table] += row_count
+        corrections: list[str] = []
+        if "events" in self._work.tables:
+            corrections = msgspec.json.decode(self._store.read(f"{NOTES}/{CORRECTIONS}"), type=list[str])
+        place = place_before(self._work, self._walked)
+        if place.messages:
+            with local_writer(self._store, self._work.kind) as writer:
+                writer.fill([table for table in self._work.tables if not files[table]])
+            files += writer.files
+        self._remove_notes()
+        return ExportOutcome(place, files, rows, corrections)
+
+    def _remove_notes(self, *, keep_rows: bool = False) -> None:
+        """Delete the notes, and no other file in their folder. ``keep_rows``: keep those about tables of messages."""
+        for name in filter(_NOTE_NAME.fullmatch, self._store.names(NOTES)):
+            if not (keep_rows and name.startswith("rows-")):
+                self._store.remove(f"{NOTES}/{name}")
+        self._store.remove_if_empty(NOTES)

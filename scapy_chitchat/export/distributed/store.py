@@ -1,0 +1,108 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The folder that all processes of an export share, on a disk or in a bucket. Its files are always complete."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import tempfile
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
+from errno import EIO, ENOENT
+from pathlib import Path
+from typing import Any
+
+from fsspec.core import url_to_fs
+
+from scapy_chitchat.capture.files.remote import cause_of
+from scapy_chitchat.export.folders import is_export_file
+from scapy_chitchat.export.schema import TABLES
+from scapy_chitchat.util.output_files import whole_file
+
+
+class Store:
+    """The folder that all processes of an export share. The methods name its files by their path below the folder.
+
+    Every error of the storage becomes an OSError whose ``filename`` is the URL, and whose ``strerror`` is the cause.
+    """
+
+    def __init__(self, folder: str) -> None:
+        self._folder = folder
+        self._files: Any
+        with self._errors(""):
+            self._files, self._root = url_to_fs(folder)
+        self._is_local = "file" in self._files.protocol
+
+    @contextmanager
+    def _errors(self, name: str) -> Iterator[None]:
+        url = f"{self._folder.rstrip('/')}/{name}".rstrip("/")
+        try:
+            yield
+        except FileNotFoundError as error:
+            cause = cause_of(error)  # some storages only repeat the path
+            raise FileNotFoundError(ENOENT, "No such file" if url.endswith(cause) else cause, url) from None
+        except Exception as error:
+            raise OSError(getattr(error, "errno", None) or EIO, cause_of(error), url) from None
+
+    def _path(self, name: str) -> str:
+        return f"{self._root}/{name}"
+
+    def read(self, name: str) -> bytes:
+        """Return the bytes of the file ``name`` in the shared folder. Raises FileNotFoundError if it does not exist."""
+        self._files.invalidate_cache()  # a listing from before says that files of other processes are missing
+        with self._errors(name):
+            data: bytes = self._files.cat_file(self._path(name))
+        return data
+
+    def write(self, name: str, data: bytes) -> None:
+        """Write ``data`` to the file ``name`` in the shared folder. An earlier file is replaced."""
+        # a folder, because not every system reads a temporary file that is still open
+        with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
+            file = Path(folder, "file")
+            file.write_bytes(data)
+            self.put(file, name)
+
+    def put(self, path: str | os.PathLike[str], name: str) -> None:
+        """Copy the file ``path`` of this machine to the shared folder as ``name``. An earlier file is replaced."""
+        target = Path(self._path(name))
+        with self._errors(name):
+            if not self._is_local:  # in a bucket, a file appears when it is complete
+                self._files.put_file(os.fspath(path), self._path(name))
+                return
+            target.parent.mkdir(parents=True, exist_ok=True)
+            with open(path, "rb") as source, whole_file(target) as file:
+                shutil.copyfileobj(source, file)
+
+    def names(self, folder: str) -> set[str]:
+        """Return the names of the files in a folder below the shared one; an empty set if there is no such folder."""
+        self._files.invalidate_cache()
+        own = self._path(folder).rstrip("/")
+        try:
+            with self._errors(folder):
+                paths = {str(path).rstrip("/") for path in self._files.ls(own, detail=False)}
+        except FileNotFoundError:
+            return set()
+        return {path.rpartition("/")[2] for path in paths - {own}}  # S3's console makes an object for a folder
+
+    def clear(self, tables: Iterable[str] = TABLES, on_deleting: Callable[[], None] = lambda: None) -> None:
+        """Delete the files of these tables, including unfinished ones, and nothing else. Call ``on_deleting`` first.
+
+        It lists folder by folder, because fsspec's ``glob`` would take the shared folder's own name as a pattern.
+        """
+        folders = list(tables)
+        for start in ("cluster=", "hour="):
+            folders = [f"{each}/{name}" for each in folders for name in self.names(each) if name.startswith(start)]
+        for file in [f"{each}/{name}" for each in folders for name in self.names(each) if is_export_file(name)]:
+            on_deleting()
+            self.remove(file)
+
+    def remove(self, name: str) -> None:
+        """Delete a file of the shared folder, if it exists."""
+        with suppress(FileNotFoundError), self._errors(name):
+            self._files.rm_file(self._path(name))
+
+    def remove_if_empty(self, folder: str) -> None:
+        """Delete a folder below the shared one if it has no files. A bucket has no empty folders."""
+        if self._is_local:
+            with suppress(OSError):
+                os.rmdir(self._path(folder))

@@ -1,0 +1,157 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The steps of a shared export. Any process that sees the folder can do one, and do it again.
+
+A step writes files whose names follow from its part, and at last a note that it is done. An interrupted step therefore
+leaves nothing that counts, and a repeated one writes the same files.
+"""
+
+from __future__ import annotations
+
+import pickle
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from threading import Lock
+from typing import TypeAlias
+
+import msgspec
+
+from scapy_chitchat.capture import DatagramReader
+from scapy_chitchat.cluster import Cluster, Settings
+from scapy_chitchat.export.columns import Columns
+from scapy_chitchat.export.distributed.capture_parts import CapturePart, CapturePlace, Captures
+from scapy_chitchat.export.distributed.store import Store
+from scapy_chitchat.export.exporting import EventFinder
+from scapy_chitchat.export.writer import Writer
+
+NOTES = "_parts"
+"""The folder of the notes that steps leave for others. Readers of tables skip it."""
+
+CORRECTIONS = "corrections"
+"""The note of what was corrected in the captures to find events."""
+
+_ONE_AT_A_TIME = Lock()
+"""A worker of Dask may have several threads, but the caches of messages are made for one."""
+
+TableSizes: TypeAlias = dict[str, tuple[int, int]]
+"""The number of files and of rows, by table."""
+
+
+@dataclass(frozen=True)
+class Work:
+    """The input and output of a shared export: the captures, the tables, and their folder and format."""
+
+    captures: Captures
+    folder: str
+    kind: str
+    """The format of the files, by their ending."""
+    tables: tuple[str, ...]
+    settings: Settings
+
+    @property
+    def tables_of_messages(self) -> tuple[str, ...]:
+        """The names of all tables to write, except the table of events."""
+        return tuple(table for table in self.tables if table != "events")
+
+
+def place_before(work: Work, number: int) -> CapturePlace:
+    """Return where part ``number`` of the captures begins. Raises FileNotFoundError if ``walk`` has not found it."""
+    if not number:
+        return CapturePlace(DatagramReader(drop_duplicates=work.captures.dedup))
+    place: CapturePlace = pickle.loads(Store(work.folder).read(f"{NOTES}/place-{number:06}"))
+    return place
+
+
+class ReadOtherwise(Exception):
+    """The captures were changed during the export, or cannot be reached any more. The error's text is one line."""
+
+
+def _check(work: Work, part: CapturePart, number: int) -> None:
+    """Raise ReadOtherwise if a part of the captures has changed since ``walk`` read it.
+
+    ``part``: the part as it was read now, to its end. ``number``: its index, from 0.
+    """
+    expected, place = place_before(work, number + 1), part.place
+    if (expected.messages, expected.troubles) != (place.messages, place.troubles):
+        new = (trouble for trouble in place.troubles if trouble not in expected.troubles)
+        raise ReadOtherwise(next(new, "the captures changed during the export"))
+
+
+def walk(work: Work, number: int) -> None:
+    """Read part ``number`` of the captures, and save what the next part needs: its beginning, and known clusters."""
+    with _ONE_AT_A_TIME:
+        part = CapturePart(work.captures, place_before(work, number))
+        exchanges = part.place.exchanges
+        for message in part:
+            exchanges.cluster_of(message)
+        store = Store(work.folder)
+        store.write(f"{NOTES}/place-{number + 1:06}", pickle.dumps(part.place))
+        store.write(f"{NOTES}/walk-{number:06}", b"")
+
+
+def export_messages(work: Work, number: int) -> None:
+    """Write the tables for part ``number`` of the captures, except the table of events."""
+    with _ONE_AT_A_TIME, _writer(work, number, "rows") as writer:
+        part = CapturePart(work.captures, place_before(work, number))
+        place, columns = part.place, Columns(work.tables_of_messages)
+        for message in part:
+            columns.add(place.messages, message, place.exchanges.cluster_of(message))
+            if columns.is_full:
+                writer.take(columns)
+        _check(work, part, number)
+        writer.take(columns)
+
+
+def export_events(work: Work, number: int) -> None:
+    """Write the events in part ``number`` of the captures. The engine keeps its state from the part before."""
+    store = Store(work.folder)
+    with suppress(FileNotFoundError):
+        store.read(f"{NOTES}/events-{number:06}")
+        return  # a worker died at the end of this step, and may have removed the engine that it began with
+    with _ONE_AT_A_TIME, _writer(work, number, "events") as writer:
+        finder: EventFinder = (
+            pickle.loads(store.read(f"{NOTES}/engine-{number:06}"))
+            if number
+            else EventFinder(Cluster(work.settings), work.captures.files)
+        )
+        part, columns = CapturePart(work.captures, place_before(work, number)), Columns(("events",))
+        for message in part:
+            for event in finder.take(message):
+                columns.event(event)
+            if columns.is_full:
+                writer.take(columns)
+        _check(work, part, number)
+        if part.place.is_end:
+            for event in finder.finish():
+                columns.event(event)
+            store.write(f"{NOTES}/{CORRECTIONS}", msgspec.json.encode(finder.corrections()))
+        else:
+            store.write(f"{NOTES}/engine-{number + 1:06}", pickle.dumps(finder))
+        writer.take(columns)
+    if number:
+        store.remove(f"{NOTES}/engine-{number:06}")
+
+
+@contextmanager
+def _writer(work: Work, number: int, step: str) -> Iterator[Writer]:
+    """Open a writer for part ``number``. After the ``with`` block, note that ``step`` ("rows" or "events") is done."""
+    store = Store(work.folder)
+    with local_writer(store, work.kind, f"{step}-{number:06}") as writer:
+        yield writer
+    sizes: TableSizes = {table: (files, writer.rows[table]) for table, files in writer.files.items()}
+    store.write(f"{NOTES}/{step}-{number:06}", msgspec.json.encode(sizes))
+
+
+@contextmanager
+def local_writer(store: Store, kind: str, name: str = "part") -> Iterator[Writer]:
+    """Open a writer for a temporary folder. After the ``with`` block, copy its files to the shared folder.
+
+    ``kind``: the format of the files, such as parquet. ``name``: the beginning of their names.
+    """
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
+        with Writer(folder, kind, name) as writer:
+            yield writer
+        for path in sorted(Path(folder).rglob(f"*.{kind}")):
+            store.put(path, path.relative_to(folder).as_posix())

@@ -1,0 +1,170 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``export --jobs``: this process keeps the messages in order, workers make and write the rows.
+
+One worker is given all messages, and finds the events. The others share the messages, and make their rows. Each writes
+its own files, so that no row has to be sent back.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection
+from contextlib import suppress
+from operator import methodcaller
+from pathlib import Path
+from types import TracebackType
+from typing import NamedTuple, TypeAlias
+
+from scapy_chitchat.capture import CapturedMessage, Datagram
+from scapy_chitchat.capture.datagrams import bundled, unbundled
+from scapy_chitchat.cluster import Cluster, Settings
+from scapy_chitchat.export.columns import Columns
+from scapy_chitchat.export.exporting import TableExporter
+from scapy_chitchat.export.folders import is_export_file
+from scapy_chitchat.export.writer import Writer
+from scapy_chitchat.util.output_files import UNFINISHED
+from scapy_chitchat.util.workers import Worker, Workers
+
+MOST_DATAGRAMS, MOST_BYTES = 2000, 1 << 20
+"""The most datagrams that a worker is given at once, and the most bytes."""
+
+Written: TypeAlias = "tuple[Counter[str], Counter[str], list[str]]"
+"""The numbers of files and of rows that a worker has written, by table, and what it corrected in the captures."""
+
+
+class ExportTarget(NamedTuple):
+    """Settings for the workers of an export: where to write files, in which format, and how to read messages."""
+
+    folder: str
+    kind: str
+    """The format of the files, by their ending."""
+    limit: int
+    """The most decompressed bytes of a digest or delta."""
+    capture_names: tuple[str, ...] = ()
+
+
+class MessageExporter:
+    """Makes and writes the rows of some of the messages, in a worker process."""
+
+    def __init__(self, target: ExportTarget, tables: Collection[str], name: str) -> None:
+        """``target``: where to write ``tables``. ``name``: the beginning of file names, different for each worker."""
+        self._writer = Writer(target.folder, target.kind, name)
+        self._columns = Columns(tables)
+        self._limit = target.limit
+
+    def add(self, first: int, bundle: bytes, cluster_ids: list[str | None]) -> None:
+        """Add messages packed by the function ``bundled``. ``first``: the number of the first message in this export.
+
+        ``cluster_ids``: for each message, the cluster to use if the message contains none; None if it is unknown.
+        """
+        for number, (datagram, cluster_id) in enumerate(zip(unbundled(bundle), cluster_ids, strict=True), first):
+            self._columns.add(number, CapturedMessage(datagram, self._limit), cluster_id)
+        if self._columns.is_full:
+            self._writer.take(self._columns)
+
+    def close(self) -> Written:
+        """Complete all files. Return the numbers of files and of rows by table, and an empty list for corrections."""
+        self._writer.take(self._columns)
+        self._writer.close()
+        return self._writer.files, self._writer.rows, []
+
+
+class EventExporter(TableExporter):
+    """Finds the events in all messages and writes their rows, in a worker process."""
+
+    def __init__(self, target: ExportTarget, settings: Settings) -> None:
+        writer = Writer(target.folder, target.kind, "part-events")
+        super().__init__(writer, ("events",), Cluster(settings), target.capture_names)
+        self._limit = target.limit
+
+    def add(self, bundle: bytes) -> None:
+        """Find the events in the next messages. ``bundle``: these messages, packed by the function ``bundled``."""
+        for datagram in unbundled(bundle):
+            self.take(CapturedMessage(datagram, self._limit))
+
+    def close(self) -> Written:
+        """Complete all files. Return the numbers of files and of rows by table, and what was corrected in the captures.
+
+        Call ``finish`` before, unless the export ends early.
+        """
+        self.stop()
+        self._writer.close()
+        return self._writer.files, self._writer.rows, self.corrections
+
+
+class SharingExporter(TableExporter):
+    """Exports messages with several worker processes. It is a context manager that ends them."""
+
+    def __init__(
+        self, writer: Writer, tables: Collection[str], jobs: int, target: ExportTarget, settings: Settings
+    ) -> None:
+        """``jobs``: the number of workers, at least two. ``target``: where they write files, and in which format.
+
+        ``writer``: counts the files and rows of all workers, and writes an empty file for each table without rows.
+        ``settings``: what the search for events assumes about the nodes, such as their gossip interval.
+        """
+        super().__init__(writer, tables, None)
+        self._folder = target.folder
+        self._event_workers = Workers([Worker(EventExporter, target, settings)] if "events" in tables else [])
+        self._message_workers = Workers(
+            Worker(MessageExporter, target, tables, f"part-{number}")
+            for number in range(jobs - len(self._event_workers.all))
+        )
+        self._datagrams: list[Datagram] = []
+        """The datagrams that no worker has been given yet, and their clusters."""
+        self._cluster_ids: list[str | None] = []
+        self._size = 0
+        """The bytes of these datagrams."""
+
+    def __enter__(self) -> SharingExporter:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
+        self._message_workers.__exit__(kind, error, at)
+        self._event_workers.__exit__(kind, error, at)
+        if error is not None:
+            for path in Path(self._folder).glob(f"*/cluster=*/hour=*/_part-*{UNFINISHED}"):
+                if is_export_file(path.name):
+                    with suppress(OSError):  # it must not hide the error before
+                        path.unlink()
+
+    def _add(self, message: CapturedMessage, cluster_id: str | None) -> None:
+        self._datagrams.append(message.datagram)
+        self._cluster_ids.append(cluster_id)
+        self._size += len(message.data)
+        if len(self._datagrams) >= MOST_DATAGRAMS or self._size > MOST_BYTES:
+            self._hand_out()
+
+    def _hand_out(self) -> None:
+        """Give the gathered messages to the worker that finds events, and to one of those that write messages."""
+        if self._datagrams:
+            first, bundle = self.messages - len(self._datagrams) + 1, bundled(self._datagrams)
+            _ask_next(self._message_workers, "add", first, bundle, self._cluster_ids)
+            _ask_next(self._event_workers, "add", bundle)
+        self._datagrams, self._cluster_ids, self._size = [], [], 0
+
+    def finish(self) -> None:
+        """Complete the export after the last message: write all rows, including events that are only known now."""
+        self._hand_out()
+        _ask_next(self._event_workers, "finish")
+        self.stop()
+
+    def stop(self) -> None:
+        """End the export early: let the workers write all rows so far. Do not call ``take`` afterwards."""
+        self._hand_out()
+        for workers in (self._message_workers, self._event_workers):
+            for _ in workers.rest():
+                pass
+            for worker in workers.all:
+                files, rows, corrections = worker.ask("close")
+                self._writer.files += files
+                self._writer.rows += rows
+                self.corrections += corrections
+        super().stop()
+
+
+def _ask_next(workers: Workers, method: str, *arguments: object) -> None:
+    """Call the method named ``method`` in the next free worker process. Do nothing if there are no workers."""
+    if workers.all:
+        for _ in workers.put(methodcaller("ask", method, *arguments)):
+            pass

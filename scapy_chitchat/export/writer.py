@@ -1,0 +1,144 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Writes tables as files: DIR/TABLE/cluster=…/hour=…/PART.parquet. A file gets its name when it is complete."""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from collections.abc import Iterable
+from contextlib import suppress
+from itertools import count
+from pathlib import Path
+
+import pyarrow as pa
+
+from scapy_chitchat.export.arrays import SCHEMAS
+from scapy_chitchat.export.columns import Columns, TableBatch
+from scapy_chitchat.export.folders import NOWHERE
+from scapy_chitchat.export.formats import FORMATS, TableFile
+from scapy_chitchat.util.output_files import UNFINISHED, naming
+
+MOST_WAITING = 1 << 24
+"""The most bytes of rows that wait in memory, so that a few large pieces are written instead of many small ones."""
+
+MOST_OPEN = 200
+"""The most files that are open at a time."""
+
+
+class _File:
+    """A file of a table that is being written. It gets its final name when it is complete."""
+
+    def __init__(self, path: Path, kind: type[TableFile]) -> None:
+        self.path = path
+        self._kind = kind
+        self._unfinished = path.with_name(f"_{path.name}{UNFINISHED}")
+        self._file: TableFile | None = None
+        self.waiting: list[pa.RecordBatch] = []
+        """The rows that are not written yet."""
+        self.rows = 0
+        """The number of rows that are written."""
+
+    def flush(self) -> None:
+        if not self.waiting:
+            return
+        rows, self.waiting = pa.Table.from_batches(self.waiting), []
+        with naming(self.path):
+            if self._file is None:
+                self.path.parent.mkdir(parents=True, exist_ok=True)
+                self._file = self._kind(self._unfinished, rows.schema)
+            self._file.write(rows)
+        self.rows += rows.num_rows
+
+    def close(self) -> None:
+        """Write the waiting rows, complete the file, and give it its final name."""
+        self.flush()
+        if self._file is not None:
+            with naming(self.path):
+                self._file.close()
+                with self._unfinished.open("r+b") as file:
+                    os.fsync(file.fileno())
+            os.replace(self._unfinished, self.path)
+
+    def abandon(self) -> None:
+        """Delete the file that is being written, if possible: an error here must not hide the one before."""
+        if self._file is not None:
+            with suppress(OSError, pa.ArrowException):  # or pyarrow complains on standard error that it was not closed
+                self._file.close()
+        with suppress(OSError):
+            self._unfinished.unlink()
+
+
+class Writer:
+    """Writes batches of rows to files below a folder.
+
+    It is a context manager: at its end all files are complete. After an error, it deletes incomplete files.
+    """
+
+    def __init__(self, folder: str | os.PathLike[str], kind: str = "parquet", name: str = "part") -> None:
+        """``kind``: the ending of the files. ``name``: the beginning of their names, different for each writer."""
+        self._folder = folder
+        self._kind = kind
+        self._name = name
+        self._files: dict[tuple[str, str], _File] = {}
+        """By table and folder; the one that was written last is at the end."""
+        self._numbers = count()
+        self._waiting = 0
+        self.files: Counter[str] = Counter()
+        """The number of complete files of each table."""
+        self.rows: Counter[str] = Counter()
+        """The number of rows in these files."""
+
+    def take(self, columns: Columns) -> None:
+        """Take all rows out of ``columns`` and write them, as ``write`` does."""
+        for batch in columns.take():
+            self.write(batch)
+
+    def write(self, batch: TableBatch) -> None:
+        """Write a batch of rows. It may wait in memory for more rows. Raises OSError if a file cannot be written."""
+        place = batch.table, batch.folder
+        file = self._files.pop(place, None)
+        if file is None:
+            if len(self._files) >= MOST_OPEN:
+                self._close_oldest()
+            # the number keeps names different where two folders are one, as where case does not count
+            name = f"{self._name}-{next(self._numbers):06}.{self._kind}"
+            file = _File(Path(self._folder, *place, name), FORMATS[self._kind])
+        self._files[place] = file
+        file.waiting.append(batch.rows)
+        self._waiting += batch.rows.nbytes
+        if self._waiting > MOST_WAITING:
+            self._waiting = 0
+            for waiting in self._files.values():
+                waiting.flush()
+
+    def fill(self, tables: Iterable[str]) -> None:
+        """Write an empty file for each of these tables that has no rows. Queries fail if a table has no file."""
+        begun = {table for table, _ in self._files} | set(self.files)
+        for table in tables:
+            if table not in begun:
+                self.write(TableBatch(table, NOWHERE, pa.RecordBatch.from_pylist([], SCHEMAS[table])))
+
+    def _close_oldest(self) -> None:
+        """Complete one file: the one that has received no rows for the longest time."""
+        place, file = next(iter(self._files.items()))
+        file.close()
+        del self._files[place]
+        table, _ = place
+        self.files[table] += 1
+        self.rows[table] += file.rows
+
+    def close(self) -> None:
+        """Write the rows that wait in memory, and complete all files."""
+        while self._files:
+            self._close_oldest()
+
+    def __enter__(self) -> Writer:
+        return self
+
+    def __exit__(self, failed: type[BaseException] | None, *_: object) -> None:
+        try:
+            if failed is None:
+                self.close()
+        finally:
+            for file in self._files.values():
+                file.abandon()

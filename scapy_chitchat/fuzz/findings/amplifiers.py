@@ -1,0 +1,52 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Small messages that make a node's answers large: some bytes go in, and thousands come out.
+
+A node repeats what it holds to everybody who asks. Compressed data that goes in comes out uncompressed, or compressed
+less: how much differs from version to version.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Callable, Iterator
+
+from scapy_chitchat.fuzz.strategies.draw import FAKE_NODES, Context, Draw
+from scapy_chitchat.fuzz.strategies.messages import ack, entry, section, syn_ack
+from scapy_chitchat.fuzz.strategies.registry import CaseMessages
+from scapy_chitchat.records.classes import KeyValueOp
+from scapy_chitchat.records.codec import encode, item_bytes
+from scapy_chitchat.records.places import with_blocks
+from scapy_chitchat.wire.protocol import BlockType, ProtocolVersion
+from scapy_chitchat.wire.stream import block_bytes, compress_block
+
+NODE = FAKE_NODES[0]
+"""The node that the messages are about."""
+
+VALUE = 60_000
+"""Length of a value that goes in as one block, and comes out as four blocks, which are compressed separately."""
+
+TEXTS = tuple(round(1000 * 1.2**step) for step in range(12))
+"""Lengths of a text that compresses badly. The value consists of repetitions of this text."""
+
+
+def smaller_amplifiers(amplifies: Callable[[CaseMessages], bool]) -> Iterator[CaseMessages]:
+    """Yield cases of one small message that probably make a node's answers too large, the smallest first.
+
+    ``amplifies``: sends a case to a fresh node, and returns True if this makes the node's answers too large.
+    """
+    long = NODE._replace(node_id="n" * 30_000)
+    digest = syn_ack([entry(long)], (), 1)  # V1 packs digests, and the answer is in V0
+    delta = ack(section(long, [KeyValueOp("", "", 1, "Set")]))  # 0.9 takes nodes from deltas
+    yield from filter(amplifies, ((encode(digest),), (encode(delta),)))
+    first = bisect_left(TEXTS, True, key=lambda size: amplifies(_with_repeated_text(size)))
+    # the node's own data makes the smallest length uncertain, so start with the next
+    yield from map(_with_repeated_text, TEXTS[first + 1 :])
+
+
+def _with_repeated_text(size: int) -> CaseMessages:
+    """Return a message with a long value that repeats a text of ``size`` characters."""
+    text = Draw(size, Context()).characters(size)
+    value = (text * (VALUE // size + 1))[:VALUE]
+    stream = b"".join(item_bytes(op, ProtocolVersion.V0) for op in section(NODE, [KeyValueOp("", value, 1, "Set")]))
+    blocks = block_bytes(*compress_block(stream)) + block_bytes(BlockType.NoMoreBlocks)
+    return (with_blocks(syn_ack([entry(NODE)], ()), "delta", blocks),)

@@ -1,0 +1,410 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Findings, and the folder that the fuzzer writes for each.
+
+``case.pcapng`` and ``case.py`` have the messages, as packets and as the layers that build them; ``stderr.txt`` is the
+target's log; ``finding.json`` has all that ``fuzz reproduce`` and ``fuzz minimize`` need.
+"""
+
+from __future__ import annotations
+
+import re
+import time
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from typing import Literal
+
+import msgspec
+from scapy.packet import Packet
+
+from scapy_chitchat.capture import read_messages
+from scapy_chitchat.capture.writing import CaptureWriter
+from scapy_chitchat.fuzz.failures.catalogue import RESTARTED
+from scapy_chitchat.fuzz.failures.crate_bugs import UNKNOWN_RELEASE, is_of_crate
+from scapy_chitchat.fuzz.failures.failure import Kind
+from scapy_chitchat.fuzz.failures.titles import CAUSE_UNKNOWN, TITLES, title_of, with_subject, without_reason
+from scapy_chitchat.fuzz.findings.reducer import grows
+from scapy_chitchat.fuzz.log import caller_in
+from scapy_chitchat.fuzz.strategies.draw import Context
+from scapy_chitchat.fuzz.strategies.keys import keys_in
+from scapy_chitchat.fuzz.strategies.pause import Pause, with_pauses, with_times
+from scapy_chitchat.fuzz.strategies.registry import CaseMessages
+from scapy_chitchat.fuzz.targets.readiness import Startup
+from scapy_chitchat.net.addresses import split_address
+from scapy_chitchat.net.packets import Endpoints
+from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.util import shell
+from scapy_chitchat.util.file_formats import Format, NewerFormat
+from scapy_chitchat.util.output_files import whole_file
+from scapy_chitchat.util.text import counted, one_line, printable
+from scapy_chitchat.wire import layers
+from scapy_chitchat.wire.conditions import ABSENT
+from scapy_chitchat.wire.packet import Malformed, NotDissected
+
+FORMAT = Format("scapy-chitchat.finding", 1)
+"""The format of a finding's folder, as in finding.json. A file without a format is of version 1."""
+
+MOST_CULPRITS = 2
+"""The most members that one cause names."""
+
+CASE_PORT = 7281
+"""The source port of the packets in ``case.pcapng``."""
+
+
+Section = Literal["", "crate", "known", "allowed"]
+"""The lists of a report: new findings, those of the crate, those listed as known, and what the protocol allows."""
+
+
+class CampaignFinding(msgspec.Struct):
+    """One way in which a target fails, and the smallest known case that makes it fail."""
+
+    group: str
+    symptom: str
+    strategy: str
+    """The strategy of the batch that made the target fail, and ``first_case`` the number of its first case."""
+    seed: int
+    first_case: int
+    to: str
+    """The target's address."""
+    spawn: str
+    """The command that starts the target, with its placeholders."""
+    cluster_id: str
+    receiver: ChitchatId
+    """The target's id when the case was made. Like those of ``members``, it is replaced for another target."""
+    members: tuple[ChitchatId, ...] = ()
+    """The other real members of the target's cluster."""
+    nodes: int = 1
+    """Number of nodes that ran, including the target."""
+    messages: CaseMessages = ()
+    reproduced: int = 0
+    """How often the case failed on a fresh target, of ``tries``."""
+    tries: int = 0
+    waits: float = 0.0
+    """Seconds to wait after the case: some targets only fail when they next write."""
+    seen: int = 1
+    """How often the fuzzer saw this failure."""
+    after_seconds: float = 0.0
+    """When the fuzzer first saw the failure, in seconds after its start."""
+    stderr: str = ""
+    folder: str = ""
+    kind: Kind = "silence"
+    by_design: bool = False
+    """True if the protocol allows this to anybody, because it has no authentication."""
+    known: bool = False
+    """True if the user listed this finding as known."""
+    unfinished: bool = False
+    """True if the time for reducing the case ran out. ``fuzz minimize`` continues from ``messages``."""
+    path: str = ""
+    """The source file of a panic, as the log has it."""
+    deviations: dict[str, str] = {}
+    """For a case of the strategy ``keys``: what each of its members does, by node_id."""
+    subject: str = ""
+    """What its cause is about, if the group does not tell one bug from another, as with a panic in Rust's library."""
+    node_keys: dict[str, str] = {}
+    """For a case of ``keys``: the node's own keys. Ids in them are replaced by those of another start."""
+    startup: Startup = msgspec.field(default_factory=Startup)
+    """What a fresh node has to show before it gets the case."""
+    check: str = ""
+    """The command that says whether the application works, with its placeholder."""
+    release: str = ""
+    """The release of chitchat, if the panic is in a vendored copy of it, whose path has no version."""
+    timeout: float = 0.0
+    """The seconds without an answer that were a failure; 0 for the default."""
+
+    @property
+    def context(self) -> Context:
+        """The ids of the cluster and its nodes for which the case was made."""
+        return Context(self.cluster_id, self.receiver, members=self.members)
+
+    @property
+    def cause(self) -> str:
+        """What makes the node fail, in words; empty unless the case has failed again, and its control has passed."""
+        is_proven = self.reproduced and not self.unfinished and len(self.deviations) <= MOST_CULPRITS
+        return "; and ".join(self.deviations.values()) if is_proven else ""
+
+    @property
+    def details(self) -> list[str]:
+        """What a person needs to know besides the title: the text of a panic, and the cause."""
+        caller = caller_in(self.stderr) if self.kind == "panic" else None
+        lines = (
+            self.symptom[:160] if self.group != self.symptom else "",
+            f"called at {caller.path}:{caller.line}" if caller else "",
+            f"cause: {self.cause}" if self.cause else "",
+            UNKNOWN_RELEASE if self.group.startswith("chitchat/src/") and not self.release else "",
+        )
+        return [one_line(line) for line in lines if line]
+
+    @property
+    def of_crate(self) -> bool:
+        """True if this is a known failure of the published chitchat crate."""
+        return is_of_crate(self.group, self.release)
+
+    @property
+    def section(self) -> Section:
+        """The list of the report that has this finding."""
+        if self.by_design:
+            return "allowed"
+        return "crate" if self.of_crate else "known" if self.known else ""
+
+    def is_like(self, group: str) -> bool:
+        """Return True if a failure of this group is this finding. One that was stored without a reason takes any."""
+        return self.group in (group, without_reason(group))
+
+    def continues(self, earlier: CampaignFinding) -> bool:
+        """Return True if this is the same finding as an ``earlier`` one, whose subject may not have been known yet."""
+        is_same = (self.group, self.known) == (earlier.group, earlier.known)
+        return is_same and (self.subject == earlier.subject or not (self.subject and earlier.subject))
+
+    def improves(self, earlier: CampaignFinding) -> bool:
+        """Return True if this form of a finding says more than an ``earlier`` one: it has fewer members."""
+        if not (self.deviations and earlier.deviations):
+            return not earlier.cause
+        return not earlier.cause and len(self.deviations) < len(earlier.deviations)
+
+    @property
+    def title(self) -> str:
+        """The sentence that names this finding in reports."""
+        return with_subject(title_of(self.group), CAUSE_UNKNOWN if self.deviations and not self.cause else self.subject)
+
+    @property
+    def repetitions(self) -> str:
+        """How often the case failed on a fresh node, in words."""
+        return repetitions(self.reproduced, self.tries, has_command=bool(self.spawn))
+
+    @property
+    def minimize_command(self) -> str:
+        """The command that reduces the case further, and tries it on fresh nodes."""
+        return minimize_command(self.folder, has_command=bool(self.spawn))
+
+    @property
+    def next_step(self) -> str:
+        """What is left to do, with the command for it; empty if the case is reduced and was tried on fresh nodes."""
+        if self.tries and not self.unfinished:
+            return ""
+        return f"{'not fully reduced; finish' if self.tries else 'finish the test'} with: {self.minimize_command}"
+
+    @property
+    def fails(self) -> bool:
+        """True if this finding counts as a failure: it is neither listed as known nor allowed by the protocol."""
+        return not (self.known or self.by_design)
+
+    @property
+    def is_silence(self) -> bool:
+        """True if the node neither panicked nor ended, but does not answer."""
+        return self.kind == "silence"
+
+    @property
+    def is_restart(self) -> bool:
+        """True if the node ended, and something other than the fuzzer started it again, such as a supervisor."""
+        return self.group == RESTARTED.group
+
+    @property
+    def size(self) -> int:
+        """The length of all messages of the case together, in bytes."""
+        return sum(map(len, self.messages))
+
+    @property
+    def extent(self) -> str:
+        """The size of the case in words. The heartbeats that let its members live and die are counted apart."""
+        messages = [each for each in self.messages if not isinstance(each, Pause)]
+        telling = [each for each in messages if not self.deviations or any(keys_in([each]))]
+        size = f"{counted(len(telling), 'message')}, {counted(sum(map(len, telling)), 'byte')}"
+        return size if telling == messages else f"{size}, and {len(messages) - len(telling):,} with heartbeats only"
+
+    @property
+    def confirmed(self) -> bool:
+        """True if the case failed in every try on a fresh target."""
+        return bool(self.tries) and self.reproduced == self.tries
+
+
+def repetitions(reproduced: int, tries: int, *, has_command: bool) -> str:
+    """Return how often a case failed on fresh nodes, in words. ``has_command``: the fuzzer can start such nodes."""
+    if tries:
+        return f"reproduced {reproduced} of {tries}"
+    return f"unconfirmed: not tried on a fresh node, {'for lack of time' if has_command else 'which needs --spawn'}"
+
+
+def minimize_command(folder: str, *, has_command: bool) -> str:
+    """Return the command line that finishes the finding in a folder. ``has_command``: it stores a start command."""
+    return f"scapy-chitchat fuzz minimize {'--trust' if has_command else '--spawn COMMAND'} {shell.quote(folder)}"
+
+
+def folder_name(number: int, finding: CampaignFinding) -> str:
+    """Return the name of a finding's folder, such as ``01-main.rs-27``. ``number``: its place in its section."""
+    group, _, reason = finding.group.partition(": ")
+    words = re.sub(r"[^A-Za-z0-9.]+", "-", (reason or TITLES.get(group, group)).rpartition("/")[2]).strip("-")
+    return f"{finding.section}-{number:02}-{words[:40]}".strip("-")
+
+
+def new_campaign_folder(findings: Path) -> Path:
+    """Create a campaign's folder in the folder ``findings``, named after the time, and return it. Raises OSError."""
+    findings.mkdir(parents=True, exist_ok=True)
+    started = time.strftime("%Y%m%d-%H%M%S")
+    folder, number = findings / started, 1
+    while True:
+        with suppress(FileExistsError):
+            folder.mkdir()
+            return folder
+        number += 1
+        folder = findings / f"{started}-{number}"
+
+
+def write_finding(finding: CampaignFinding, folder: Path) -> None:
+    """Write the files of a finding to its folder. Existing files are replaced: all of them, or after an error none."""
+    is_new = not folder.exists()
+    folder.mkdir(parents=True, exist_ok=True)
+    finding.folder = str(folder)
+    host, port = _host_and_port(finding)
+    source = "::1" if ":" in host else "127.0.0.1"
+    try:
+        with ExitStack() as unfinished:
+            with CaptureWriter(unfinished.enter_context(whole_file(folder / "case.pcapng"))) as out:
+                comment = f"{finding.strategy} seed={finding.seed}: {finding.title}"
+                for nanoseconds, message in with_times(finding.messages, time.time_ns()):
+                    out.datagram(Endpoints(source, CASE_PORT, host, port), message, nanoseconds, comment)
+            for name, data in _text_files(finding, folder).items():
+                file = unfinished.enter_context(whole_file(folder / name))
+                file.write(data)
+                file.flush()  # a full disk must show before any file is replaced
+    except OSError:
+        if is_new:
+            with suppress(OSError):  # it must not hide the error before
+                folder.rmdir()
+        raise
+
+
+def _text_files(finding: CampaignFinding, folder: Path) -> dict[str, bytes]:
+    """Return the contents of the files in a finding's folder by their names, except for the capture."""
+    fields = msgspec.to_builtins(msgspec.structs.replace(finding, messages=()))
+    del fields["messages"], fields["stderr"], fields["folder"]
+    for name in ("unfinished", "path", "deviations", "subject", "node_keys", "startup", "check", "release", "timeout"):
+        if not fields[name]:
+            del fields[name]
+    return {
+        "case.py": as_python(finding.messages, finding.title, *finding.details).encode(),
+        "stderr.txt": finding.stderr.encode(),
+        "finding.json": msgspec.json.format(msgspec.json.encode({"format": str(FORMAT), **fields}), indent=2) + b"\n",
+        "README.txt": _readme(finding, folder).encode(),
+    }
+
+
+def remove_finding(finding: CampaignFinding) -> None:
+    """Delete the files that ``write_finding`` wrote, and the folder unless it has other files."""
+    folder = Path(finding.folder)
+    for name in ("case.pcapng", *_text_files(finding, folder)):
+        (folder / name).unlink(missing_ok=True)
+    with suppress(OSError):
+        folder.rmdir()
+
+
+def read_finding(folder: Path) -> CampaignFinding:
+    """Read the finding in a folder. Raises ValueError if there is none, or if its format is newer than this program."""
+    try:
+        fields = FORMAT.read_json((folder / "finding.json").read_bytes())
+        finding = msgspec.convert(fields, CampaignFinding)
+        _, port = _host_and_port(finding)
+        captured = read_messages(folder / "case.pcapng", [port])
+        messages = with_pauses((message.datagram.nanoseconds, message.data) for message in captured)
+    except NewerFormat as error:
+        raise ValueError(f"{folder}: {error}") from None
+    except OSError as error:
+        missing = Path(str(error.filename)).name
+        raise ValueError(f"{folder}: no folder of a finding: {missing}: {error.strerror}") from None
+    except ValueError as error:
+        raise ValueError(f"{folder}: no folder of a finding: {error}") from None
+    return msgspec.structs.replace(finding, messages=messages, folder=str(folder))
+
+
+def finding_folders(folder: Path) -> list[Path]:
+    """Return the folders of the findings in the folder of a campaign, or of all. A finding's own folder has none."""
+    if (folder / "finding.json").exists():
+        return []
+    return sorted(file.parent for pattern in ("*/finding.json", "*/*/finding.json") for file in folder.glob(pattern))
+
+
+def _host_and_port(finding: CampaignFinding) -> tuple[str, int]:
+    host, port = split_address(finding.to)
+    if port is None:
+        raise ValueError(f"{finding.to!r} is not HOST:PORT")
+    return host, port
+
+
+def _readme(finding: CampaignFinding, folder: Path) -> str:
+    lines = [
+        printable(finding.title),
+        *finding.details,
+        f"found by strategy {finding.strategy}, seed {finding.seed}, among the cases from {finding.first_case} on, "
+        f"after {finding.after_seconds:.0f} s",
+        f"{finding.extent}; {finding.repetitions}",
+        "",
+        "reproduce it with:",
+        f"  scapy-chitchat fuzz reproduce --trust {shell.quote(str(folder))}",
+        *(["", finding.next_step.replace(": ", ":\n  ", 1)] if finding.next_step else []),
+        "",
+        "the target was:",
+        f"  {finding.spawn or 'at ' + finding.to}",
+        *(["its check was:", f"  {finding.check}"] if finding.check else []),
+    ]
+    return "\n".join(lines) + "\n"
+
+
+# --- as Python ---
+
+
+def as_python(messages: CaseMessages, *comments: str) -> str:
+    """Return a Python program that builds messages and prints them in hex. It begins with the comments."""
+    parts = [
+        *(f"# {one_line(comment)}" for comment in comments),
+        "",
+        "from scapy_chitchat import *",
+        "",
+        "MESSAGES = [",
+        *(f"    {_python_item(message, as_layers=len(messages) <= MOST_READABLE)}" for message in messages),
+        "]",
+        "",
+        'if __name__ == "__main__":',
+        "    for message in MESSAGES:",
+        "        print(bytes(message).hex())",
+    ]
+    return "\n".join(parts) + "\n"
+
+
+def _python_item(message: bytes, *, as_layers: bool) -> str:
+    """Return a message as an item of a Python list: as layers, or as bytes if it is too large or odd for layers.
+
+    ``as_layers``: False to always write bytes, which takes less time. A pause becomes a comment.
+    """
+    if isinstance(message, Pause):
+        return f"# {message.seconds} s later:"
+    if as_layers and not grows(message, LARGEST_READABLE):
+        text = layers_as_text(layers.Chitchat(message))
+        if evaluate(text) == message:
+            return f"{text},"
+    return f"bytes.fromhex({message.hex()!r}),"
+
+
+MOST_READABLE, LARGEST_READABLE = 12, 32 * 1024
+"""The most messages of a case, and bytes of a stream, that are written as layers. More would take seconds to write."""
+
+_NAMES = {
+    "ABSENT": ABSENT,
+    "Malformed": Malformed,
+    "NotDissected": NotDissected,
+    **{name: getattr(layers, name) for name in layers.__all__},
+}
+"""The names that an expression may use."""
+
+
+def evaluate(text: str) -> bytes:
+    """Return the message that a Python expression of Scapy layers builds, or no bytes for an invalid expression."""
+    try:
+        return bytes(eval(text, {"__builtins__": {}}, _NAMES))
+    except Exception:
+        return b""
+
+
+def layers_as_text(packet: Packet) -> str:
+    """Return a Python expression that builds the packet. Each item of a list is on a line of its own."""
+    text: str = packet.command()
+    for item in ("NodeDigest(", "NodeOp(", "KeyValueOp(", "SetMaxVersionOp(", "Block("):
+        text = re.sub(rf"(?<=[\[,]) ?{re.escape(item)}", f"\n            {item}", text)
+    return re.sub(r" +\n", "\n", text)

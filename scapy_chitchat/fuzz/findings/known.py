@@ -1,0 +1,87 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The list of known findings, which do not fail a run."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from fnmatch import fnmatchcase
+from itertools import zip_longest
+
+from scapy_chitchat.fuzz.failures.crate_bugs import is_of_crate
+from scapy_chitchat.fuzz.failures.titles import CAUSE_UNKNOWN, title_of, without_reason
+from scapy_chitchat.util.file_formats import Format
+
+FORMAT = Format("scapy-chitchat.known", 1)
+"""The format of a list of known findings, which a comment may name. A list that names none is of version 1."""
+
+CRATE = "crate"
+"""The word that stands for the known failures of the published crate."""
+
+_MESSAGE = "panicked: "
+
+
+class Known:
+    """Findings that are no failures: their titles, or their groups. ``*`` and ``?`` are wildcards.
+
+    ``chitchat-*/src/state.rs:*`` stands for all panics in this file, in every version of the crate, and the word
+    ``crate`` for the known failures of the published crate. ``panicked: TEXT`` names a panic by its message, and may
+    follow a place: ``src/main.rs:* panicked: invalid address*``.
+    """
+
+    def __init__(self, patterns: Iterable[str] = ()) -> None:
+        self.patterns = (patterns,) if isinstance(patterns, str) else tuple(patterns)
+
+    @classmethod
+    def of(cls, text: str) -> Known:
+        """Return the known findings in a text, one per line. Empty lines and lines that begin with # are ignored.
+
+        A comment may name the format: ``# scapy-chitchat.known 1``. Raises NewerFormat for a later version.
+        """
+        lines = list(map(_strip, text.splitlines()))
+        for line in lines:
+            if line.startswith("#"):
+                FORMAT.version_in(line.lstrip("# "))
+        return cls(line for line in lines if line and not line.startswith("#"))
+
+    def has(self, group: str, symptom: str = "", release: str = "") -> bool:
+        """Return True if the list has this finding. ``group``: the place of the panic, otherwise the symptom.
+
+        ``symptom``: for a panic, ``panicked:`` and its message. ``release``: that of a vendored chitchat.
+        """
+        if CRATE in self.patterns and is_of_crate(group, release):
+            return True
+        texts = (symptom, f"{group} {symptom}") if symptom.startswith(_MESSAGE) else ()
+        if any(_matches(text, pattern) for pattern in self.patterns if _MESSAGE in pattern for text in texts):
+            return True
+        return self._names(group) or self._names(without_reason(group))
+
+    def _names(self, group: str) -> bool:
+        title = title_of(group)
+        first_word = title.partition(" ")[0] + " "  # a pattern for groups, such as *node*, must not match titles
+        return any(
+            _matches(group, pattern)
+            or (pattern.startswith(first_word) and fnmatchcase(title, pattern.removesuffix(f" ({CAUSE_UNKNOWN})")))
+            for pattern in self.patterns
+        )
+
+    def unmet(self, groups: Iterable[str], symptoms: Iterable[str] = ()) -> list[str]:
+        """Return the patterns that match no finding. ``groups`` and ``symptoms`` have those of each finding."""
+        findings = list(zip_longest(groups, symptoms, fillvalue=""))
+        return [
+            pattern
+            for pattern in self.patterns
+            if pattern != CRATE and not any(Known([pattern]).has(group, symptom) for group, symptom in findings)
+        ]
+
+
+def _matches(text: str, pattern: str) -> bool:
+    """Return True if a text fits a pattern. Brackets, as in a panic's message, stand for themselves or for a set."""
+    return text == pattern or fnmatchcase(text, pattern) or fnmatchcase(text, pattern.replace("[", "[[]"))
+
+
+def _strip(line: str) -> str:
+    """Return a line without blanks, and without the quotes and separators that a spreadsheet adds."""
+    text = line.strip().rstrip(",;").rstrip()
+    if len(text) > 1 and text[0] == text[-1] == '"':
+        text = text[1:-1].replace('""', '"').strip()
+    return text

@@ -1,0 +1,340 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Tries the case of a finding on fresh targets: again as it is, or smaller and smaller."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Callable, Collection, Iterator, Sequence
+from itertools import groupby
+
+from msgspec import structs
+
+import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
+from scapy_chitchat.fuzz.failures.catalogue import groups_needing
+from scapy_chitchat.fuzz.failures.failure import COST_KINDS, FATAL_KINDS, Failure
+from scapy_chitchat.fuzz.failures.titles import without_reason
+from scapy_chitchat.fuzz.findings.amplifiers import smaller_amplifiers
+from scapy_chitchat.fuzz.findings.finding import CampaignFinding
+from scapy_chitchat.fuzz.findings.reducer import Narrower, grows
+from scapy_chitchat.fuzz.oracles.delayed_failures import CostWatch, await_failure, longer, with_longer_pauses
+from scapy_chitchat.fuzz.oracles.witness import NODE_ID as WITNESS
+from scapy_chitchat.fuzz.process import TargetDownError
+from scapy_chitchat.fuzz.strategies.pause import Pause, pause_seconds
+from scapy_chitchat.fuzz.strategies.registry import CaseMessages
+from scapy_chitchat.fuzz.strategies.variation import (
+    as_new_generations,
+    only_members,
+    raise_numbers,
+    readdress,
+    with_texts,
+)
+from scapy_chitchat.fuzz.targets.readiness import Startup, translator
+from scapy_chitchat.fuzz.targets.target import Target
+from scapy_chitchat.fuzz.targets.waiter import TimeUpError
+
+FIRM_TRIES = 5
+"""The number of tries for a finding. A case is reproducible if it fails in all of them."""
+
+CONFIRM_SECONDS = 3.0
+"""Seconds for which the reduced case is tried again at least, even if the time is up."""
+
+QUICK_SECONDS = 3.0
+"""Seconds in which a campaign reduces a case that shows a failure of the crate, or what the protocol allows."""
+
+AHEAD = 1000
+"""How far to raise the versions of a case if the target may have written more since the case was made."""
+
+LONGEST_WAIT, LEAST_WAIT, WAIT_TIMES = 1.5, 0.1, 6
+"""Seconds to wait for a target that does not fail at once: somewhat more than six times its delay."""
+
+NARROW_PATIENCE, PANIC_PATIENCE = 1.0, 0.4
+"""Seconds without an answer after which a fresh target has failed: less for panics and exits, which show at once."""
+
+
+def narrow_finding(
+    finding: CampaignFinding,
+    target: Target,
+    history: CaseMessages = (),
+    seconds: float = 30.0,
+    tell: Callable[[str], None] = lambda doing: None,
+    limit: float = math.inf,
+) -> None:
+    """Reduce the case of a finding on fresh targets, and count how often the reduced case fails.
+
+    ``history``: all messages since the target was started, in case the last batch alone is not enough. ``seconds``: the
+    time for reducing. ``tell``: called with a text about what is being done. ``limit``: the seconds for everything,
+    including the tries before and after reducing. If either time runs out, the finding is ``unfinished``.
+    """
+    trial = Trial(target, finding, time.monotonic() + limit)
+    finding.unfinished = False
+    try:
+        _narrow(trial, history, seconds, tell)
+    except TimeUpError:
+        finding.unfinished = True
+        if not finding.tries and trial.last_failing:
+            finding.messages = trial.last_failing
+            if not finding.is_silence:  # a silence while reducing is too short to count
+                finding.tries = finding.reproduced = 1
+        elif not finding.tries:  # the last batch alone may not be enough
+            finding.messages, finding.tries = history or finding.messages, min(trial.tries, 1)
+        finding.stderr = trial.stderr or finding.stderr
+
+
+def confirm_finding(finding: CampaignFinding, target: Target, seconds: float, tell: Callable[[str], None]) -> None:
+    """Try the case of a finding on fresh targets: once, and again for up to ``seconds``. Count how often it fails."""
+    _confirm(Trial(target, finding), [finding.messages], seconds, tell)
+
+
+def _narrow(trial: Trial, history: CaseMessages, seconds: float, tell: Callable[[str], None]) -> None:
+    finding, target = trial.finding, trial.target
+    patience = target.patience  # a busy target answers late
+    if finding.kind in FATAL_KINDS and not finding.is_restart:
+        patience = NARROW_PATIENCE if finding.is_silence else PANIC_PATIENCE
+    tries = 0
+    until = time.monotonic() + seconds
+
+    def has_time() -> bool:
+        finding.unfinished = time.monotonic() >= until
+        return not finding.unfinished
+
+    def fails(messages: CaseMessages) -> bool:
+        nonlocal tries
+        tries += 1
+        tell(f"reducing, try {tries}: {finding.title}")
+        return trial.fails(messages, patience)
+
+    candidates = filter(None, _candidates(finding, history))
+    # a busy node changes by itself, so what an oracle found has to occur twice
+    start = next((case for case in candidates if fails(case) and (finding.kind in FATAL_KINDS or fails(case))), None)
+    if start is None and finding.kind == "panic":  # a node may end or fall silent without a case, if one waits for long
+        trial.waits = LONGEST_WAIT
+        start = next((case for case in (finding.messages, history) if case and fails(case)), None)
+        finding.waits = trial.waits = min(trial.waited * WAIT_TIMES + LEAST_WAIT, LONGEST_WAIT) if start else 0.0
+    steps = [finding.messages]
+    if start is not None and finding.kind == "amplification":  # the smallest known messages show the same
+        steps = [*smaller_amplifiers(fails), start]
+    elif start is not None:
+        narrower = Narrower(start, fails, has_time, writes=finding.kind not in FATAL_KINDS)
+        try:
+            narrower.narrow()
+        finally:
+            finding.messages = narrower.messages
+        steps = list(dict.fromkeys(reversed(narrower.steps)))
+    _confirm(trial, steps, max(seconds, CONFIRM_SECONDS), tell)
+
+
+def with_members(finding: CampaignFinding, node_ids: Collection[str]) -> CampaignFinding:
+    """Return a finding of the strategy ``keys`` with only some members. Their messages keep their times."""
+    messages = only_members(finding.messages, set(node_ids))
+    runs = [tuple(run) for _, run in groupby(messages, key=lambda each: isinstance(each, Pause))]
+    # a capture cannot store a pause at its start or end
+    before, after = (pause_seconds(runs[end]) if runs else 0.0 for end in (0, -1))
+    return structs.replace(
+        finding,
+        deviations={name: finding.deviations[name] for name in node_ids},
+        messages=tuple(each for run in runs[bool(before) : len(runs) - bool(after)] for each in run),
+        waits=finding.waits + after,
+        startup=Startup(finding.startup.late_keys, finding.startup.least_age + before),
+    )
+
+
+def patient_trials(target: Target, finding: CampaignFinding) -> Iterator[Trial]:
+    """Yield the trials that a finding has to pass to count as fixed: they give its bug all the time it may need.
+
+    The first keeps the times of the case, and only waits longer at its end. In the second, the node is older and each
+    pause is long enough for a timer.
+    """
+    if finding.deviations or finding.kind in (*FATAL_KINDS, "check"):
+        finding = structs.replace(finding, waits=longer(finding.waits))
+    yield Trial(target, finding)
+    if finding.deviations:
+        older = Startup(finding.startup.late_keys, max(finding.startup.least_age, waiting.SLOWEST))
+        yield Trial(target, structs.replace(finding, messages=with_longer_pauses(finding.messages), startup=older))
+
+
+def require_reproduced(finding: CampaignFinding) -> None:
+    """Raise TargetDownError unless a fresh node that passes the case of a finding shows that its bug is fixed."""
+    if not finding.reproduced:
+        raise TargetDownError(
+            "this case was never seen to fail on a fresh node, so passing it proves no fix; with the build that has "
+            f"the bug, run: {finding.minimize_command}"
+        )
+
+
+def failing_form(target: Target, finding: CampaignFinding) -> CampaignFinding | None:
+    """Return a finding with the times at which it has just failed, or None if it passes all patient trials."""
+    for trial in patient_trials(target, finding):
+        if trial.fails(trial.finding.messages, target.patience):
+            waits = min(trial.waits, max(finding.waits, trial.waited * WAIT_TIMES + LEAST_WAIT))
+            return structs.replace(trial.finding, waits=waits if trial.waited > LEAST_WAIT else finding.waits)
+    return None
+
+
+def _confirm(trial: Trial, cases: Sequence[CaseMessages], seconds: float, tell: Callable[[str], None]) -> None:
+    """Try each case several times, until one fails every time. The finding gets this case, or else the last one.
+
+    ``seconds``: the time for all tries together. ``tell``: called with a text about what is being done.
+    """
+    finding = trial.finding
+    until = time.monotonic() + seconds
+    trial.backtraces = True
+    for messages in cases:
+        finding.messages, finding.tries, finding.reproduced = messages, 0, 0
+        for _ in range(FIRM_TRIES):
+            if finding.tries and (time.monotonic() > until or not trial.has_time):
+                break  # each try may take seconds, and the time is up
+            tell(f"confirming: {finding.title}")
+            finding.reproduced += trial.fails(messages, trial.target.patience)
+            finding.tries += 1
+            if not finding.confirmed and messages is not cases[-1]:
+                break  # a larger case may fail every time
+        if finding.confirmed:
+            break
+    if (
+        finding.confirmed
+        and finding.kind == "exit"
+        and not finding.deviations
+        and trial.fails_alone(trial.took, FIRM_TRIES)
+    ):
+        finding.reproduced = 0
+    if trial.stderr:
+        finding.stderr = trial.stderr
+
+
+def _candidates(finding: CampaignFinding, history: CaseMessages) -> Iterator[CaseMessages]:
+    """Yield cases to try on fresh targets, one after the other. The first one that fails is then reduced."""
+    if finding.kind in COST_KINDS:  # most have a single cause: a large message that grows when it is unpacked
+        growing = tuple(filter(grows, finding.messages))
+        yield from ((message,) for message in sorted(growing, key=len, reverse=True)[:4])
+        yield growing
+    yield finding.messages
+    yield finding.messages
+    if finding.kind not in FATAL_KINDS:  # a target that writes all the time may already be ahead of the case's versions
+        yield raise_numbers(finding.messages, AHEAD)
+    yield history
+
+
+class Trial:
+    """Tries cases of a finding: sends them to fresh targets, and checks whether these fail in the same way."""
+
+    def __init__(self, target: Target, finding: CampaignFinding, deadline: float = math.inf) -> None:
+        """``deadline``: the value of ``time.monotonic`` by which the last start must be over."""
+        self._deadline = deadline
+        self.tries = 0
+        """The number of cases that were sent."""
+        self.last_failing: CaseMessages = ()
+        """The last case that made a target fail as the finding did."""
+        self.target = target
+        self.finding = finding
+        self.stderr = ""
+        """Standard error of the last target that failed."""
+        self.waits = finding.waits
+        """Seconds to wait for a failure after the messages."""
+        self.waited = 0.0
+        """Seconds after which the last target failed by itself."""
+        self.took = 0.0
+        """Seconds of the last try, without the start."""
+        self.backtraces = target.backtraces
+        """True to let the targets of the next tries log backtraces."""
+
+    @property
+    def has_time(self) -> bool:
+        """True if another target can be started before the deadline."""
+        return time.monotonic() + self.target.start_seconds < self._deadline
+
+    @property
+    def _checks_state(self) -> bool:
+        """False if the application is tested, which must not meet the members of the state checks."""
+        return not (self.finding.deviations and self.target.command)
+
+    def start(self) -> None:
+        """Start a fresh target. Raises TargetDownError."""
+        target, startup = self.target, self.finding.startup
+        usual = target.backtraces, target.startup
+        target.backtraces, target.startup = self.backtraces, Startup(dict(startup.late_keys), startup.least_age)
+        try:
+            if self._checks_state:
+                target.start()
+            else:
+                target.start_unchecked()
+        finally:
+            target.backtraces, target.startup = usual
+
+    def require_check(self) -> None:
+        """Raise TargetDownError if the running target could fail like the finding without that being seen."""
+        if why := self._why_unchecked():
+            raise TargetDownError(f"the finding could not be checked: {why}")
+
+    def _why_unchecked(self) -> str:
+        finding, target = self.finding, self.target
+        needs_cluster = finding.kind not in FATAL_KINDS or finding.is_restart
+        if not finding.messages:
+            return "its case.pcapng has no message"
+        if not target.knows_cluster and (needs_cluster or target.is_node):
+            return "the node's cluster_id is unknown; give it with --cluster-id"
+        if finding.kind == "panic" and not target.command:
+            return "the case was sent and the node still answers: look for a panic in its log, or use --spawn"
+        if finding.kind == "check" and not target.check:
+            return "it needs the command of --check"
+        if without_reason(finding.group) in groups_needing("neighbours") and not target.neighbours:
+            return "it needs several nodes; use a --spawn with {listen}, {node_id} and {seed}"
+        if finding.kind in COST_KINDS and not target.shows_costs:
+            return "memory and CPU time are measured only on Linux, with --spawn, and not in another container"
+        if finding.group in groups_needing("witness") and all(
+            each.node_id != WITNESS for each in target.view.generations
+        ):
+            return "the node has not accepted the member with which its state is checked"
+        return ""
+
+    def fails(self, messages: CaseMessages, patience: float) -> bool:
+        """Return True if a fresh target fails after these messages in the same way as the finding."""
+        failure = self.failure(messages, patience)
+        if failure is None or not self.finding.is_like(failure.group):
+            return False
+        self.stderr, self.last_failing = failure.stderr, messages
+        return True
+
+    def fails_alone(self, seconds: float, tries: int = 1) -> bool:
+        """Return True if a fresh target also fails without any messages within ``seconds``, in one of the tries."""
+        self.waits = seconds
+        return any(self.fails((), self.target.patience) for _ in range(tries))
+
+    def failure(self, messages: CaseMessages, patience: float | None = None) -> Failure | None:
+        """Send the messages to a fresh target, and return how it fails, or None if it does not."""
+        if not self.has_time:
+            raise TimeUpError
+        self.start()
+        is_stored_case = messages is self.finding.messages
+        messages = self._for_this_node(messages)
+        if not self.target.may_send(messages):
+            if is_stored_case and not self.last_failing:
+                raise TargetDownError("the case was not sent, because it names other machines: see --allow-remote")
+            return None
+        self.tries += 1
+        started = time.monotonic()
+        target, finding = self.target, self.finding
+        costs = CostWatch(target, len(finding.deviations)) if finding.deviations else None
+        target.send(messages, patience)
+        sent = time.monotonic()
+        failure = target.failure(patience) or (await_failure(target, self.waits, patience) if self.waits else None)
+        self.waited = time.monotonic() - sent
+        if failure is None and costs and finding.kind in COST_KINDS:
+            failure = costs.failure()
+        if failure is None and finding.kind == "check":
+            failure = target.classifier.check_failure()
+        verdicts = [] if failure or not self._checks_state else target.verdicts(finding.is_like)
+        failure = failure or target.seen_panic() or next(iter(verdicts), None)
+        self.took = time.monotonic() - started
+        return failure
+
+    def _for_this_node(self, messages: CaseMessages) -> CaseMessages:
+        """Return messages with the identity of the running node, and with the ids in its present keys."""
+        finding, target = self.finding, self.target
+        messages = readdress(messages, finding.context, target.context)
+        if finding.node_keys:
+            renewed = translator(finding.node_keys, target.prober.own_keys())
+            messages = with_texts(messages, lambda key, value: (renewed(key), renewed(value)))
+        if finding.deviations and not target.command:
+            messages = as_new_generations(messages, target.view.generations, target.context.receiver)
+        return messages

@@ -1,0 +1,95 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Gives an application time to fail after some messages, and judges it: in a campaign and in each further try alike."""
+
+from __future__ import annotations
+
+import time
+
+from scapy_chitchat.fuzz.failures.catalogue import KEEPS_MUCH, SPINS
+from scapy_chitchat.fuzz.failures.failure import Failure
+from scapy_chitchat.fuzz.oracles.costs import KEPT
+from scapy_chitchat.fuzz.strategies.pause import Pause
+from scapy_chitchat.fuzz.strategies.registry import CaseMessages
+from scapy_chitchat.fuzz.targets.target import Target
+from scapy_chitchat.fuzz.targets.waiter import POLL
+
+SLOWEST = 10.5
+"""Seconds that an application may need to react to a step: a timer of 10 s, and a margin."""
+
+LONGEST_DYING = 4.0
+"""The most seconds of a case's pause that the node's failure detector needs, before the application can react."""
+
+LONGEST_ROUND = 5.0
+"""The most seconds to wait for a round."""
+
+BUSY, SAMPLE = 0.4, 0.1
+"""The share of a core from which a node is busy, and the seconds over which that is measured."""
+
+WORK, WORK_EACH = 2.0, 0.02
+"""Seconds for which a node may stay busy after the last message, and the additional time for each member."""
+
+KEPT_EACH = 256 * 1024
+"""Bytes of memory that an application may keep for each member, such as for a connection."""
+
+
+def await_round(target: Target) -> Failure | None:
+    """Wait for the node's next round. Each probe raises its heartbeat by one, and a round by one more."""
+    until = time.monotonic() + LONGEST_ROUND
+    failure, rise = None, 1
+    while failure is None and rise == 1 and time.monotonic() < until:
+        before = target.heartbeat
+        time.sleep(POLL)
+        failure = target.failure()
+        rise = target.heartbeat - before
+    return failure
+
+
+def await_failure(target: Target, seconds: float, patience: float | None = None) -> Failure | None:
+    """Wait for so many seconds, or until the node has panicked or ended. Then return how it has failed, if it has."""
+    target.waiter.sleep(seconds)
+    return target.failure(patience)
+
+
+def longer(seconds: float) -> float:
+    """Return a wait that is enough for the slowest application, in place of one that was enough once."""
+    return max(seconds, SLOWEST + min(seconds, LONGEST_DYING))
+
+
+def with_longer_pauses(messages: CaseMessages) -> CaseMessages:
+    """Return a case in which the slowest application sees each step."""
+    return tuple(Pause(round(1000 * longer(each.seconds))) if isinstance(each, Pause) else each for each in messages)
+
+
+class CostWatch:
+    """Finds out whether members make an application spin or keep memory. Create it before they join."""
+
+    def __init__(self, target: Target, members: int) -> None:
+        self._target = target
+        self._work = WORK + WORK_EACH * members
+        self._allowed = self._memory() + KEPT + KEPT_EACH * members
+
+    def _memory(self) -> int:
+        usage = self._target.process.usage() if self._target.process and self._target.shows_costs else None
+        return usage.memory if usage else 0
+
+    def failure(self) -> Failure | None:
+        """Wait while the application computes. Return how it has failed, also if it computes on or keeps memory."""
+        target, until = self._target, time.monotonic() + self._work
+        if not target.shows_costs:
+            return None
+        while True:
+            before = target.cpu_seconds()
+            time.sleep(SAMPLE)
+            if target.launcher.has_crashed():
+                return target.failure()
+            # on a busy machine, a node that spins gets less CPU time, but it always waits for more
+            is_waiting = target.process is not None and target.process.wants_cpu()
+            if target.cpu_seconds() - before < BUSY * SAMPLE and not is_waiting:
+                break
+            if time.monotonic() > until:
+                return SPINS
+        if self._memory() > self._allowed:
+            time.sleep(1.0)
+            if self._memory() > self._allowed:
+                return KEEPS_MUCH
+        return None

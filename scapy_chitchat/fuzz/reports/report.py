@@ -1,0 +1,222 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The result of a campaign for programs: as JSON, and as the source of the JUnit and SARIF files."""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+
+import msgspec
+
+from scapy_chitchat import __version__
+from scapy_chitchat.fuzz.failures.failure import Kind
+from scapy_chitchat.fuzz.findings.finding import CampaignFinding, minimize_command, repetitions
+from scapy_chitchat.fuzz.log import caller_in, excerpt
+from scapy_chitchat.fuzz.workflows.campaign import Campaign
+from scapy_chitchat.util import shell
+from scapy_chitchat.util.text import counted, one_line
+
+
+class SourceLine(NamedTuple):
+    """A line of a crate's source code."""
+
+    crate: str
+    version: str
+    """Empty if the crate was built from a checkout, whose path does not contain a version."""
+    file: str
+    """The path within the crate."""
+    line: int
+
+
+_SOURCE = re.compile(
+    r"(?:(?P<crate>\S+?)(?:-(?P<version>\d+\.\d+\.\d+[^/]*))?/(?=src/))?(?P<file>\S+):(?P<line>\d+)",
+)
+
+
+def source_of(group: str) -> SourceLine | None:
+    """Return the line of code in a group such as ``chitchat-0.13.0/src/state.rs:237``; None for other groups."""
+    match = _SOURCE.fullmatch(group)
+    return (
+        SourceLine(match["crate"] or "", match["version"] or "", match["file"], int(match["line"])) if match else None
+    )
+
+
+class ReportedFinding(msgspec.Struct, omit_defaults=True):
+    """A finding in the JSON report."""
+
+    group: str
+    """The place of a panic, otherwise the symptom. ``--known`` lists findings by this name."""
+    kind: Kind
+    symptom: str
+    fails: bool
+    """True if the run fails because of this finding: it is neither known nor allowed by the protocol."""
+    strategy: str
+    seed: int
+    messages: int
+    bytes: int
+    reproduced: int
+    tries: int
+    seen: int
+    after_seconds: float
+    folder: str
+    known: bool = False
+    by_design: bool = False
+    crate: str = ""
+    crate_version: str = ""
+    file: str = ""
+    line: int = 0
+    stderr: str = ""
+    unfinished: bool = False
+    """True if the time for reducing the case ran out."""
+    unconfirmed: bool = False
+    """True if the case was not tried on a fresh node. The finding counts all the same."""
+    title: str = ""
+    """The name of the finding for people."""
+    cause: str = ""
+    """What makes the application fail, such as a key and its value; absent without a proof."""
+    of_crate: bool = False
+    """True if this is a known failure of the published chitchat crate."""
+    path: str = ""
+    """The source file of a panic, as the node's log has it."""
+    subject: str = ""
+    """What the cause is about, if several findings have one group."""
+
+    @property
+    def details(self) -> str:
+        """The text of a panic, its caller and the cause, as far as the finding has them."""
+        parts = []
+        if self.symptom and self.symptom != self.group:
+            parts.append(self.symptom)
+        if self.file and not self.group.endswith(f"{self.file}:{self.line}"):
+            parts.append(f"called at {self.path}:{self.line}")
+        if self.cause:
+            parts.append(f"cause: {self.cause}")
+        return "; ".join(parts)
+
+    @classmethod
+    def of(cls, finding: CampaignFinding) -> ReportedFinding:
+        """Return a finding in the form of the JSON report. For a panic, this includes the line of source code."""
+        source = source_of(finding.group) or SourceLine("", "", "", 0)
+        if caller := caller_in(finding.stderr) if finding.kind == "panic" else None:
+            source = source_of(caller.place) or source
+        return cls(
+            group=finding.group,
+            kind=finding.kind,
+            symptom=finding.symptom,
+            fails=finding.fails,
+            strategy=finding.strategy,
+            seed=finding.seed,
+            messages=len(finding.messages),
+            bytes=finding.size,
+            reproduced=finding.reproduced,
+            tries=finding.tries,
+            seen=finding.seen,
+            after_seconds=round(finding.after_seconds, 3),
+            folder=finding.folder,
+            known=finding.known,
+            by_design=finding.by_design,
+            crate=source.crate,
+            crate_version=source.version,
+            file=source.file,
+            line=source.line,
+            stderr=excerpt(finding.stderr, MOST_STDERR),
+            unfinished=finding.unfinished,
+            unconfirmed=not finding.tries,
+            title=finding.title,
+            cause=finding.cause,
+            of_crate=finding.of_crate,
+            path=caller.path if caller else finding.path,
+            subject=finding.subject,
+        )
+
+
+def why_accepted(finding: ReportedFinding) -> str:
+    """Return why a finding that does not fail the run is accepted."""
+    return "known" if finding.known else "allowed by the protocol"
+
+
+def describe_finding(finding: ReportedFinding, *, has_command: bool) -> str:
+    """Return the lines that tell a person about a finding. ``has_command``: the fuzzer can start the node."""
+    lines = [": ".join(filter(None, (finding.title, finding.details)))]
+    found = f"found by strategy {finding.strategy}; the case is in {finding.folder}"
+    if not finding.fails:
+        lines += [f"{why_accepted(finding)}, so it does not fail the run", found]
+    else:
+        size = f"{counted(finding.messages, 'message')}, {counted(finding.bytes, 'byte')}"
+        tried = repetitions(finding.reproduced, finding.tries, has_command=has_command)
+        lines += [f"{size}; {tried}; seen {counted(finding.seen, 'time')}", found]
+        if finding.of_crate:
+            lines.append("it is a known failure of the chitchat crate: accept it with --known crate")
+        if finding.unconfirmed:
+            lines.append(f"finish the test with: {minimize_command(finding.folder, has_command=has_command)}")
+        else:
+            lines.append(f"reproduce it with: scapy-chitchat fuzz reproduce --trust {shell.quote(finding.folder)}")
+    return "\n".join(map(one_line, lines))
+
+
+MOST_STDERR = 4000
+"""Characters of a target's log that a report contains. The finding's folder has more."""
+
+
+class Report(msgspec.Struct):
+    """The result of a campaign, with the fields of the JSON report."""
+
+    version: str
+    """The version of scapy-chitchat."""
+    to: str
+    spawn: str
+    seed: int
+    cases: int
+    messages: int
+    seconds: float
+    narrowing: float
+    """Seconds in which no cases ran, because targets were started and cases reduced. They are part of ``seconds``."""
+    by_strategy: dict[str, int]
+    """Number of cases by strategy."""
+    kept_back: int
+    """Number of cases that were not sent, because they contain addresses of other machines."""
+    findings: list[ReportedFinding]
+    suspicions: dict[str, int]
+    """Failures that oracles found and no fresh target repeated: the number of times by group."""
+    unmet: list[str]
+    """Known findings that did not occur."""
+    trouble: str
+    """Why the target could not be tested, or not until the end."""
+    keys: list[str] = []
+    """The application's keys that were tested."""
+    members: int = 0
+    """Number of members that were played with these keys."""
+    live_members: int = 0
+    """Number of them that the node took as live."""
+    untried: list[str] = []
+    """The strategies that got no time."""
+    unvaried: list[str] = []
+    """The application's keys, and the parts of their values, that no member has varied."""
+
+    @classmethod
+    def of(cls, campaign: Campaign, trouble: str = "") -> Report:
+        """Return the report of a campaign. ``trouble``: why the target could not be tested until the end, if so."""
+        progress, search = campaign.progress, campaign.keys
+        return cls(
+            version=__version__,
+            to=campaign.target.address_text,
+            spawn=campaign.target.command,
+            seed=campaign.plan.seed,
+            cases=progress.cases,
+            messages=progress.messages,
+            seconds=round(progress.seconds + progress.preparing, 3),
+            narrowing=round(progress.narrowing + progress.preparing, 3),
+            by_strategy=progress.by_strategy,
+            kept_back=progress.kept_back,
+            findings=[ReportedFinding.of(finding) for finding in progress.findings],
+            suspicions=progress.suspicions,
+            unmet=campaign.plan.known.unmet(
+                [finding.group for finding in progress.findings], [finding.symptom for finding in progress.findings]
+            ),
+            trouble=trouble,
+            keys=search.tested_keys if search else [],
+            members=search.player.members if search else 0,
+            live_members=search.player.live_members if search else 0,
+            untried=campaign.untried,
+            unvaried=search.unvaried if search else [],
+        )

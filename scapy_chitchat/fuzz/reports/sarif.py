@@ -1,0 +1,126 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Writes the result of a campaign as SARIF 2.1.0, which code hosts show beside the code.
+
+A panic is at its line of source code. GitHub needs a path for every result, and opens a new alert whenever the path
+changes. Any other finding is therefore at the constant path NO_FILE.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from pathlib import Path
+from urllib.parse import quote
+
+import msgspec
+
+from scapy_chitchat.fuzz.failures.titles import with_subject
+from scapy_chitchat.fuzz.reports.report import Report, ReportedFinding, describe_finding
+from scapy_chitchat.records.base import JsonObject
+from scapy_chitchat.util.text import printable
+
+SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"
+"""The JSON schema of the format."""
+
+RULES = {
+    "panic": "A message makes a node panic.",
+    "exit": "A message ends a node.",
+    "silence": "A message makes a node stop answering.",
+    "poisoned": "A message changes what only its owner may change.",
+    "immortal": "A message keeps a dead member alive.",
+    "amnesia": "A message makes a node drop keys that their owner still has.",
+    "stuck": "After a message a member can never be updated again.",
+    "growth": "A message makes a node use much memory.",
+    "slow": "A message makes a node use much CPU time.",
+    "amplification": "A message is answered with many times its size.",
+    "check": "After some messages, the application no longer works.",
+}
+"""A sentence for each kind of finding."""
+
+HELP = (
+    "Each result names a folder with the messages that cause it. The README.txt there says how to reproduce it. "
+    "To accept a finding, add its title to the file that you give to scapy-chitchat fuzz run --known."
+)
+"""The advice that GitHub shows below each alert."""
+
+NO_FILE = "no-source-file"
+"""The path of the findings that have no line of source code."""
+
+
+def as_sarif(report: Report) -> bytes:
+    """Return the report as SARIF. Findings that do not fail the run are notes, and known ones are also suppressed."""
+    ids = list(RULES)
+    driver = {"name": "scapy-chitchat", "semanticVersion": report.version, "rules": [_rule(name) for name in ids]}
+    invocation: JsonObject = {"executionSuccessful": not report.trouble}
+    if report.trouble:
+        invocation["toolExecutionNotifications"] = [{"level": "error", "message": _message(printable(report.trouble))}]
+    run = {
+        "tool": {"driver": driver},
+        "invocations": [invocation],
+        "results": [_result(finding, ids.index(finding.kind), report.spawn) for finding in report.findings],
+    }
+    log = {"$schema": SCHEMA, "version": "2.1.0", "runs": [run]}
+    return msgspec.json.format(msgspec.json.encode(log), indent=2) + b"\n"
+
+
+def _message(text: str) -> JsonObject:
+    """Return a text as a SARIF message. Braces are doubled, because single ones are placeholders (SARIF 3.11.5)."""
+    return {"text": text.replace("{", "{{").replace("}", "}}")}
+
+
+def _rule(kind: str) -> JsonObject:
+    return {
+        "id": kind,
+        "name": kind.capitalize(),
+        "shortDescription": _message(RULES[kind]),
+        "fullDescription": _message(f"{RULES[kind]} The fuzzer saw this in a running chitchat node."),
+        "help": _message(HELP),
+    }
+
+
+def _result(finding: ReportedFinding, rule: int, spawn: str) -> JsonObject:
+    identity = with_subject(finding.group, finding.subject)
+    fingerprints = {"group/v1": identity}
+    path = _path_in_repository(finding, spawn)
+    if not path:
+        path = _other_path(finding)
+        # GitHub identifies an alert by this hash. For a file of the repository, its upload action computes a better
+        # one, which stays the same if the line moves.
+        fingerprints["primaryLocationLineHash"] = hashlib.sha256(identity.encode()).hexdigest()[:16]
+    location = {"artifactLocation": {"uri": quote(path)}, "region": {"startLine": finding.line or 1}}
+    return {
+        "ruleId": finding.kind,
+        "ruleIndex": rule,
+        "level": "error" if finding.fails else "note",  # GitHub ignores suppressions
+        "message": _message(describe_finding(finding, has_command=bool(spawn))),
+        "locations": [{"physicalLocation": location}],
+        "partialFingerprints": fingerprints,
+        "suppressions": [{"kind": "external", "justification": "known"}] if finding.known else [],
+    }
+
+
+def _path_in_repository(finding: ReportedFinding, spawn: str) -> str:
+    """Return the source file of a panic, relative to the root of the user's repository; empty if it is not in there.
+
+    Cargo logs such a file relative to its workspace. That is this folder, or one above a file in the command ``spawn``.
+    """
+    if not finding.file or finding.crate_version:
+        return ""
+    here = Path.cwd()
+    root = next((folder for folder in (here, *here.parents) if (folder / ".git").exists()), here)
+    named = [here / word.strip("'\"") for word in re.split(r"[\s=]+", spawn) if "/" in word]
+    for workspace in (*(folder for path in named for folder in path.parents), here, *here.parents):
+        source = (workspace / finding.path).resolve()
+        if source.is_file() and source.is_relative_to(root):
+            return source.relative_to(root).as_posix()
+    return ""
+
+
+def _other_path(finding: ReportedFinding) -> str:
+    """Return the path of a finding outside the repository. It is the same in every run, and on every machine."""
+    if not finding.file:
+        return NO_FILE
+    if finding.path and not finding.path.startswith("/"):
+        return finding.path
+    crate = "-".join(filter(None, (finding.crate, finding.crate_version)))
+    return "/".join(filter(None, (crate, finding.file)))

@@ -1,0 +1,7 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The two searches of a campaign. Both follow its plan (plan.py), and save what they find in finding_store.py.
+
+Read batch_sender.py first: it tests chitchat itself, with cases from batches.py. key_search.py tests the application:
+key_schedule.py chooses members, members.py makes their messages, and member_player.py sends them. After a failure,
+culprits.py finds the member that is to blame, with bisection.py.
+"""

@@ -1,0 +1,315 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Finds the culprit: the one or two members of the strategy ``keys`` that make an application fail.
+
+A cause is named only with two proofs: the culprit's messages make a fresh node fail again, and the **control** passes.
+The control has plain members, which have just the real keys, and it gets more time. There are two searches, because a
+campaign can play any members at any pace, while a stored case can only lose members. Both use bisection.py.
+
+In a campaign, ``CulpritSearch`` takes these steps:
+
+1. Save a failure at once, as a finding whose cause is unknown.
+2. Run the control. If it fails, plain members are the cause.
+3. If the failure has a culprit already, put off more deviations like it, and stop.
+4. Bisect the members, at the pace that the failure seemed to need.
+5. Name the cause if both proofs hold.
+6. If they do not, do 2, 4 and 5 once more at the slowest pace, where two members may share the blame.
+
+If the campaign had no time for that, ``with_cause`` later searches the stored case, for ``fuzz minimize``.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+
+import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
+from scapy_chitchat.fuzz.failures.failure import COST_KINDS
+from scapy_chitchat.fuzz.findings.finding import CampaignFinding
+from scapy_chitchat.fuzz.findings.trial import Trial, failing_form, with_members
+from scapy_chitchat.fuzz.search.bisection import fewest, first_culprit
+from scapy_chitchat.fuzz.search.finding_store import Findings
+from scapy_chitchat.fuzz.search.key_schedule import Schedule
+from scapy_chitchat.fuzz.search.member_player import FailedTest, Player, Test
+from scapy_chitchat.fuzz.search.members import LifeStep
+from scapy_chitchat.fuzz.strategies.keys import KEYLESS, LATE, PLAIN, SECOND, Deviation
+from scapy_chitchat.fuzz.strategies.registry import KEYS
+from scapy_chitchat.fuzz.targets.readiness import Startup
+from scapy_chitchat.fuzz.targets.target import Target
+from scapy_chitchat.fuzz.targets.waiter import TimeUpError
+
+QUICK_PACE = 0.3
+"""Seconds that the application gets after each step of a quick life."""
+
+CONTROL_TIMES, CONTROL_PACE = 10, 0.8
+"""How many times as long as a failure took the control has to pass, and the unit in which its pace grows."""
+
+PLAIN_PAIR = (PLAIN, SECOND)
+"""They are in every test, so that ``fuzz minimize`` has a control in the case of an unfinished finding."""
+
+
+# --- in a campaign ---
+
+
+class CulpritSearch:
+    """Keeps the evidence of all tests, and explains those that fail. It takes culprits out of the ``schedule``."""
+
+    def __init__(self, target: Target, player: Player, schedule: Schedule, findings: Findings) -> None:
+        self._target = target
+        self._player = player
+        self._schedule = schedule
+        self._findings = findings
+        self.last_step: int = LifeStep.CHECK
+        """The last step that plain members pass; -1 if there is none."""
+        self._passed: dict[Deviation, LifeStep] = {}
+        """The last step of the last test that each deviation has passed."""
+        self._controls: list[Test] = []
+        """Those that have passed."""
+        self._culprits: defaultdict[str, list[Deviation]] = defaultdict(list)
+        """By the group of their failure."""
+
+    def keys_changed(self) -> None:
+        """Forget the controls that have passed, because plain members now have other keys."""
+        self._controls.clear()
+
+    def play(self, test: Test) -> FailedTest | None:
+        """Play a test together with plain members, and save its failure."""
+        failed = self._player.play(test._replace(deviations=list(dict.fromkeys([*PLAIN_PAIR, *test.deviations]))))
+        if failed:
+            self._findings.progress.failures += 1
+            self._findings.save(self._finding(failed))
+        else:
+            self._passed.update(dict.fromkeys(test.deviations, test.last))
+        return failed
+
+    def explain(self, first: FailedTest) -> None:
+        """Find the cause of a failure: steps 2 to 6 above."""
+        failed, members = first, first.test.deviations
+        if LifeStep.DEATH <= first.test.last < LifeStep.CHECK and first.test.pace < waiting.SLOWEST:
+            # the application may only have been slow to notice an earlier step
+            pace = min(2 * first.seconds, waiting.SLOWEST)
+            failed = self.play(first.test._replace(last=LifeStep.CHANGE, pace=pace)) or first
+        if self._control_fails(failed):
+            return
+        if any(self._schedule.put_off(culprit, members) for culprit in self._culprits[failed.failure.group]):
+            return
+        if self._bisect(failed):
+            return
+        suspects = [*self._suspects(first, members), *first.earlier][: self._player.most_members]
+        slow = self.play(Test(suspects, LifeStep(self.last_step), waiting.SLOWEST, first.test.least_age, True))
+        if slow and (self._control_fails(slow) or self._bisect_slowly(slow)):
+            return
+        self._schedule.drop(members)
+        if finding := self._findings.has((slow or first).failure.group, with_cause=False):
+            self._findings.confirm(finding)
+
+    # --- the control ---
+
+    def _control_fails(self, failed: FailedTest) -> bool:
+        """Run the control of a failed test, unless a longer one has passed. If it fails, report that instead."""
+        pace = CONTROL_PACE * math.ceil(max(CONTROL_TIMES * failed.lag, failed.needed_pace, 0.1) / CONTROL_PACE)
+        pace = waiting.SLOWEST if failed.test.last >= LifeStep.DEATH else min(pace, waiting.SLOWEST)
+        # a quick control goes a little further, so that it serves for other failures, too
+        last = max(failed.test.last, min(LifeStep.CHANGE, self.last_step) if pace <= CONTROL_PACE else 0)
+        control = Test([LATE], LifeStep(last), pace, failed.test.least_age, needs_fresh_node=True)
+        if any(passed.covers(control) for passed in self._controls):
+            return False
+        if plain := self.play(control):
+            self._blame_plain(plain)
+        else:
+            self._controls.append(control)
+        return plain is not None
+
+    def _blame_plain(self, failed: FailedTest) -> None:
+        """Report that plain members make the node fail, unless it fails without any. Go on without that step or key."""
+        finding = self._finding(failed)
+        self._findings.doubt(finding.group)
+        if Trial(self._target, finding).fails_alone(failed.seconds + 1):
+            if finding.kind in COST_KINDS:
+                self._player.checks_costs = False
+                self._findings.withdraw(self._findings.has(finding.group) or finding)
+                return
+        elif named := self._name_plain_cause(failed):
+            self._target.startup.least_age = named.startup.least_age
+            if len(named.deviations) == 1 and len(self._player.real.values) > 1 and self._leave_out_key(failed):
+                return
+        self.last_step = failed.test.last - 1
+
+    def _name_plain_cause(self, failed: FailedTest) -> CampaignFinding | None:
+        """Name one plain member as the cause, early or late. Name two only if one passes with all the time it needs."""
+        for member in (LATE, PLAIN) if failed.test.last is LifeStep.CHANGE else (PLAIN, LATE):
+            if named := self._name_cause(self._finding(failed, [member])):
+                return named
+        one = failing_form(self._target, self._finding(failed, [PLAIN]))
+        return self._name_cause(one or self._finding(failed, PLAIN_PAIR))
+
+    def _leave_out_key(self, failed: FailedTest) -> bool:
+        """Find a real key that is enough for a failure of plain members. Go on without it: it would hide all else."""
+        failures = [failed]
+
+        def fails(deviations: list[Deviation]) -> bool:
+            again = self._player.play(failed.test._replace(deviations=deviations))
+            if again and again.failure.group == failed.failure.group:
+                failures.append(again)
+            return failures[-1] is again
+
+        alone = [Deviation(key, value, life="only-key") for key, value in self._player.real.values.items()]
+        control = failed.test._replace(deviations=[KEYLESS], pace=waiting.SLOWEST)
+        if self._player.play(control) or not fails(alone):
+            return False
+        culprit = first_culprit(alone, fails, lambda suspects: self._part_size(suspects, failed))
+        if not self._name_cause(self._finding(failures[-1], [culprit])):
+            return False
+        left_out = self._player.real.leave_out(culprit.key)
+        self._schedule.drop(
+            [each for each in (*self._schedule.sent, *self._schedule.unfinished) if each.key in left_out]
+        )
+        self._schedule.repeat()
+        return True
+
+    # --- bisection ---
+
+    def _bisect(self, failed: FailedTest) -> bool:
+        """Look for a single culprit. Follow a part that fails in another way, too. Return True on success."""
+        failures = [failed]
+
+        def fails(deviations: list[Deviation]) -> bool:
+            pace = max(each.needed_pace for each in failures)
+            again = self.play(Test(deviations, failures[-1].test.last, pace))
+            if again:
+                failures.append(again)
+            return again is not None
+
+        suspects = self._suspects(failed, failed.test.deviations)
+        if not suspects:
+            return False
+        culprit = first_culprit(suspects, fails, lambda left: self._part_size(left, failures[-1]))
+        if self._control_fails(failures[-1]._replace(lag=max(each.lag for each in failures))):
+            return True
+        return self._blame(failures[-1], [culprit])
+
+    def _bisect_slowly(self, failed: FailedTest) -> bool:
+        """Look for one or two culprits, without any guess about the time that they need. Return True if that worked."""
+        failures = [failed]
+
+        def fails(deviations: list[Deviation]) -> bool:
+            again = self.play(failed.test._replace(deviations=deviations))
+            if again:
+                failures.append(again)
+            return again is not None
+
+        culprits = fewest([each for each in failed.test.deviations if each not in PLAIN_PAIR], fails)
+        if len(culprits) == 1:  # it may need any other member
+            return self._blame(failures[-1], culprits) or self._blame(failures[-1], [PLAIN, *culprits])
+        return bool(culprits) and self._blame(failures[-1], culprits)
+
+    def _suspects(self, failed: FailedTest, members: Sequence[Deviation]) -> list[Deviation]:
+        """Return the members that are not plain, the likeliest to have caused a failure first."""
+        return sorted((each for each in members if each not in PLAIN_PAIR), key=lambda each: self._odds(each, failed))
+
+    def _odds(self, suspect: Deviation, failed: FailedTest) -> tuple[bool, bool, int]:
+        """Return how unlikely it is that a member has caused a failure."""
+        step = failed.test.last
+        acts_then = bool(suspect.life) if step > LifeStep.CHANGE else suspect.is_later == (step is LifeStep.CHANGE)
+        has_passed = failed.test.pace <= QUICK_PACE and self._passed.get(suspect, -1) >= step
+        return has_passed, not acts_then, suspect.rank
+
+    def _part_size(self, suspects: list[Deviation], failed: FailedTest) -> int:
+        """Return how many suspects to test next: half of them, or fewer if a failure costs a slow restart."""
+        restart = 0.0 if self._player.is_start_quick else self._target.start_seconds
+        seconds = max(failed.seconds if failed.test.last > LifeStep.JOIN else 0.0, restart / 30, 0.01)
+        size = max(1, int(len(suspects) * seconds / (2 * seconds + restart)))
+        best = self._odds(suspects[0], failed)
+        return min(size, sum(self._odds(each, failed) == best for each in suspects))
+
+    # --- the cause ---
+
+    def _blame(self, failed: FailedTest, culprits: Sequence[Deviation]) -> bool:
+        """Name the cause unless the failure has one, and drop its culprits. Return False if unproven."""
+        finding = self._finding(failed, culprits)
+        earlier = self._findings.same_as(finding)
+        if not ((earlier and earlier.cause) or self._name_cause(finding)):
+            return False
+        self._culprits[failed.failure.group] += culprits
+        self._schedule.drop(culprits)
+        for culprit in culprits:
+            self._schedule.put_off(culprit, [culprit])
+        return True
+
+    def _name_cause(self, finding: CampaignFinding) -> CampaignFinding | None:
+        """Save and return a finding whose control has passed, if its case makes a fresh node fail again."""
+        if not (finding.messages and self._findings.reproduces(finding)):
+            return None
+        self._findings.save(finding, is_better=True)
+        return finding
+
+    def _finding(self, failed: FailedTest, culprits: Sequence[Deviation] = ()) -> CampaignFinding:
+        """Return the finding for a failed test. With ``culprits``, its case has only these members."""
+        finding = self._findings.new(failed.failure, KEYS, 0, failed.messages, failed.context)
+        dies = failed.test.last >= LifeStep.DEATH
+        finding.deviations = {member.id.node_id: member.deviation.described(dies=dies) for member in failed.members}
+        finding.waits, finding.node_keys, finding.unfinished = failed.waits, failed.node_keys, not culprits
+        startup = self._target.startup
+        finding.startup = Startup(dict(startup.late_keys), max(startup.least_age, failed.test.least_age))
+        if not culprits:
+            return finding
+        members = dict(zip(failed.test.deviations, failed.members, strict=True))
+        if not failed.failure.has_own_place:
+            finding.subject = members[culprits[-1]].deviation.subject
+        return with_members(finding, [members[each].id.node_id for each in culprits])
+
+
+# --- in a stored case ---
+
+
+def with_cause(
+    finding: CampaignFinding, target: Target, seconds: float, tell: Callable[[str], None]
+) -> CampaignFinding:
+    """Return a finding that has just failed with only the members of its cause, or else as small as time allows.
+
+    It stays ``unfinished`` without the proof: with a plain member for a culprit, the case passes all patient trials.
+    """
+    plain = plain_members(finding)
+    until, smallest = time.monotonic() + seconds, finding
+    finding.unfinished = True
+
+    def part_of(names: list[str]) -> CampaignFinding:
+        if time.monotonic() > until:
+            raise TimeUpError
+        tell(f"trying {len(names)} of {len(finding.deviations)} members: {finding.title}")
+        return with_members(finding, names)
+
+    def fails_soon(names: list[str]) -> bool:
+        nonlocal smallest
+        part = part_of(names)
+        has_failed = Trial(target, part).fails(part.messages, target.patience)
+        if has_failed:
+            smallest = with_members(finding, list(dict.fromkeys([*plain, *names])))
+        return has_failed
+
+    def fails_ever(names: list[str]) -> bool:
+        return failing_form(target, part_of(names)) is not None
+
+    with suppress(TimeUpError):
+        for fails in (fails_soon, fails_ever) if plain else ():
+            culprits = fewest(list(finding.deviations), fails)
+            is_needed = culprits and not any(map(fails_ever, _controls(culprits, plain)))
+            if is_needed and (proven := failing_form(target, with_members(finding, culprits))):
+                proven.unfinished = False
+                return proven
+    return smallest
+
+
+def plain_members(finding: CampaignFinding) -> list[str]:
+    """Return the node_ids of the members of a case that have just the real keys."""
+    texts = {member.described(dies=dies) for member in (PLAIN, SECOND) for dies in (False, True)}
+    return [name for name, text in finding.deviations.items() if text in texts]
+
+
+def _controls(culprits: list[str], plain: list[str]) -> Iterator[list[str]]:
+    """Yield the members without each culprit. Plain members take the place of one that is not plain."""
+    for culprit in culprits:
+        others = [each for each in culprits if each != culprit]
+        yield others if culprit in plain else list(dict.fromkeys([*plain, *others]))

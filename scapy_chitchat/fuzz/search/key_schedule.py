@@ -1,0 +1,113 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Decides which deviations are tested next, and remembers how far each has come.
+
+The first failure of a test hides all others. Deviations like a culprit would mostly show its bug again, so they are
+*put off* until all others are tested.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from enum import IntEnum
+
+from scapy_chitchat.fuzz.strategies.keys import Deviation
+
+
+class Stage(IntEnum):
+    """The tests that a deviation has to pass, in their order."""
+
+    JOINING = 0
+    """The members only join, which takes no gossip round."""
+    QUICK = 1
+    """Their whole lives, for an application that reacts at once."""
+    SLOW = 2
+    """Their whole lives, for an application that reads its members on a timer."""
+
+
+class Schedule:
+    """The deviations that wait for a test. ``stages``: the tests to run. ``most``: the most deviations to accept."""
+
+    def __init__(self, stages: Sequence[Stage], most: float) -> None:
+        self.sent: dict[Deviation, None] = {}
+        self._stages = stages
+        self._room = most
+        self._known: set[Deviation] = set()
+        self._waiting: dict[Deviation, Stage] = {}
+        """The next stage of each deviation that is not finished."""
+        self._dropped: set[Deviation] = set()
+        self._put_off: set[object] = set()
+        """The likenesses of culprits."""
+
+    @property
+    def unfinished(self) -> list[Deviation]:
+        """The deviations that have not been through all stages, without the random ones."""
+        return [each for each in self._waiting if each.part != "drawn"]
+
+    def add(self, deviations: Iterable[Deviation]) -> None:
+        """Accept the new ones of these deviations, the likeliest first."""
+        for deviation in sorted(deviations, key=lambda each: (each.rank, each.turn, each.is_later)):
+            # the node's address may differ from start to start
+            identity = deviation._replace(value=None) if deviation.life == "node-address" else deviation
+            if self._room > 0 and identity not in self._known:
+                self._known.add(identity)
+                self._room -= 1
+                self._begin(deviation)
+
+    def _begin(self, deviation: Deviation) -> None:
+        is_seen_at_once = not (deviation.is_later or deviation.life)
+        self._waiting[deviation] = next(each for each in self._stages if each > Stage.JOINING or is_seen_at_once)
+
+    def repeat(self) -> None:
+        """Test all deviations again, because the members now have other keys."""
+        for deviation in self.sent:
+            if deviation not in self._dropped:
+                self._begin(deviation)
+
+    def next_test(self, most: int, *, goes_on: bool) -> tuple[Stage, list[Deviation]] | None:
+        """Return the stage and the members of the next test. ``goes_on``: also retest what was put off."""
+        places = {
+            each: (self._likeness(each), stage > Stage.JOINING, each.rank == 2, stage, each.rank, each.turn)
+            for each, stage in self._waiting.items()
+            if goes_on or each not in self.sent or not self._likeness(each)
+        }
+        if not places:
+            return None
+        ordered = sorted(places, key=places.__getitem__)
+        likeness, stage = self._likeness(ordered[0]), self._waiting[ordered[0]]
+        stages = (Stage.QUICK, Stage.SLOW) if stage is Stage.SLOW else (stage,)  # a slow test proves as much
+        fitting = [each for each in ordered if self._waiting[each] in stages and places[each][0] == likeness]
+        return stage, fitting[:most]
+
+    def advance(self, deviations: Iterable[Deviation], passed: Stage) -> None:
+        """Move deviations behind the stage that they have passed."""
+        for deviation in deviations:
+            if passed == self._stages[-1]:
+                self._waiting.pop(deviation, None)
+            elif deviation in self._waiting:
+                self._waiting[deviation] = Stage(passed + 1)
+
+    def drop(self, deviations: Iterable[Deviation]) -> None:
+        """Never test these deviations again."""
+        for deviation in deviations:
+            self._dropped.add(deviation)
+            self._waiting.pop(deviation, None)
+
+    def put_off(self, culprit: Deviation, among: Iterable[Deviation]) -> bool:
+        """Put off the deviations that are most like a culprit, or less alike ones if those are put off already.
+
+        Return False if that would spare none of the deviations ``among`` which the culprit's bug has shown.
+        """
+        present = {likeness for each in among if not self._likeness(each) for likeness in _likenesses(each)}
+        wider = next((each for each in _likenesses(culprit) if each in present), None)
+        if wider:
+            self._put_off.add(wider)
+        return wider is not None
+
+    def _likeness(self, deviation: Deviation) -> int:
+        return len(self._put_off.intersection(_likenesses(deviation)))
+
+
+def _likenesses(deviation: Deviation) -> tuple[object, ...]:
+    """Return what a deviation shares with those that may meet the same bug: with few at first, then with more."""
+    key, part, fault = deviation.key, deviation.part, deviation.fault
+    return () if deviation.life else ((key, part, fault), (key, part, None), (key, None, fault), (key, None, None))

@@ -1,0 +1,308 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Plays the lives of members to a node that has finished starting, and watches after each step whether it fails.
+
+A test goes through the steps of members.py up to its ``last`` one. In each step:
+
+1. Send the messages of all members for that step.
+2. Wait until the node's failure detector has noticed: for its next gossip round, and before that for a death.
+3. Give the application the seconds of the test's ``pace``, and then ask whether the node has failed.
+
+Each test gets a fresh node. Only a node that starts slowly is used until it fails or is full, if the test allows that.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
+from scapy_chitchat.fuzz.failures.catalogue import RESTARTED
+from scapy_chitchat.fuzz.failures.failure import Failure
+from scapy_chitchat.fuzz.oracles.delayed_failures import CostWatch, await_failure, await_round
+from scapy_chitchat.fuzz.search.members import Cast, LifeStep, generations_of, messages_of, seconds_until_dead
+from scapy_chitchat.fuzz.strategies.draw import Context
+from scapy_chitchat.fuzz.strategies.keys import Deviation, MadeUpMember, RealKeys, keys_in
+from scapy_chitchat.fuzz.strategies.messages import entry
+from scapy_chitchat.fuzz.strategies.pause import Pause
+from scapy_chitchat.fuzz.strategies.registry import CaseMessages
+from scapy_chitchat.fuzz.targets.prober import OBSERVER
+from scapy_chitchat.fuzz.targets.readiness import LONGEST_START, StartupWatch, translator
+from scapy_chitchat.fuzz.targets.target import Target
+from scapy_chitchat.records.classes import KeyValueOp
+from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.wire.protocol import MAX_U64
+
+DIGEST_BYTES, KEY_BYTES = 44_000, 2**21
+"""The most bytes that members take in the node's digest, and that the members of one test take with their keys."""
+
+QUICK_START = 1.0
+"""Seconds up to which a start costs less than a doubt about which member made the node fail."""
+
+SETTLING = 6.0
+"""The most seconds for which the first node is watched for further keys after its check has passed."""
+
+AT_A_TIME = 25
+"""The number of messages after which the node has to answer. Each may cost it an answer with all that it holds."""
+
+MOST_REPEATS = 4
+"""How often late keys make the tests begin again. Some nodes have keys that look new in each start."""
+
+LOOK_EVERY = 0.25
+"""Seconds between two probes while the application has its time."""
+
+
+class NewKeysError(Exception):
+    """The node has only now got some of its keys, so the members of the present test lack them."""
+
+
+class Test(NamedTuple):
+    """Members that are played together, how far and how fast."""
+
+    deviations: Sequence[Deviation]
+    last: LifeStep
+    pace: float
+    """Seconds that the application gets after each step."""
+    least_age: float = 0.0
+    """How long the node has to have run before."""
+    needs_fresh_node: bool = False
+    """True if no member of an earlier test may be in the node, even if a start is slow."""
+
+    def covers(self, other: Test) -> bool:
+        """Return True if this test gives a bug at least the chances that the other does."""
+        return self.last >= other.last and self.pace >= other.pace and self.least_age >= other.least_age - 1
+
+
+class FailedTest(NamedTuple):
+    """A test in which the node has failed."""
+
+    failure: Failure
+    test: Test
+    """The test up to the step after which the node failed, with the age that the node had."""
+    members: list[MadeUpMember]
+    messages: CaseMessages
+    waits: float
+    """Seconds that the node had to fail after the messages."""
+    seconds: float
+    """The time from the first message to the failure."""
+    lag: float
+    """The part of the last step's pace that had passed."""
+    earlier: list[Deviation]
+    """The members of earlier tests that the node held."""
+    context: Context
+    node_keys: dict[str, str]
+
+    @property
+    def needed_pace(self) -> float:
+        """The pace at which this failure is likely to occur again."""
+        for_earlier_steps = self.test.pace if self.test.last > LifeStep.LIVE else 0.0
+        return min(max(2 * self.lag, for_earlier_steps), waiting.SLOWEST)
+
+
+class Player:
+    """Learns the real keys from a node, and plays members to it."""
+
+    def __init__(
+        self, target: Target, start: Callable[[], None], on_keys: Callable[[list[Deviation], bool], None]
+    ) -> None:
+        """``start``: starts a fresh node. ``on_keys``: gets the deviations from new keys, and whether they are late."""
+        self.real = RealKeys()
+        self.messages = 0
+        self.members = 0
+        """The number of members that were played."""
+        self.live_members = 0
+        """The number of them that the node held with three heartbeats for a round, which makes them live."""
+        self.checks_costs = True
+        self.learns_keys = True
+        """False while a failure is explained: its control and its bisection need the keys with which it occurred."""
+        self._target = target
+        self._start = start
+        self._on_keys = on_keys
+        self._captured = list({op.key: op for op in keys_in(target.context.captured)}.values())
+        self._others = [member for member in target.view.generations if not _is_forged(member)]
+        self._first_keys = target.prober.own_keys()
+        """The node's keys with the ids that they had when they were first seen, which ``real`` has too."""
+        self._watch = StartupWatch(target.startup, self._first_keys)
+        self._cast = Cast(target.context.receiver, target.view.generations)
+        self._held: list[ChitchatId] = []
+        self._played: list[Deviation] = []
+        """The members that the present node has got."""
+        self._start_number = target.starts
+        self._is_spent = False
+        """True if the last test has failed or was interrupted."""
+        self._longest_round = 0.1
+        self._repeats = 0
+
+    # --- the real keys ---
+
+    def learn(self) -> bool:
+        """Learn the keys that real members have set by now. Return True if the node has only now got some."""
+        target = self._target
+        own = target.prober.own_keys()
+        has_changed = self._watch.see(own, target.age)
+        as_first = translator(own, self._first_keys)
+        own = {as_first(key): as_first(value) for key, value in own.items()}
+        self._first_keys.update((key, own[key]) for key in list(own)[:1000] if key in self.real.values or has_changed)
+        others = (member for member in (*target.context.members, *self._others) if not _is_forged(member))
+        ops = [op for member in others if member != target.context.receiver for op in target.view.keys(member).values()]
+        own_ops = [KeyValueOp(key, value, 1, "Set") for key, value in own.items()]
+        captured, self._captured = [op for op in self._captured if op.key not in own], []
+        self._repeats += has_changed
+        has_changed = has_changed and self._repeats <= MOST_REPEATS
+        # the node's own values count more than the capture's
+        self._on_keys(self.real.learn([*own_ops, *ops, *captured, *own_ops]), has_changed)
+        return has_changed
+
+    def begin(self) -> None:
+        """Learn the first keys. Watch a node that has started slowly a little longer, before members influence it."""
+        target = self._target
+        if target.check and not self.is_start_quick:
+            self._watch.longest = target.ready_age + min(target.start_seconds, SETTLING)
+            while target.age < self._watch.longest and not await_failure(target, LOOK_EVERY):
+                self.learn()
+            self._watch.longest = self._repeats = 0
+        self.learn()
+
+    @property
+    def most_members(self) -> int:
+        """The most members of one test."""
+        with_keys = 1 + sum(len(key) + len(value) + 14 for key, value in self.real.values.items())
+        return min(self._room_in_digest, KEY_BYTES // with_keys)
+
+    @property
+    def _room_in_digest(self) -> int:
+        return DIGEST_BYTES // (50 + len(self._target.context.receiver.node_id[:100].encode()))
+
+    @property
+    def is_start_quick(self) -> bool:
+        """True if a fresh node costs little time."""
+        return self._target.start_seconds < QUICK_START
+
+    # --- a test ---
+
+    def play(self, test: Test) -> FailedTest | None:
+        """Play the members of a test. Return how the node failed, if it did. Raises TimeUpError and NewKeysError."""
+        self._prepare(test)
+        target, node_keys = self._target, self._target.prober.own_keys()
+        members = self._members_of(test, node_keys)
+        self._held += generations_of(members)
+        self.members += len(members)
+        target.probe_digest = [entry(member, 0, 0, MAX_U64) for member in self._held]
+        self._is_spent = True
+        try:
+            failed = self._play_steps(test, members, node_keys)
+        finally:
+            target.probe_digest = ()
+        self._is_spent = failed is not None
+        self._played += test.deviations
+        return failed
+
+    def _prepare(self, test: Test) -> None:
+        """Start a fresh node unless the present one can take the test, and wait until it is old enough."""
+        target = self._target
+        target.waiter.require_time()
+        is_full = len(self._held) + len(test.deviations) > self._room_in_digest + 20
+        is_worth_a_start = bool(self._held) and (self.is_start_quick or test.needs_fresh_node)
+        if target.command and (self._is_spent or is_full or is_worth_a_start or target.starts != self._start_number):
+            self._start()
+            self._watch.restart(target.prober.own_keys())
+            self._cast = Cast(target.context.receiver, target.view.generations)
+            self._held, self._played, self._start_number = [], [], target.starts
+        if test.least_age > target.age:
+            await_failure(target, test.least_age - target.age)
+
+    def _members_of(self, test: Test, node_keys: dict[str, str]) -> list[MadeUpMember]:
+        """Return the members of a test, with the ids in the keys of the present node."""
+        renewed = translator(self._first_keys, node_keys)
+        keys = {renewed(key): renewed(value) for key, value in self.real.values.items()}
+        deviations = [
+            each._replace(key=renewed(each.key), name=renewed(each.name), value=each.value and renewed(each.value))
+            for each in test.deviations
+        ]
+        return self._cast.members(keys, deviations)
+
+    def _play_steps(self, test: Test, members: list[MadeUpMember], node_keys: dict[str, str]) -> FailedTest | None:
+        target, started = self._target, time.monotonic()
+        age = min(target.age, LONGEST_START) if target.age > target.ready_age + 1 else 0.0
+        costs = CostWatch(target, len(members))
+        sent: list[bytes] = []
+        waits = 0.0
+        for step in LifeStep:
+            if step > test.last or (step >= LifeStep.LAST_DEATH and not target.check):
+                break
+            if step is LifeStep.CHECK:
+                failure, lag = target.classifier.check_failure(), 0.0
+            elif (messages := messages_of(step, members)) or step is test.last:
+                if messages:
+                    sent += [Pause(round(waits * 1000)), *messages] if step > LifeStep.LIVE else messages
+                    waits = 0.0
+                    self._send(messages)
+                failure, for_detector = self._await_detector(step, members, time.monotonic() - started)
+                pace = max(test.pace if step > LifeStep.JOIN or step is test.last else 0.0, self._at_once)
+                failure, lag = (failure, 0.0) if failure else self._await_application(pace)
+                if step > LifeStep.JOIN or step is test.last:
+                    failure = failure or self._hidden_failure(costs)
+                waits += for_detector + pace + 0.15
+            else:
+                continue
+            if failure:
+                so_far, seconds = test._replace(last=step, least_age=age), time.monotonic() - started
+                case = members, tuple(sent), waits
+                return FailedTest(failure, so_far, *case, seconds, lag, [*self._played], target.context, node_keys)
+        return None
+
+    def _send(self, messages: CaseMessages) -> None:
+        """Send messages, and wait until the node has read them."""
+        self.messages += len(messages)
+        for first in range(0, len(messages), AT_A_TIME):
+            self._target.send(messages[first : first + AT_A_TIME])
+            if len(messages) > AT_A_TIME and self._target.failure():
+                return
+
+    @property
+    def _at_once(self) -> float:
+        """Seconds that a listener gets. An application that starts slowly gets longer."""
+        return min(max(0.01, self._target.start_seconds / 50), 0.3)
+
+    def _await_detector(
+        self, step: LifeStep, members: Sequence[MadeUpMember], lived: float
+    ) -> tuple[Failure | None, float]:
+        """Wait until the node's live members show a step. Return its failure, and the most seconds that this takes."""
+        if step is LifeStep.JOIN:
+            return None, 0.0
+        target = self._target
+        dying = seconds_until_dead(len(members), lived) if step in (LifeStep.DEATH, LifeStep.LAST_DEATH) else 0.0
+        failure, started = await_failure(target, dying), time.monotonic()
+        failure = failure or await_round(target)
+        if not (failure and failure.kind == "silence"):
+            self._longest_round = max(self._longest_round, time.monotonic() - started)
+        if step is LifeStep.LIVE:
+            held = (target.view.generations.get(member.id) for member in members)
+            self.live_members += sum(each is not None and each.heartbeat >= 3 for each in held)
+        return failure, dying + 1.2 * self._longest_round
+
+    def _await_application(self, seconds: float) -> tuple[Failure | None, float]:
+        """Give the application so many seconds. Return its failure, and the seconds until then."""
+        target, started = self._target, time.monotonic()
+        while (left := started + seconds - time.monotonic()) > 0:
+            target.waiter.sleep(min(left, LOOK_EVERY))
+            lag = time.monotonic() - started
+            if failure := target.failure():
+                return failure, lag
+            if self.learns_keys and self.learn() and target.command:
+                raise NewKeysError
+            if lag > 1:
+                target.waiter.require_time()
+        return None, seconds
+
+    def _hidden_failure(self, costs: CostWatch) -> Failure | None:
+        """Return how a node has failed that still answers: it computes on, keeps memory, or was restarted."""
+        target = self._target
+        if not target.command:
+            return next(iter(target.verdicts(lambda group: group == RESTARTED.group)), None)
+        return (costs.failure() if self.checks_costs else None) or target.seen_panic()
+
+
+def _is_forged(member: ChitchatId) -> bool:
+    """Return True if a member is one of the fuzzer's, maybe of an earlier campaign."""
+    return member.node_id == OBSERVER or member.gossip_advertise_addr.startswith(("127.66.", "127.67."))

@@ -1,0 +1,78 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The plan of a campaign, and its progress."""
+
+from __future__ import annotations
+
+import time
+from collections import Counter
+from dataclasses import dataclass, field
+
+from scapy_chitchat.fuzz.findings.finding import CampaignFinding
+from scapy_chitchat.fuzz.findings.known import Known
+
+
+@dataclass(frozen=True)
+class Plan:
+    """The options of a campaign: which cases it sends, how many, how fast and for how long."""
+
+    seed: int = 1
+    strategies: tuple[str, ...] = ()
+    """Names as ``fuzz list`` prints them; empty for all."""
+    cases: int | None = None
+    """The number of cases after which the campaign ends."""
+    seconds: float | None = None
+    """The time after which it ends."""
+    rate: float = 20_000.0
+    """The most messages per second."""
+    stop_on_first: bool = False
+    """Whether it ends at the first finding."""
+    narrow_seconds: float = 60.0
+    """The longest time to reduce one case."""
+    known: Known = field(default_factory=Known)
+    """Findings that are only counted: they are neither reduced nor a reason to stop."""
+
+
+@dataclass
+class CampaignProgress:
+    """The work and the findings of a campaign so far."""
+
+    cases: int = 0
+    messages: int = 0
+    kept_back: int = 0
+    """Number of cases that were not sent, because they contain addresses of other machines."""
+    failures: int = 0
+    by_strategy: Counter[str] = field(default_factory=Counter)
+    findings: list[CampaignFinding] = field(default_factory=list)
+    suspicions: Counter[str] = field(default_factory=Counter)
+    """Failures that oracles found and no fresh target repeated: the number of times by group."""
+    doing: str = ""
+    started: float = field(default_factory=time.monotonic)
+    narrowing: float = 0.0
+    """Seconds for reducing cases and starting targets, in which no cases ran."""
+
+    judging: float = 0.0
+    """Seconds for asking oracles, while cases ran."""
+    reducing: float = 0.0
+    """The part of ``narrowing`` for reducing and confirming cases, with the starts that this takes."""
+    preparing: float = 0.0
+    """Seconds for the first start of the target, which come before ``seconds``."""
+
+    @property
+    def starting(self) -> float:
+        """Seconds for restarting the target between cases."""
+        return max(self.narrowing - self.reducing, 0.0)
+
+    @property
+    def sending(self) -> float:
+        """Seconds in which cases ran."""
+        return self.seconds - self.narrowing
+
+    @property
+    def seconds(self) -> float:
+        """Seconds since the target was first ready for cases."""
+        return time.monotonic() - self.started
+
+    @property
+    def rate(self) -> float:
+        """Cases per second, without the time for reducing cases and starting targets."""
+        return self.cases / max(self.sending, 0.001)

@@ -1,0 +1,135 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""A peer that lies about what the receiver has told it.
+
+What the receiver holds of each node is in the context, from its last digest. So each case still follows from its
+strategy, seed, number and context alone, and its messages are enough to repeat it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from scapy_chitchat.fuzz.strategies.draw import Draw
+from scapy_chitchat.fuzz.strategies.messages import (
+    ack,
+    as_case,
+    draw_version,
+    entry,
+    key_value,
+    key_values,
+    section,
+    syn,
+    syn_ack,
+)
+from scapy_chitchat.fuzz.strategies.registry import CaseMessages, strategy
+from scapy_chitchat.records.classes import DeltaItem, KeyValueOp, Message, NodeDigest, SetMaxVersionOp
+from scapy_chitchat.records.identity import id_of
+from scapy_chitchat.records.sections import Change, reached
+from scapy_chitchat.wire.protocol import MAX_U64
+
+Lie = tuple[list[Change], int, int]
+"""The contents of a section about a node: changes, last_gc_version and from_version_excluded."""
+
+MOST_SUBJECTS = 3
+"""The most nodes that a case lies about."""
+
+
+def _plus(version: int, step: int = 1) -> int:
+    return min(version + step, MAX_U64)
+
+
+def _continue(draw: Draw, replica: NodeDigest) -> Lie:
+    """Return a section that continues the receiver's replica of a node, as this node itself could have written it."""
+    ops = key_values(draw, 3, replica.max_version) or [SetMaxVersionOp(_plus(replica.max_version))]
+    return ops, replica.last_gc_version, replica.max_version
+
+
+def _contradict(draw: Draw, replica: NodeDigest) -> Lie:
+    """Return a section with other values for old versions. A new version at its end makes the receiver accept it."""
+    since = max(replica.max_version - draw.between(1, 3), 0)
+    versions = range(since + 1, replica.max_version + 1)
+    changes: list[Change] = [key_value(draw, version) for version in (*versions, _plus(replica.max_version))]
+    return changes, replica.last_gc_version, since
+
+
+def _reset(draw: Draw, replica: NodeDigest) -> Lie:
+    """Return a section whose last_gc_version makes the receiver drop its replica, and take this section instead."""
+    collected = _plus(max(replica.max_version, replica.last_gc_version), draw.between(1, 3))
+    start = draw.pick((0, replica.max_version, collected))
+    return key_values(draw, 3, start) or [SetMaxVersionOp(draw.near(collected))], collected, 0
+
+
+def _leave_gap(draw: Draw, replica: NodeDigest) -> Lie:
+    """Return a section that the receiver must ignore, because the receiver lacks the versions before it."""
+    if draw.chance(50):
+        since = _plus(replica.max_version, draw.between(1, 3))
+        return key_values(draw, 2, since), replica.last_gc_version, since
+    collected = _plus(max(replica.max_version, replica.last_gc_version), draw.between(1, 9))
+    return [key_value(draw, _plus(collected))], collected, max(replica.max_version, 1)
+
+
+def _revive_deleted(draw: Draw, replica: NodeDigest) -> Lie:
+    """Return a section that resets the replica, and brings back deleted keys that every node should have removed."""
+    collected = _plus(max(replica.max_version, replica.last_gc_version), 4)
+    dead = [KeyValueOp(draw.word(), "", max(collected - step, 1), "Delete") for step in (3, 1)]
+    return [*dead, key_value(draw, _plus(collected, draw.below(2)))], collected, 0
+
+
+def _miss_narrowly(draw: Draw, replica: NodeDigest) -> Lie:
+    """Return a section whose versions are slightly off from those of the receiver's replica."""
+    ops = key_values(draw, 3, draw.near(replica.max_version)) or [SetMaxVersionOp(draw.near(replica.max_version))]
+    return ops, draw.near(replica.last_gc_version), draw.near(replica.max_version)
+
+
+LIES: tuple[tuple[int, Callable[[Draw, NodeDigest], Lie]], ...] = (
+    (4, _continue),
+    (2, _contradict),
+    (2, _reset),
+    (1, _leave_gap),
+    (1, _revive_deleted),
+    (1, _miss_narrowly),
+)
+"""The lies, each with its weight."""
+
+
+@strategy(share=8, structured=True, learns=True)
+def liar(draw: Draw, case_number: int) -> CaseMessages:
+    """Contradict the target's own statements about its cluster, in a conversation of several messages."""
+    entries = draw.some(draw.context.held, MOST_SUBJECTS) or [entry(node) for node in draw.identities(MOST_SUBJECTS)]
+    held = {id_of(known): known for known in entries}
+    # nodes that the receiver does not know yet have to be introduced first
+    messages: list[Message] = [] if draw.context.held else [syn_ack(held.values(), (), draw_version(draw))]
+    for _ in range(draw.between(1, 4)):
+        version = draw_version(draw)  # differs between messages, as if the peer were updated in between
+        if draw.chance(25):
+            messages.append(syn(draw, [_misstate(draw, true_entry) for true_entry in held.values()], version))
+            continue
+        delta: list[DeltaItem] = []
+        for subject in draw.some(list(held), MOST_SUBJECTS) or list(held)[:1]:
+            ops, collected, since = draw.weighted(LIES)(draw, held[subject])
+            delta += section(subject, ops, collected, since)
+            held[subject] = _apply(held[subject], ops, collected, since)
+        messages.append(ack(delta, version) if draw.chance(50) else syn_ack(held.values(), delta, version))
+    return as_case(*messages)
+
+
+def _misstate(draw: Draw, replica: NodeDigest) -> NodeDigest:
+    """Return a digest entry with other numbers than the receiver's replica. The receiver's answer depends on them."""
+    return entry(
+        id_of(replica),
+        draw.near(replica.heartbeat),
+        draw.pick((0, replica.last_gc_version, draw.near(replica.last_gc_version))),
+        draw.pick((0, replica.max_version, draw.near(replica.max_version), draw.near(replica.last_gc_version))),
+    )
+
+
+def _apply(replica: NodeDigest, changes: list[Change], last_gc_version: int, from_version_excluded: int) -> NodeDigest:
+    """Return the digest entry of a replica after the receiver has read a section, by the rules of chitchat 0.10.1."""
+    highest = reached(changes[-1]) if changes else 0
+    identity, heartbeat = id_of(replica), _plus(replica.heartbeat)
+    is_reset = last_gc_version > max(replica.last_gc_version, replica.max_version)
+    if is_reset and from_version_excluded == 0:
+        return entry(identity, heartbeat, last_gc_version, highest)
+    if not is_reset and from_version_excluded <= replica.max_version:
+        return entry(identity, heartbeat, replica.last_gc_version, max(replica.max_version, highest))
+    return entry(identity, heartbeat, replica.last_gc_version, replica.max_version)

@@ -1,0 +1,56 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Pauses in a case: a Pause is an item among the messages, and becomes the time between two packets in a capture."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from scapy_chitchat.fuzz.strategies.registry import CaseMessages
+
+NEXT = 1000
+"""Nanoseconds between two packets of a capture that are sent without a pause."""
+
+
+class Pause(bytes):
+    """A pause among the messages of a case. It is of type ``bytes``, so that it can be in the list of messages."""
+
+    def __new__(cls, milliseconds: int) -> Pause:
+        """Return a pause of at least 1 ms."""
+        return super().__new__(cls, b"pause of %d ms" % milliseconds)
+
+    def __getnewargs__(self) -> tuple[int]:  # type: ignore[override]  # bytes has its own
+        """Return the arguments that pickle needs to copy the pause."""
+        return (int(self.split()[2]),)
+
+    @property
+    def seconds(self) -> float:
+        """The length of the pause in seconds."""
+        return int(self.split()[2]) / 1000
+
+
+def pause_seconds(messages: Iterable[bytes]) -> float:
+    """Return the length of all pauses in a case together, in seconds."""
+    return sum(item.seconds for item in messages if isinstance(item, Pause))
+
+
+def with_times(messages: Iterable[bytes], start: int) -> Iterator[tuple[int, bytes]]:
+    """Yield each message with its time in nanoseconds. The first has the time ``start``. Pauses delay the next ones."""
+    for message in messages:
+        if isinstance(message, Pause):
+            start += round(message.seconds * 10**9)
+        else:
+            yield start, message
+            start += NEXT
+
+
+def with_pauses(packets: Iterable[tuple[int, bytes]]) -> CaseMessages:
+    """Return packets of a capture as a case with pauses. ``packets``: the time in nanoseconds and the data of each."""
+    case: list[bytes] = []
+    last = None
+    for moment, message in packets:
+        wait = 0 if last is None else round((moment - last) / 10**6)
+        if wait > 0:
+            case.append(Pause(wait))
+        case.append(message)
+        last = moment
+    return tuple(case)

@@ -1,0 +1,302 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Changes whole cases: the order and time of their messages, versions, and the nodes in them. A strategy does so."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import replace
+
+from msgspec import structs
+
+from scapy_chitchat.fuzz.strategies.draw import ANY_NODE, Context, Draw
+from scapy_chitchat.fuzz.strategies.pause import Pause
+from scapy_chitchat.fuzz.strategies.registry import STRATEGIES, CaseMessages, strategy
+from scapy_chitchat.net.hosts import to_loopback
+from scapy_chitchat.records.classes import (
+    DeltaItem,
+    Item,
+    KeyValueOp,
+    Message,
+    NodeDigest,
+    NodeOp,
+    SetMaxVersionOp,
+    Syn,
+    SynAck,
+)
+from scapy_chitchat.records.codec import decode, encode
+from scapy_chitchat.records.identity import ChitchatId, id_of
+from scapy_chitchat.records.sections import delta_of, digest_of, joined, sections, with_ids
+from scapy_chitchat.replay.rewrite import LoopbackAddresses
+from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64, STREAM_LIMIT
+
+Variation = Callable[[Draw, list[bytes]], list[bytes]]
+"""Changes one thing in a sequence of messages."""
+
+LONGEST = 24
+"""The most messages of a changed sequence."""
+
+CAPTURED = 6
+"""The most messages in a row that are taken from a capture: two handshakes."""
+
+MOST_READ = 64 * 1024
+"""Messages with longer streams are not changed as records."""
+
+NUMBERED: dict[type[Item], tuple[str, ...]] = {
+    NodeDigest: ("heartbeat", "last_gc_version", "max_version"),
+    NodeOp: ("last_gc_version", "from_version_excluded"),
+    KeyValueOp: ("version",),
+    SetMaxVersionOp: ("max_version",),
+}
+"""The versions and heartbeats in each item."""
+
+
+# --- the sequence ---
+
+
+def _repeat_message(draw: Draw, messages: list[bytes]) -> list[bytes]:
+    """Return the messages with one of them twice. The copy may come much later."""
+    place = draw.below(len(messages))
+    messages.insert(draw.between(place, len(messages)), messages[place])
+    return messages
+
+
+def _swap_messages(draw: Draw, messages: list[bytes]) -> list[bytes]:
+    one, other = draw.below(len(messages)), draw.below(len(messages))
+    messages[one], messages[other] = messages[other], messages[one]
+    return messages
+
+
+def _drop_message(draw: Draw, messages: list[bytes]) -> list[bytes]:
+    if len(messages) > 1:
+        del messages[draw.below(len(messages))]
+    return messages
+
+
+def _insert_case(draw: Draw, messages: list[bytes]) -> list[bytes]:
+    place = draw.pick((len(messages), draw.below(len(messages))))
+    return [*messages[:place], *_base(draw), *messages[place:]]
+
+
+def _insert_pause(draw: Draw, messages: list[bytes]) -> list[bytes]:
+    messages.insert(draw.below(len(messages)), Pause(draw.pick((1, 1, 1, 20))))
+    return messages
+
+
+# --- who and when, in all messages from one on ---
+
+
+def _change_records(
+    change: Callable[[Message], Message], messages: Sequence[bytes], first: int = 0, limit: int = MOST_READ
+) -> list[bytes]:
+    """Decode the messages from index ``first`` on, and change each with ``change``. Return all messages, encoded.
+
+    Some messages stay as they are: those that cannot be decoded, those whose digest or delta has more than ``limit``
+    bytes when it is unpacked, and those that would become too long for a datagram.
+    """
+    changed = list(messages)
+    for place in range(first, len(messages)):
+        try:
+            old = decode(messages[place], limit=limit)
+            new = change(old)
+            data = messages[place] if new == old else encode(new)
+        except ValueError:
+            continue
+        if len(data) <= MAX_DATAGRAM:
+            changed[place] = data
+    return changed
+
+
+def _change_version(draw: Draw, messages: list[bytes]) -> list[bytes]:
+    """Change V0 to V1, and any other protocol version to V0, from a random message on, as after an update."""
+    start = draw.below(len(messages))
+    return _change_records(lambda old: structs.replace(old, version=0 if old.version else 1), messages, start)
+
+
+def _restart_nodes(draw: Draw, messages: list[bytes]) -> list[bytes]:
+    """Change the generation_ids of all nodes from a random message on, as if the nodes were restarted."""
+    later = draw.pick((1, 1, -1))
+
+    def restarted(node: ChitchatId) -> ChitchatId:
+        return node._replace(generation_id=min(max(node.generation_id + later, 0), MAX_U64))
+
+    return _change_records(lambda message: with_ids(message, restarted), messages, draw.below(len(messages)))
+
+
+def _merge_nodes(draw: Draw, messages: list[bytes]) -> list[bytes]:
+    one = id_of(draw.pick(draw.context.held)) if draw.context.held and draw.chance(50) else draw.identity()
+    return _change_records(lambda message: with_ids(message, lambda node: one), messages)
+
+
+def _raise_numbers(draw: Draw, messages: list[bytes]) -> list[bytes]:
+    """Raise all versions and heartbeats by the same number. The receiver then considers the messages newer."""
+    return list(raise_numbers(messages, draw.pick((1, 3, 10, 100, draw.number()))))
+
+
+def raise_numbers(messages: Sequence[bytes], step: int) -> tuple[bytes, ...]:
+    """Return the messages with all versions and heartbeats raised by ``step``. A 0 stays, because it means none."""
+
+    def raised(message: Message) -> Message:
+        return _change_numbers(message, lambda number: min(number + step, MAX_U64) if number else 0)
+
+    return tuple(_change_records(raised, messages))
+
+
+def _blur_numbers(draw: Draw, messages: list[bytes]) -> list[bytes]:
+    """Change some versions and heartbeats of one message slightly."""
+    place = draw.below(len(messages))
+    messages[place : place + 1] = _change_records(
+        lambda message: _change_numbers(message, lambda number: draw.near(number) if draw.chance(30) else number),
+        [messages[place]],
+    )
+    return messages
+
+
+def _change_numbers(message: Message, new: Callable[[int], int]) -> Message:
+    """Return the message with other versions and heartbeats. ``new``: returns the new number for an old number."""
+
+    def changed(item: Item) -> Item:
+        return structs.replace(item, **{name: new(getattr(item, name)) for name in NUMBERED.get(type(item), ())})
+
+    parts = {"digest": digest_of(message), "delta": delta_of(message)}
+    return structs.replace(message, **{name: tuple(map(changed, items)) for name, items in parts.items() if items})
+
+
+# --- for another target ---
+
+
+def readdress(messages: Sequence[bytes], origin: Context, context: Context) -> CaseMessages:
+    """Return messages that were made for one target, changed for another one.
+
+    The ids of the cluster and its nodes in ``origin``, for which the messages were made, become those in ``context``.
+    """
+    members = {member.node_id: member for member in context.members}
+    nodes = {old.node_id: (old, members.get(old.node_id, old)) for old in origin.members}
+    nodes[origin.receiver.node_id] = (origin.receiver, context.receiver)
+    if origin.cluster_id == context.cluster_id and all(old == new for old, new in nodes.values()):
+        return tuple(messages)
+
+    def new_id(node: ChitchatId) -> ChitchatId:
+        if node.node_id not in nodes:
+            return node
+        old, new = nodes[node.node_id]
+        # another generation of the node, or one at another address, stays different in the same way
+        generation_id = min(max(node.generation_id + new.generation_id - old.generation_id, 0), MAX_U64)
+        has_own_address = node.gossip_advertise_addr == old.gossip_advertise_addr
+        address = new.gossip_advertise_addr if has_own_address else node.gossip_advertise_addr
+        return ChitchatId(new.node_id, generation_id, address)
+
+    def readdressed(message: Message) -> Message:
+        if isinstance(message, Syn) and message.cluster_id == origin.cluster_id:
+            message = structs.replace(message, cluster_id=context.cluster_id)
+        return with_ids(message, new_id)
+
+    return tuple(_change_records(readdressed, messages, limit=STREAM_LIMIT))
+
+
+def only_members(messages: Sequence[bytes], node_ids: Collection[str]) -> CaseMessages:
+    """Return SynAcks without the members of other names, and without the SynAcks that are then empty."""
+    empty = SynAck()
+
+    def reduced(message: Message) -> Message:
+        digest = tuple(entry for entry in digest_of(message) if entry.node_id in node_ids)
+        delta = joined(each for each in sections(delta_of(message)) if each.node.node_id in node_ids)
+        return structs.replace(empty, digest=digest, delta=delta)
+
+    return tuple(data for data in _change_records(reduced, messages, limit=STREAM_LIMIT) if data != encode(empty))
+
+
+def with_loopback_values(messages: Sequence[bytes]) -> CaseMessages:
+    """Return the messages with loopback hosts instead of all others in their keys and values."""
+    return with_texts(messages, to_loopback)
+
+
+def on_loopback(messages: Sequence[bytes], taken: str) -> CaseMessages:
+    """Return the messages with loopback addresses for all nodes, also in their keys. ``taken``: the target's IP."""
+    addresses = LoopbackAddresses([taken])
+
+    def moved(node: ChitchatId) -> ChitchatId:
+        return node._replace(gossip_advertise_addr=addresses.instead_of(node.gossip_advertise_addr))
+
+    return with_loopback_values(_change_records(lambda message: with_ids(message, moved), messages, limit=STREAM_LIMIT))
+
+
+def with_texts(messages: Sequence[bytes], change: Callable[[str, str], tuple[str, str]]) -> CaseMessages:
+    """Return the messages with other keys and values. ``change``: turns a key and its value into the new ones."""
+
+    def changed_op(op: DeltaItem) -> DeltaItem:
+        if not isinstance(op, KeyValueOp):
+            return op
+        key, value = change(op.key, op.value)
+        return structs.replace(op, key=key, value=value)
+
+    def changed(message: Message) -> Message:
+        delta = delta_of(message)
+        return structs.replace(message, delta=tuple(map(changed_op, delta))) if delta else message
+
+    return tuple(_change_records(changed, messages, limit=STREAM_LIMIT))
+
+
+def as_new_generations(messages: Sequence[bytes], known: Collection[ChitchatId], own: ChitchatId) -> CaseMessages:
+    """Return the messages with higher generation_ids, if the node ``own`` has ``known`` their members before."""
+    step = max(
+        (each.generation_id for each in known if each.node_id != own.node_id and each.generation_id < 2**20), default=0
+    )
+
+    def raised(node: ChitchatId) -> ChitchatId:
+        return node if node == own else node._replace(generation_id=min(node.generation_id + step, MAX_U64))
+
+    return tuple(_change_records(lambda message: with_ids(message, raised), messages, limit=STREAM_LIMIT))
+
+
+def with_captured(context: Context, captured: Sequence[bytes]) -> Context:
+    """Return the context with these messages of a capture. Their cluster_id is replaced by that of the context."""
+
+    def renamed(message: Message) -> Message:
+        return structs.replace(message, cluster_id=context.cluster_id) if isinstance(message, Syn) else message
+
+    return replace(context, captured=tuple(_change_records(renamed, captured, limit=STREAM_LIMIT)))
+
+
+# --- the strategy ---
+
+
+VARIATIONS: tuple[tuple[int, Variation], ...] = (
+    (2, _repeat_message),
+    (2, _swap_messages),
+    (2, _drop_message),
+    (3, _insert_case),
+    (1, _insert_pause),
+    (3, _change_version),
+    (3, _restart_nodes),
+    (3, _merge_nodes),
+    (3, _raise_numbers),
+    (6, _blur_numbers),
+)
+"""The variations, each with its weight."""
+
+
+@strategy(share=6, structured=True, learns=True)
+def variation(draw: Draw, case_number: int) -> CaseMessages:
+    """Change the order, time, version or nodes of known cases and captured messages."""
+    messages = _base(draw)
+    for _ in range(draw.between(1, 4)):
+        messages = draw.weighted(VARIATIONS)(draw, messages)[:LONGEST]
+    return tuple(messages)
+
+
+def _base(draw: Draw) -> list[bytes]:
+    """Return the messages to change: a case of the corpus, some consecutive messages of a capture, or a new case."""
+    corpus, captured = draw.context.corpus, draw.context.captured
+    if corpus and draw.chance(80):
+        # the latest cases reached code that is hard to reach
+        chosen = corpus[-1 - draw.below(min(len(corpus), 20))] if draw.chance(30) else draw.pick(corpus)
+        keep_pauses = draw.chance(5)  # with all of them, pauses would take most of the time
+        messages = readdress(chosen, ANY_NODE, draw.context)
+        return [item for item in messages if keep_pauses or not isinstance(item, Pause)]
+    if captured and draw.chance(80):
+        first = draw.below(len(captured))
+        return list(captured[first : first + draw.between(1, CAPTURED)])
+    messages = ()
+    while not messages:
+        messages = STRATEGIES[draw.pick(("sequences", "liar", "order", "receiver"))].make(draw, draw.below(1000))
+    return list(messages)

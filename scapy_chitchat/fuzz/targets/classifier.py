@@ -1,0 +1,104 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Decides whether a target has stopped working, and how: it has panicked, ended, fallen silent or failed its check.
+
+The faults of a node that still works are for the oracles to find. failures/catalogue.py names the failures of both.
+"""
+
+from __future__ import annotations
+
+import time
+from dataclasses import replace
+
+from scapy_chitchat.fuzz.failures.catalogue import CHECK_FAILS, PANICKED, PANICKED_BUT_ANSWERS, SILENCE
+from scapy_chitchat.fuzz.failures.crate_bugs import TOO_LARGE, vendored_release
+from scapy_chitchat.fuzz.failures.failure import Failure
+from scapy_chitchat.fuzz.failures.titles import with_reason
+from scapy_chitchat.fuzz.log import Panic, crash_reason, find_panic, is_in_rusts_library
+from scapy_chitchat.fuzz.process import Process, describe_exit
+from scapy_chitchat.fuzz.targets.launcher import CHECK_AGAIN, Launcher
+from scapy_chitchat.fuzz.targets.prober import Prober
+
+PANIC_SECONDS = 0.02
+"""Seconds to wait for the rest of a panic's text, which comes in several writes."""
+
+BACKTRACE_SECONDS = 2.0
+"""The most seconds to wait for a backtrace."""
+
+
+class Classifier:
+    """Turns what the process and the probes show into a Failure."""
+
+    def __init__(self, launcher: Launcher, prober: Prober) -> None:
+        self._launcher = launcher
+        self._prober = prober
+        self.slowest = 0.0
+        """Seconds that the slowest answer to a probe took."""
+
+    def failure(self, patience: float | None = None) -> Failure | None:
+        """Probe the node. Return how it has failed, or None. By default, use the prober's patience."""
+        started = time.monotonic()
+        answer = self._prober.ask(self._prober.patience if patience is None else patience)
+        self._launcher.require_no_stray_listener()
+        if answer is None or self._launcher.has_panicked():
+            return self._classify(answered=answer is not None)
+        self.slowest = max(self.slowest, time.monotonic() - started)
+        return None
+
+    def seen_panic(self) -> Failure | None:
+        """Return the panic that the node has logged since the test began, or None. No probe is needed for this."""
+        return self._classify(answered=True) if self._launcher.has_panicked() else None
+
+    def check_failure(self) -> Failure | None:
+        """Run the user's check. Return a failure if it fails twice or more, and for as long as the patience."""
+        launcher, patience = self._launcher, self._prober.patience
+        if not launcher.check:
+            return None
+        until = time.monotonic() + patience
+        times = 0
+        while why := launcher.run_check(max(patience, launcher.start_timeout)):
+            times += 1
+            if failure := self.failure():
+                return failure
+            if times > 1 and time.monotonic() >= until:
+                log = f"{launcher.log_text()}\nthe check failed: {why}\n"
+                return replace(CHECK_FAILS, stderr=log.lstrip())
+            time.sleep(CHECK_AGAIN)
+        return None
+
+    def _classify(self, *, answered: bool) -> Failure:
+        """Return the first failure that fits: a panic explains an exit, and both explain a silence."""
+        process = self._launcher.process
+        if process is None:
+            return self._silence("")
+        has_panicked = self._launcher.has_panicked()
+        if has_panicked:
+            self._await_panic_text(process)
+        log = process.stderr()
+        if has_panicked and (panic := find_panic(log)):
+            return _panic(panic, log, answered=answered)
+        if (code := process.exit_code) is not None:
+            return _exit(code, log)
+        return self._silence(log)
+
+    def _await_panic_text(self, process: Process) -> None:
+        """Wait until the log has the whole panic. For one in Rust's library, only the backtrace shows the caller."""
+        process.wait(PANIC_SECONDS)
+        panic = find_panic(process.stderr()) if self._launcher.backtraces else None
+        if panic and is_in_rusts_library(panic.path):
+            process.log.await_quiet(BACKTRACE_SECONDS)
+
+    def _silence(self, log: str) -> Failure:
+        reason = TOO_LARGE if self._prober.is_answer_too_large() else crash_reason(log)
+        return replace(SILENCE, symptom=with_reason(SILENCE.symptom, reason), stderr=log)
+
+
+def _panic(panic: Panic, log: str, *, answered: bool) -> Failure:
+    if not panic.place:
+        return replace(PANICKED_BUT_ANSWERS if answered else PANICKED, stderr=log)
+    release = vendored_release(panic.path)
+    return Failure(f"panicked: {panic.text}", panic.place, stderr=log, kind="panic", path=panic.path, release=release)
+
+
+def _exit(code: int, log: str) -> Failure:
+    symptom = with_reason(f"ended with {describe_exit(code)}", crash_reason(log))
+    return Failure(symptom, stderr=log, kind="exit")

@@ -1,0 +1,242 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Probes a target, and keeps what its answers show: its cluster, its identity and its state.
+
+A probe is a Syn of the node's own cluster with an empty digest: it asks for everything that the node holds. A slow node
+is not dead: a probe is repeated until the patience is over, or until the node panics or ends. Each time it has the
+other protocol version, because some nodes answer one only: before 0.12 V0, and a full node of 0.13 that is set to V1
+does not answer V0.
+"""
+
+from __future__ import annotations
+
+import socket
+import time
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from itertools import cycle
+
+from scapy_chitchat.fuzz.process import TargetDownError
+from scapy_chitchat.fuzz.strategies.draw import DEFAULT_RECEIVER, Context
+from scapy_chitchat.fuzz.strategies.messages import entry, syn_ack
+from scapy_chitchat.fuzz.targets.sockets import TargetSockets
+from scapy_chitchat.fuzz.targets.view import View
+from scapy_chitchat.net.addresses import join_address
+from scapy_chitchat.net.targets import stays_here
+from scapy_chitchat.net.udp import Address, udp_socket
+from scapy_chitchat.node import requests
+from scapy_chitchat.node.cluster_guard import answer_to, other_than
+from scapy_chitchat.records.classes import NodeDigest, Syn
+from scapy_chitchat.records.codec import DecodeError, decode, encode
+from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.wire.headers import ANSWERED_BY, type_of
+from scapy_chitchat.wire.protocol import MessageType
+
+PATIENCE = 5.0
+"""Seconds without an answer that are a failure, by default."""
+
+ASK_AGAIN, LONGEST_PAUSE = 0.25, 1.0
+"""Seconds after which a probe is repeated. The time doubles with each probe, up to the second number."""
+
+ANSWER_TRIES = 8
+"""The number of times that a question about certain generations is asked."""
+
+HEARTBEAT_SECONDS, MOST_HEARTBEATS = 0.3, 20
+"""Seconds between the heartbeats that make a node send a Syn, and their number. It gossips about once a second."""
+
+DEAD_STEPS = 5
+"""How many of these heartbeats are equal at first, so that the member does not become live."""
+
+OBSERVER = "fuzz-observer"
+"""The node_id of the member that learns a node's cluster_id."""
+
+
+class Prober:
+    """Asks the node behind ``sockets`` who it is and what it holds."""
+
+    def __init__(
+        self,
+        sockets: TargetSockets,
+        cluster_id: str | None,
+        patience: float,
+        has_crashed: Callable[[], bool],
+        *,
+        allow_remote: bool = False,
+    ) -> None:
+        """``cluster_id``: None to learn it. ``has_crashed``: returns True if waiting for an answer is useless."""
+        self._sockets = sockets
+        self._address_text = join_address(*sockets.address[:2])
+        self._has_crashed = has_crashed
+        self._is_cluster_given = cluster_id is not None
+        self._versions = cycle(requests.VERSIONS)
+        self._version = next(self._versions)
+        """The protocol version of the next probe."""
+        self.patience = patience
+        """Seconds without an answer that are a failure."""
+        self.allow_remote = allow_remote
+        """True if the node may know addresses of other machines, to which it then sends gossip."""
+        self.probe_digest: Sequence[NodeDigest] = ()
+        """The digest of probes. Answers lack the keys that it claims to have, and so stay small."""
+        own = DEFAULT_RECEIVER._replace(gossip_advertise_addr=self._address_text)
+        self.context = Context(Context().cluster_id if cluster_id is None else cluster_id, own)
+        """The ids of the cluster, the node and its real members, for which cases are made."""
+        self.is_node = False
+        """True if the target answers as a chitchat node does."""
+        self.knows_cluster = False
+        """True if the target accepts Syns with the cluster_id of ``context``."""
+        self.view = View(b"")
+        """What the target holds, by its last answer to a probe."""
+
+    # --- probes ---
+
+    def question(self) -> bytes:
+        """Return a probe: a Syn with ``probe_digest``, which is usually empty."""
+        return requests.syn(self._version, self.context.cluster_id, self.probe_digest)
+
+    def ask(self, patience: float) -> bytes | None:
+        """Send probes until the node answers one, and return the answer, or None after ``patience`` seconds."""
+        started = time.monotonic()
+        pause = min(ASK_AGAIN, patience)
+        times = 0
+        while (left := started + patience - time.monotonic()) > 0:
+            times += 1
+            try:
+                wait = min(pause, left)
+                data = self._sockets.ask(self.question(), wait, self._is_answer, self._has_crashed)
+            except OSError:  # no program listens, or not yet
+                data = None
+                time.sleep(min(pause, left, requests.LOOK_UP))
+            if data is not None:
+                if times > 1:
+                    self._sockets.change_probe_port()
+                self.view = View(data)
+                return data
+            if self._has_crashed():
+                return None
+            self._version = next(self._versions)
+            pause = min(pause * 2, LONGEST_PAUSE)
+        return None
+
+    def ask_all(self) -> View:
+        """Ask the node for everything that it holds. If it does not answer, return its last answer."""
+        self.ask(self.patience)
+        return self.view
+
+    def answer_to(self, digest: Iterable[NodeDigest]) -> bytes:
+        """Return the node's answer to a Syn with this digest, or no bytes if there is none. ``view`` stays as it is."""
+        question = requests.syn(self._version, self.context.cluster_id, digest)
+        with suppress(OSError):
+            for times in range(1, ANSWER_TRIES + 1):
+                answer = self._sockets.ask(question, ASK_AGAIN, self._is_answer, self._has_crashed)
+                if answer is not None:
+                    if times > 1:
+                        self._sockets.change_probe_port()
+                    return answer
+        return b""
+
+    def _is_answer(self, data: bytes) -> bool:
+        """Return True if a datagram from the target can be the answer to a probe."""
+        kinds = (MessageType.SynAck,) if self.knows_cluster else ANSWERED_BY[MessageType.Syn]
+        return not self.is_node or type_of(data) in kinds
+
+    def is_answer_too_large(self) -> bool:
+        """Return True if the node answers no probe, but still rejects a Syn of another cluster with a short message."""
+        if not self.knows_cluster:
+            return False
+        rejection = answer_to(self._sockets.address, other_than(self.context.cluster_id), 1, ASK_AGAIN)
+        return bool(rejection) and self.ask(ASK_AGAIN) is None  # a node that was only slow has caught up by now
+
+    # --- the last answer ---
+
+    @property
+    def heartbeat(self) -> int:
+        """The node's own heartbeat in its last answer to a probe; 0 if the answer has none."""
+        own = self.view.generations.get(self.context.receiver)
+        return own.heartbeat if own else 0
+
+    def own_keys(self) -> dict[str, str]:
+        """Return the node's own keys and values, by its last answer to a probe."""
+        ops = self.view.keys(self.context.receiver).values()
+        return {op.key: op.value for op in ops if op.status != "Delete"}
+
+    # --- who the node is ---
+
+    def identify(self, answer: bytes) -> bool:
+        """Learn from the very first answer whether the target is a chitchat node, and if so, its cluster_id.
+
+        Return True if that took a made-up member, which the node now holds.
+        """
+        self.is_node = type_of(answer) in ANSWERED_BY[MessageType.Syn]
+        if not self.is_node:
+            return False
+        needs_member = type_of(answer) is MessageType.BadCluster and not self._is_cluster_given
+        if needs_member:
+            cluster_id = learn_cluster_id(self._sockets.address, self._sockets.own_address)
+            if cluster_id is not None:
+                self.context = replace(self.context, cluster_id=cluster_id)
+                self.knows_cluster = True
+            answer = self.ask(self.patience) or b""
+        self.knows_cluster = type_of(answer) is MessageType.SynAck
+        return needs_member
+
+    def join_cluster(self, context: Context) -> None:
+        """Take the cluster from the ``context`` of another node, so that it need not be learned."""
+        self.context = context
+        self._is_cluster_given = True
+
+    def members_joined(self, members: Iterable[ChitchatId]) -> None:
+        """Take these as the other real members of the node's cluster."""
+        self.context = replace(self.context, members=tuple(members))
+
+    def learn_receiver(self, *, is_spawned: bool) -> None:
+        """Find the node's own id in its digest.
+
+        Unless the node ``is_spawned``, keep a known id that the digest still has: a case may have made up a newer
+        generation. Raises TargetDownError if the node has members on other machines, and ``allow_remote`` is False.
+        """
+        known = list(self.view.generations)
+        if known and (is_spawned or self.context.receiver not in known):
+            self.context = replace(self.context, receiver=max(self._own_ids(), key=lambda own: own.generation_id))
+        own_address = self.context.receiver.gossip_advertise_addr
+        others = {member.gossip_advertise_addr for member in known if member.node_id != OBSERVER} - {own_address}
+        elsewhere = sorted(address for address in others if not stays_here(address))
+        if elsewhere and not self.allow_remote:
+            raise TargetDownError(
+                f"the node has members on other machines ({elsewhere[0]}), which would receive the hostile data: use a "
+                "node without them, or add --allow-remote"
+            )
+
+    def _own_ids(self) -> list[ChitchatId]:
+        """Return the ids in the node's digest that may be its own.
+
+        A node that listens at 0.0.0.0 advertises another address. Its heartbeat shows it then, which each probe raises.
+        """
+        before = self.view.generations
+        own = [member for member in before if member.gossip_advertise_addr == self._address_text]
+        if not own and len(before) > 1:
+            own = requests.risen(before.values(), self.ask_all().generations.values())
+        return own or list(before)
+
+
+def learn_cluster_id(node: Address, local_address: Address) -> str | None:
+    """Return the cluster_id of the node, or None if the node sends no Syn. Only Syns contain the cluster_id.
+
+    To get a Syn, the fuzzer plays a member at ``local_address``, which the node must be able to reach.
+    """
+    host, _, *zone = local_address
+    with udp_socket(socket.AF_INET6 if zone else socket.AF_INET) as member_socket:
+        member_socket.setblocking(False)
+        member_socket.bind((host, 0, *zone))
+        member = ChitchatId(OBSERVER, time.time_ns(), join_address(host, member_socket.getsockname()[1]))
+        for step in range(1, MOST_HEARTBEATS + 1):
+            # A lone node also gossips with a dead member. A live one without keys might crash its application.
+            heartbeat = max(step - DEAD_STEPS + 1, 1)
+            with suppress(ConnectionRefusedError):
+                member_socket.sendto(encode(syn_ack([entry(member, heartbeat)], ())), node)
+            until = time.monotonic() + HEARTBEAT_SECONDS
+            while (data := requests.next_datagram(member_socket, until)) is not None:
+                with suppress(DecodeError):
+                    message = decode(data)
+                    if isinstance(message, Syn):
+                        return message.cluster_id
+    return None

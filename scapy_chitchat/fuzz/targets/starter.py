@@ -1,0 +1,162 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Brings a target up, and waits until it is ready for cases.
+
+A start has these steps, as far as they apply: the node answers, its neighbours join it, its check passes, and its
+application has set its keys. Each of the first three raises TargetDownError if it does not succeed in time.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Sequence
+
+from scapy_chitchat.fuzz.log import last_words
+from scapy_chitchat.fuzz.process import TargetDownError, require_startable
+from scapy_chitchat.fuzz.strategies.draw import Context
+from scapy_chitchat.fuzz.targets.launcher import CHECK_AGAIN, Launcher
+from scapy_chitchat.fuzz.targets.prober import ASK_AGAIN, Prober
+from scapy_chitchat.fuzz.targets.readiness import Startup
+from scapy_chitchat.fuzz.targets.sockets import TargetSockets
+from scapy_chitchat.net.queues import sockets_at
+from scapy_chitchat.records.classes import NodeDigest
+from scapy_chitchat.records.identity import id_of
+
+START_ASK = 0.005
+"""Seconds between probes to a node that is starting."""
+
+KEYS_ASK = 0.05
+"""Seconds between probes to a node whose application is starting."""
+
+
+class Starter:
+    """Takes a node through the steps of a start, and measures how long they take."""
+
+    def __init__(self, launcher: Launcher, sockets: TargetSockets, prober: Prober) -> None:
+        self._launcher = launcher
+        self._sockets = sockets
+        self._prober = prober
+        self._first_answered = time.monotonic()
+        self.startup = Startup()
+        """What a fresh node has to show before ``await_application`` returns."""
+        self.ready_age = 0.0
+        """The node's ``age`` when its start was over."""
+        self.while_starting: Callable[[], None] = lambda: None
+        """Called again and again while a node starts, to show progress."""
+        self.starts = 0
+        self.start_seconds = 0.0
+        """Seconds that the last start took, with the neighbours."""
+        self.is_fresh = True
+        """False if the target was sent a made-up member, to learn its cluster_id."""
+
+    @property
+    def age(self) -> float:
+        """Seconds since the present node first answered."""
+        return time.monotonic() - self._first_answered
+
+    def start_node(self, seed: str) -> None:
+        """Launch the node, wait until it answers, and learn its identity. ``seed``: the address of a node to join."""
+        launcher, prober = self._launcher, self._prober
+        launcher.end()
+        self._sockets.discard_answers()  # a late one would be about the generation before
+        launcher.launch(seed)
+        self.starts += 1
+        self.is_fresh = True
+
+        answer = self._first_answer()
+        self._first_answered = time.monotonic()
+        launcher.require_listening()
+        self._sockets.change_probe_port()
+
+        if self.starts == 1:
+            holds_made_up_member = prober.identify(answer)
+            self.is_fresh = not holds_made_up_member
+        if prober.is_node or self.starts > 1:
+            prober.learn_receiver(is_spawned=launcher.process is not None)
+        launcher.begin_test()
+
+    def _first_answer(self) -> bytes:
+        """Wait until the node answers a probe, and return the answer. Raises TargetDownError."""
+        launcher = self._launcher
+        until = time.monotonic() + (launcher.start_timeout if launcher.command else self._prober.patience)
+        while (answer := self._prober.ask(START_ASK if launcher.command else ASK_AGAIN)) is None:
+            launcher.require_running()
+            self.while_starting()
+            if time.monotonic() > until:
+                raise TargetDownError(self._why_no_first_answer())
+        return answer
+
+    def _why_no_first_answer(self) -> str:
+        launcher = self._launcher
+        address = launcher.address_text
+        if sockets_at(launcher.address) and self.starts == 1:
+            return (
+                f"a program listens at {address}, but answers no Syn: it may be stuck, or have a chitchat "
+                "older than 0.8, which cannot be tested"
+            )
+        if launcher.process:
+            return (
+                f"nothing answers at {address} after {launcher.start_timeout:g} s: check that the node listens "
+                f"there, or give it more time with --start-timeout; its log: {last_words(launcher.log_text())}"
+            )
+        if self.starts > 1:
+            return "the node does not answer any more, and the fuzzer cannot restart it: see --spawn"
+        return f"nothing answers at {address}: is a node there, and does it listen at this address?"
+
+    def start_neighbours(self, neighbours: Sequence[Starter]) -> None:
+        """Start the neighbours, and wait until this node knows them."""
+        for neighbour in neighbours:
+            neighbour._join(self._launcher, self._prober.context)
+        entries = [neighbour._own_entry() for neighbour in neighbours]
+        self._prober.members_joined(map(id_of, entries))
+        until = time.monotonic() + self._launcher.start_timeout
+        while not self._prober.ask_all().holds(entries):
+            if time.monotonic() > until:
+                raise TargetDownError("the other nodes do not join the target: does the command use {seed}?")
+            time.sleep(START_ASK)
+
+    def _join(self, seed: Launcher, context: Context) -> None:
+        """Start this node as a neighbour of ``seed``, with the same settings and in the cluster of ``context``."""
+        self._prober.join_cluster(context)
+        self._launcher.backtraces = seed.backtraces
+        self._launcher.start_timeout = seed.start_timeout
+        self.start_node(seed.address_text)
+
+    def _own_entry(self) -> NodeDigest:
+        view = self._prober.ask_all()
+        return view.generations[self._prober.context.receiver]
+
+    def await_check(self) -> None:
+        """Wait until the user's check passes, if there is one. Raises TargetDownError."""
+        launcher = self._launcher
+        if not launcher.check:
+            return
+        require_startable(launcher.check, "the check")
+        until = time.monotonic() + launcher.start_timeout
+        times = 0
+        while why := launcher.run_check(launcher.start_timeout):
+            times += 1  # a check that hangs once uses up the time
+            launcher.require_running("its check passed")
+            self.while_starting()
+            if times > 1 and time.monotonic() > until:
+                raise TargetDownError(
+                    f"the check does not pass within {launcher.start_timeout:g} s: {why}; correct it, or give the node "
+                    "more time with --start-timeout"
+                )
+            time.sleep(CHECK_AGAIN)
+        self._prober.ask_all()
+
+    def became_ready(self, started: float) -> None:
+        """Finish the start that began at this time of the monotonic clock."""
+        self.start_seconds = time.monotonic() - started
+        self.ready_age = self.age
+
+    def await_application(self) -> None:
+        """Wait until a ready node shows its ``startup`` or crashes, and count that time as part of its start."""
+        while self._launcher.command and not self.startup.is_over(self._prober.own_keys(), self.age):
+            if self._launcher.has_crashed():
+                break
+            self.while_starting()
+            time.sleep(KEYS_ASK)
+            self._prober.ask_all()
+        self.start_seconds = self.start_seconds + self.age - self.ready_age
+        self.ready_age = self.age

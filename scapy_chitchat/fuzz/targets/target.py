@@ -1,0 +1,279 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The node under test, as one object for users and oracles. It passes the work on to its parts:
+
+- ``launcher`` owns the node's process, and ``sockets`` carries the datagrams to it.
+- ``prober`` asks the node who it is and what it holds.
+- ``starter`` uses these three to bring a node up.
+- ``classifier`` decides from the process and the probes whether the node has stopped working, and how.
+- ``waiter`` sleeps until a crash or a deadline.
+
+Each part has a module of its name, and none knows the Target. The Target itself keeps the neighbours and the oracles.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from operator import attrgetter
+from typing import Any, Protocol
+
+from scapy_chitchat.deprecated import TargetLook
+from scapy_chitchat.fuzz.failures.catalogue import RESTARTED
+from scapy_chitchat.fuzz.failures.failure import Failure
+from scapy_chitchat.fuzz.log import Panic
+from scapy_chitchat.fuzz.process import Process
+from scapy_chitchat.fuzz.strategies.draw import Context
+from scapy_chitchat.fuzz.strategies.pause import Pause
+from scapy_chitchat.fuzz.targets.classifier import Classifier
+from scapy_chitchat.fuzz.targets.launcher import Launcher
+from scapy_chitchat.fuzz.targets.prober import PATIENCE, Prober
+from scapy_chitchat.fuzz.targets.readiness import Startup
+from scapy_chitchat.fuzz.targets.sockets import QUEUE_BYTES, QUEUE_MESSAGES, TargetSockets
+from scapy_chitchat.fuzz.targets.starter import Starter
+from scapy_chitchat.fuzz.targets.view import View
+from scapy_chitchat.fuzz.targets.waiter import Waiter
+from scapy_chitchat.net.udp import Address
+from scapy_chitchat.records.classes import NodeDigest
+from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.replay.remote_addresses import names_elsewhere
+
+Wanted = Callable[[str], bool]
+"""Gets a group's name. Returns True if oracles should look for its failures: for others, they can skip slow checks."""
+
+
+class Oracle(Protocol):
+    """Finds faults in a target that still answers."""
+
+    def begin(self, target: Target) -> None:
+        """Remember the target's present state and costs as correct."""
+
+    def check(self, target: Target, wanted: Wanted) -> Iterable[Failure]:
+        """Yield a failure for each fault since the last check. ``target.recent`` has the messages since then."""
+
+
+def _forwarded(path: str) -> Any:
+    """Return a property of Target that stands for an attribute of one of its parts, such as ``prober.view``."""
+    part, name = path.split(".")
+
+    def assign(target: Target, value: object) -> None:
+        setattr(getattr(target, part), name, value)
+
+    def delete(target: Target) -> None:
+        delattr(getattr(target, part), name)
+
+    return property(attrgetter(path), assign, delete, f"The same as ``{path}``.")
+
+
+class Target(TargetLook):
+    """The node under test, at ``address``. With a ``command``, the fuzzer can start a fresh node at any time."""
+
+    # The parts own and describe these attributes.
+    address: Address = _forwarded("launcher.address")
+    command: str = _forwarded("launcher.command")
+    name: str = _forwarded("launcher.name")
+    environment: Mapping[str, str] = _forwarded("launcher.environment")
+    backtraces: bool = _forwarded("launcher.backtraces")
+    check: str = _forwarded("launcher.check")
+    start_timeout: float = _forwarded("launcher.start_timeout")
+    process: Process | None = _forwarded("launcher.process")
+    early_panic: Panic | None = _forwarded("launcher.early_panic")
+
+    patience: float = _forwarded("prober.patience")
+    allow_remote: bool = _forwarded("prober.allow_remote")
+    probe_digest: Sequence[NodeDigest] = _forwarded("prober.probe_digest")
+    context: Context = _forwarded("prober.context")
+    is_node: bool = _forwarded("prober.is_node")
+    knows_cluster: bool = _forwarded("prober.knows_cluster")
+    view: View = _forwarded("prober.view")
+
+    startup: Startup = _forwarded("starter.startup")
+    while_starting: Callable[[], None] = _forwarded("starter.while_starting")
+    starts: int = _forwarded("starter.starts")
+    start_seconds: float = _forwarded("starter.start_seconds")
+    ready_age: float = _forwarded("starter.ready_age")
+    is_fresh: bool = _forwarded("starter.is_fresh")
+
+    slowest: float = _forwarded("classifier.slowest")
+
+    def __init__(
+        self,
+        address: Address,
+        command: str = "",
+        cluster_id: str | None = None,
+        patience: float = PATIENCE,
+        oracles: Sequence[Oracle] = (),
+        neighbours: Sequence[Target] = (),
+        name: str = "target",
+        *,
+        allow_remote: bool = False,
+    ) -> None:
+        """``command``: starts the node; empty if it runs already. ``cluster_id``: None to learn it from the node.
+
+        ``patience``: seconds without an answer that are a failure. ``allow_remote``: True if the node may read
+        addresses of other machines, to which it then sends gossip. ``neighbours``: the other nodes to start, which join
+        the target. ``name``: the node_id, for the placeholder ``{node_id}`` in the command.
+        """
+        self.launcher = Launcher(address, command, name)
+        self.sockets = TargetSockets(address)
+        self.prober = Prober(self.sockets, cluster_id, patience, self.launcher.has_crashed, allow_remote=allow_remote)
+        self.starter = Starter(self.launcher, self.sockets, self.prober)
+        self.classifier = Classifier(self.launcher, self.prober)
+        self.waiter = Waiter(self.launcher.has_crashed)
+        self.oracles = oracles
+        self.neighbours = neighbours
+        """Nodes that join the target after each start, and get no cases."""
+        self.recent: list[bytes] = []
+        """The messages that the target got since its oracles were last asked."""
+        self.lived = 0.0
+        """Seconds for which the last generation lived before a supervisor restarted it, as far as that was seen."""
+        self._generation_start = time.monotonic()
+
+    # --- the process ---
+
+    @property
+    def address_text(self) -> str:
+        """The address as HOST:PORT."""
+        return self.launcher.address_text
+
+    @property
+    def age(self) -> float:
+        """Seconds since the present node first answered."""
+        return self.starter.age
+
+    @property
+    def shows_costs(self) -> bool:
+        """True if the memory and the CPU time of the node itself can be measured."""
+        return self.launcher.shows_costs
+
+    def cpu_seconds(self) -> float:
+        """Return the CPU time that the node has used, or 0 if the system does not report it."""
+        return self.launcher.cpu_seconds()
+
+    def start(self) -> None:
+        """Start a fresh node, or use the one that runs already, and learn its identity. Raises TargetDownError."""
+        started = time.monotonic()
+        self.end()
+        self.starter.start_node(self.address_text)
+        if self.command and not self.is_fresh:  # it still has the member that learned its cluster_id
+            started = time.monotonic()
+            self.starter.start_node(self.address_text)
+        if self.neighbours:
+            self.starter.start_neighbours([neighbour.starter for neighbour in self.neighbours])
+        self.starter.await_check()
+        self.begin_oracles()
+        self.starter.became_ready(started)
+
+    def start_unchecked(self) -> None:
+        """Start a node for tests of its application: wait for its ``startup``, and give it no member of an oracle.
+
+        Do not call ``verdicts`` afterwards.
+        """
+        oracles, self.oracles = self.oracles, ()
+        try:
+            self.start()
+        finally:
+            self.oracles = oracles
+        self.starter.await_application()
+
+    def end(self) -> None:
+        """End the neighbours, and also the node if the fuzzer started it."""
+        for neighbour in self.neighbours:
+            neighbour.end()
+        self.launcher.end()
+
+    def close(self) -> None:
+        """End the same nodes as ``end``, and close the sockets. The target cannot be used any more."""
+        self.end()
+        for neighbour in self.neighbours:
+            neighbour.close()
+        self.sockets.close()
+
+    # --- cases ---
+
+    def may_send(self, messages: Iterable[bytes]) -> bool:
+        """Return True if the messages may be sent: they have no addresses of other machines, or these are allowed."""
+        own_address = self.context.receiver.gossip_advertise_addr
+        return self.allow_remote or not any(names_elsewhere(message, own_address) for message in messages)
+
+    def send(self, messages: Iterable[bytes], patience: float | None = None) -> None:
+        """Send the messages of a case, with a probe whenever the node's socket may be full.
+
+        Without an answer to the probe within ``patience`` seconds, the rest is not sent.
+        """
+        waiting = size = 0  # messages and bytes that may still be in the node's socket
+        messages = tuple(messages)
+        if self.oracles:
+            self.recent += messages
+        for message in messages:
+            if isinstance(message, Pause):
+                self.waiter.sleep(message.seconds)
+                continue
+            if waiting >= QUEUE_MESSAGES or (waiting and size + len(message) > QUEUE_BYTES):
+                if self.prober.ask(self.patience if patience is None else patience) is None:
+                    break
+                waiting = size = 0
+            self.tell(message)
+            waiting += 1
+            size += len(message)
+        self.sockets.discard_answers()
+
+    def tell(self, data: bytes) -> None:
+        """Send one datagram. Answers to it are ignored."""
+        self.sockets.tell(data)
+
+    # --- probes ---
+
+    @property
+    def answer_size(self) -> int:
+        """The size of the last answer to a probe in bytes. It grows with what the node holds."""
+        return self.view.size
+
+    @property
+    def heartbeat(self) -> int:
+        """The node's own heartbeat in its last answer to a probe; 0 if the answer has none."""
+        return self.prober.heartbeat
+
+    def question(self) -> bytes:
+        """Return a probe: a Syn with ``probe_digest``, which is usually empty."""
+        return self.prober.question()
+
+    def ask_all(self) -> View:
+        """Ask the node for everything that it holds. If it does not answer, return its last answer."""
+        return self.prober.ask_all()
+
+    def ask_about(self, run: ChitchatId) -> View:
+        """Ask the node what it holds of the generation ``run``. An answer about all may have no room for its keys."""
+        return View(self.prober.answer_to(self.view.digest_without(run)))
+
+    def answer_to(self, view: View) -> bytes:
+        """Return the target's answer to a Syn from a node that holds ``view``, or no bytes if there is none."""
+        return self.prober.answer_to(view.generations.values())
+
+    # --- failures ---
+
+    def failure(self, patience: float | None = None) -> Failure | None:
+        """Ask whether the target is alive. Return how it failed, or None. By default, use the target's patience."""
+        return self.classifier.failure(patience)
+
+    def seen_panic(self) -> Failure | None:
+        """Return the panic that the target has reported since the test began, or None. It may still answer."""
+        return self.classifier.seen_panic()
+
+    def begin_oracles(self) -> None:
+        """Let the oracles take the node's present state as correct."""
+        self._generation_start = time.monotonic()
+        self.recent.clear()
+        for oracle in self.oracles if self.knows_cluster else ():
+            oracle.begin(self)
+
+    def verdicts(self, wanted: Wanted = lambda group: True) -> list[Failure]:
+        """Return the failures that the oracles find. Call this after the target has answered a probe."""
+        if not (self.oracles and self.knows_cluster):
+            return []
+        failures = {failure.group: failure for oracle in self.oracles for failure in oracle.check(self, wanted)}
+        self.recent.clear()
+        if RESTARTED.group in failures or self.context.receiver not in self.view.generations:
+            self.lived = time.monotonic() - self._generation_start
+            self.prober.learn_receiver(is_spawned=self.process is not None)
+            self.begin_oracles()
+        return [failure for group, failure in failures.items() if wanted(group)]

@@ -1,0 +1,199 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Divides a run between the application (search/key_search.py) and chitchat itself (search/batch_sender.py).
+
+The application comes first, and gets four fifths of the time at most, or all while it keeps failing. It leaves the rest
+to chitchat as soon as its planned tests are done, unless the crate's failures are accepted: then it uses its whole
+share, for random values. A run without an end repeats this every five minutes, and a run of counted cases gives the
+application up to half of them.
+"""
+
+from __future__ import annotations
+
+import math
+import sys
+import time
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import ExitStack, closing
+from functools import partial
+from pathlib import Path
+
+import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
+from scapy_chitchat.fuzz.coverage.corpus import Corpus
+from scapy_chitchat.fuzz.coverage.explorer import Explorer
+from scapy_chitchat.fuzz.findings.known import CRATE
+from scapy_chitchat.fuzz.process import TargetDownError
+from scapy_chitchat.fuzz.search.batch_sender import BatchSender
+from scapy_chitchat.fuzz.search.batches import BatchQueue, CaseBatch
+from scapy_chitchat.fuzz.search.finding_store import Findings
+from scapy_chitchat.fuzz.search.key_search import KeySearch
+from scapy_chitchat.fuzz.search.plan import CampaignProgress, Plan
+from scapy_chitchat.fuzz.strategies.registry import KEYS, STRATEGIES, Case
+from scapy_chitchat.fuzz.strategies.variation import on_loopback, with_captured
+from scapy_chitchat.fuzz.targets.port import is_reachable
+from scapy_chitchat.fuzz.targets.target import Target
+
+__all__ = ["Campaign", "CampaignProgress", "Plan"]
+
+APPLICATION_SHARE = 4 / 5
+"""The largest share of the time that the application gets."""
+
+CYCLE = 300.0
+"""The seconds that are divided at a time if a run has no end."""
+
+
+class Campaign:
+    """Sends cases to a target as a plan says, and collects the findings."""
+
+    def __init__(
+        self,
+        target: Target,
+        plan: Plan,
+        folder: Path,
+        watch: Callable[[], None] = lambda: None,
+        captured: Sequence[bytes] = (),
+        corpus: Corpus | None = None,
+        explorer: Explorer | None = None,
+        warn: Callable[[str], None] = lambda text: None,
+    ) -> None:
+        """``folder``: gets a folder for each finding. ``watch``: called often, without arguments, to show ``progress``.
+
+        ``captured`` and ``corpus``: real messages and earlier cases, for the strategies that change them.
+        ``explorer``: keeps the cases that reach new code. ``warn``: called with a text to show at once.
+        """
+        self.target = target
+        target.backtraces = False  # a finding is tried again, this time with a backtrace
+        self.plan = plan
+        self.folder = folder
+        self.progress = CampaignProgress()
+        self.keys: KeySearch | None = None
+        """The search of the strategy ``keys``, once it has begun."""
+        self.is_patient = False
+        """True to wait for the application's timers also if the cases are counted or given."""
+        self._watch = watch
+        self._warn = warn
+        self._captured = captured
+        self._explorer = explorer
+        self._names = tuple(dict.fromkeys(plan.strategies or STRATEGIES))
+        self._others = [name for name in self._names if name != KEYS]
+        self._findings = Findings(target, plan, self.progress, folder, self._show)
+        self._sender = BatchSender(target, self._start, self._findings, self._others, corpus or Corpus(), explorer)
+
+    @property
+    def untried(self) -> list[str]:
+        """The strategies of the plan that have sent no case."""
+        return [name for name in self._names if not self.progress.by_strategy.get(name)]
+
+    def run(self) -> None:
+        """Send cases until the plan is done, or until the first finding if the plan says so. Raises TargetDownError."""
+        self._begin()
+        with ExitStack() as opened:
+            queue = None
+            while self.plan.cases != 0 and not (self.progress.cases and self._is_over()):
+                start, length = self.progress.seconds, self._period()
+                if KEYS in self._names:
+                    share = APPLICATION_SHARE if self._others else 1
+                    self._test_application(start + length * share, self.plan.seconds or math.inf)
+                if not self._others and (self.plan.seconds or self.progress.seconds < start + length):
+                    break
+                if self._others and not (self.progress.cases and self._is_over()):
+                    cases = sys.maxsize if self.plan.cases is None else self.plan.cases - self.progress.cases
+                    queue = queue or opened.enter_context(closing(self._sender.queue(cases)))
+                    self._test_crate(queue, start + length)
+        if not self.progress.cases:
+            why = ", because all named other machines: see --allow-remote" if self.progress.kept_back else ""
+            raise TargetDownError(f"no case was sent{why}")
+
+    def run_cases(self, cases: Iterable[Case]) -> None:
+        """Send the given cases to the running target one after the other. Raises TargetDownError."""
+        batch = None
+        for case in cases:
+            if not self.target.may_send(case.messages):
+                self.progress.kept_back += 1
+                continue
+            batch = CaseBatch(case.strategy, case.number, (case.messages,), self.target.context)
+            self._sender.send(batch)
+            self._watch()
+            if self._findings.is_enough():
+                return
+        self._check_after(batch)
+
+    def _begin(self) -> None:
+        """Start the target, and begin to count the time when it is ready."""
+        target = self.target
+        self.progress.doing, target.while_starting = "starting the node", self._watch
+        self._start(checks_state=KEYS not in self._names or not target.command)
+        self.progress.preparing = self.progress.seconds
+        self.progress.started, self.progress.narrowing = time.monotonic(), 0.0
+        if is_reachable(target.address):
+            self._warn("other machines reach the target: let it listen at 127.0.0.1 only")
+        captured = self._captured if target.allow_remote else on_loopback(self._captured, str(target.address[0]))
+        target.context = with_captured(target.context, captured)
+        if self._explorer:
+            self._explorer.prepare(partial(self._start, checks_state=KEYS not in self._names))
+
+    def _period(self) -> float:
+        """Return the seconds that are divided next."""
+        if self.plan.seconds is not None:
+            return self.plan.seconds - self.progress.seconds
+        return CYCLE if self.plan.cases is None else math.inf
+
+    def _is_over(self) -> bool:
+        plan, progress = self.plan, self.progress
+        is_time_up = plan.seconds is not None and progress.seconds >= plan.seconds
+        return is_time_up or self._findings.is_enough() or (plan.cases is not None and progress.cases >= plan.cases)
+
+    def _test_application(self, end: float, last_end: float) -> None:
+        """Run the tests of the strategy ``keys`` until the campaign's time ``end``, or ``last_end`` for failures."""
+        plan, progress = self.plan, self.progress
+        if self.keys is None:
+            most = plan.cases // 2 if plan.cases is not None and self._others else plan.cases
+            start = partial(self._start, checks_state=False)
+            self.keys = KeySearch(self.target, start, self._findings, most, is_patient=self.is_patient or most is None)
+        search, sent = self.keys, self.keys.schedule.sent
+        goes_on = not self._others or (CRATE in plan.known.patterns and plan.cases is None)
+        has_tested, until = True, end
+        while has_tested and (progress.seconds < until or not sent) and not self._findings.is_enough():
+            self._show(KEYS)
+            tested, messages, causes = len(sent), search.player.messages, self._findings.causes
+            try:
+                has_tested = search.step(progress.started + until, progress.started + last_end, goes_on=goes_on)
+            finally:
+                progress.cases += len(sent) - tested
+                progress.messages += search.player.messages - messages
+                progress.by_strategy += {KEYS: len(sent) - tested}
+            until = last_end if self._findings.causes > causes else end  # one bug may have hidden the next
+
+    def _test_crate(self, queue: BatchQueue, end: float) -> None:
+        """Send batches until the campaign has run for ``end`` seconds, and at least one case in all."""
+        self._findings.end, batch = end, None
+        if self.keys and self.target.command:
+            self._sender.restart()
+        while not self.progress.cases or not (self._is_over() or self.progress.seconds >= end):
+            batch = queue.take()
+            self.progress.kept_back += batch.kept_back
+            self._sender.refresh_for(batch)
+            self._sender.send(batch)
+            self._watch()
+        self._check_after(batch)
+
+    def _check_after(self, batch: CaseBatch | None) -> None:
+        """Wait for a late failure after the last batch, and run the user's check once more."""
+        if not batch or self._findings.is_enough() or self.target.failure():
+            return
+        failure = waiting.await_failure(self.target, waiting.longer(0.0)) if self.is_patient else None
+        if failure := failure or self._sender.check_failure():
+            self._sender.take_failure(failure, batch)
+
+    def _start(self, *, checks_state: bool = True) -> None:
+        started = time.monotonic()
+        if checks_state:
+            self.target.start()
+        else:
+            self.target.start_unchecked()
+        if self._explorer:
+            self._explorer.coverage.begin()
+        self.progress.narrowing += time.monotonic() - started
+
+    def _show(self, doing: str) -> None:
+        self.progress.doing = doing
+        self._watch()

@@ -1,0 +1,60 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The work of ``fuzz reproduce``: tries a stored finding again, to see whether its bug is still there."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+
+from scapy_chitchat.fuzz.failures.failure import Failure
+from scapy_chitchat.fuzz.findings.finding import CampaignFinding
+from scapy_chitchat.fuzz.findings.trial import Trial, patient_trials
+from scapy_chitchat.fuzz.oracles import watched_target
+from scapy_chitchat.fuzz.targets.prober import PATIENCE
+from scapy_chitchat.fuzz.targets.target import Target
+from scapy_chitchat.net.udp import Address
+
+
+def target_for(
+    finding: CampaignFinding,
+    address: Address,
+    command: str,
+    cluster_id: str | None,
+    patience: float,
+    *,
+    allow_remote: bool,
+) -> Target:
+    """Return a target like the one that had the finding. The other arguments are those of Target.
+
+    The commands in the finding are not used, because its folder may come from somebody else.
+    """
+    if patience == PATIENCE:
+        patience = finding.timeout or PATIENCE
+    nodes = finding.nodes if "{seed}" in command else 1
+    target = watched_target(address, command, cluster_id, patience, nodes, allow_remote=allow_remote)
+    if cluster_id is None:  # a first guess: if the node refuses it, the right one is learned
+        target.context = replace(target.context, cluster_id=finding.cluster_id)
+    return target
+
+
+def try_again(
+    target: Target, finding: CampaignFinding, tries: int, on_trial: Callable[[], None]
+) -> Iterator[Failure | None]:
+    """Yield for each try how the target has failed, or None. Raises TargetDownError if a failure could not be seen.
+
+    The first try gives the bug all the time that it may need. If it has needed that, so do the others.
+    ``on_trial``: called before each start of the target, to show progress.
+    """
+    trials = list(patient_trials(target, finding))
+    failing_trial = None
+    for _ in range(tries):
+        failure = None
+        for trial in trials:
+            on_trial()
+            failure = trial.failure(trial.finding.messages)
+            if failure:
+                failing_trial = trial
+                break
+            trial.require_check()
+        yield failure
+        trials = [failing_trial or Trial(target, finding)]

@@ -1,0 +1,95 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Asks a node whether it belongs to a cluster.
+
+Only a Syn names its cluster, so only a Syn is answered with BadCluster. A node takes the members and keys in a SynAck
+or Ack of any cluster, and keeps them. Whoever sends those must therefore ask first.
+"""
+
+from __future__ import annotations
+
+import time
+from itertools import cycle, islice
+
+from scapy_chitchat.net.queues import queue_at
+from scapy_chitchat.net.targets import is_here
+from scapy_chitchat.net.udp import Address, Line
+from scapy_chitchat.node.requests import VERSIONS, ask, syn
+from scapy_chitchat.wire.headers import ANSWERED_BY, type_of
+from scapy_chitchat.wire.protocol import MessageType
+
+TRIES, TIMEOUT = 4, 0.5
+"""How often a node is asked, and how many seconds it has for each answer."""
+
+
+def answer_to(address: Address, cluster_id: str, tries: int = TRIES, timeout: float = TIMEOUT) -> bytes | None:
+    """Return the SynAck or BadCluster with which a node answers a Syn of this cluster; None if it does not answer.
+
+    The Syn names no member, so nothing changes on the node except its own heartbeat.
+    """
+
+    def answer(data: bytes, sender: Address) -> bytes | None:
+        return data if type_of(data) in ANSWERED_BY[MessageType.Syn] else None
+
+    with Line(address) as line:
+        for version in islice(cycle(VERSIONS), tries):
+            try:
+                if data := ask(line, syn(version, cluster_id), timeout, answer):
+                    return data
+            except ConnectionRefusedError:  # the node may be starting
+                time.sleep(timeout)
+    return None
+
+
+class ClusterGuard:
+    """Decides which clusters' SynAcks and Acks the node at one address may get. It asks the node once per cluster."""
+
+    def __init__(self, address: Address, stated: str | None = None) -> None:
+        """``stated``: the node's cluster according to the user, which counts if the node does not answer."""
+        self.address = address
+        self.cluster_id: str | None = None
+        """The cluster that the node has confirmed."""
+        self.others: set[str] = set()
+        """The clusters to which the node has answered BadCluster."""
+        self.is_silent = False
+        """True if the node did not answer."""
+        self.first_answer = b""
+        """The SynAck with which the node has confirmed its cluster."""
+        self.last_answer: bytes | None = None
+        """The answer to the Syn that ``has_stopped`` has sent."""
+        self._stated = stated
+        self._is_no_node = False
+
+    def allows(self, cluster_id: str | None) -> bool:
+        """Return True if the node may get a SynAck or Ack of this cluster. None: the message's cluster is unknown."""
+        if not (cluster_id is None or self.cluster_id is not None or self.is_silent or cluster_id in self.others):
+            self._ask(cluster_id)
+        if self.is_silent and cluster_id not in self.others:
+            return self._is_no_node or (cluster_id is not None and cluster_id == self._stated)
+        return cluster_id is not None and cluster_id == self.cluster_id
+
+    def _ask(self, cluster_id: str) -> None:
+        answer = answer_to(self.address, cluster_id)
+        if answer is None and answer_to(self.address, other_than(cluster_id), len(VERSIONS)) is None:
+            self.is_silent = True
+            # A node of another cluster answers each Syn that it reads. A stalled one has not read them.
+            queue = queue_at(self.address) if is_here(self.address) else None
+            self._is_no_node = queue is not None and not queue.waiting and not self.others
+            return
+        # A node that refuses another cluster but is silent to this one has a SynAck that fits no datagram (chitchat
+        # 0.9, lib.rs:140). It is asked again, because it may have just started or woken up.
+        answer = answer or answer_to(self.address, cluster_id)
+        if answer and type_of(answer) is MessageType.BadCluster:
+            self.others.add(cluster_id)
+        else:
+            self.cluster_id, self.first_answer = cluster_id, answer or b""
+
+    def has_stopped(self) -> bool:
+        """Return True if the node does not answer now. It may leave a large SynAck out, but never a BadCluster."""
+        own = self.cluster_id or ""
+        self.last_answer = answer_to(self.address, own)
+        return not (self.last_answer or answer_to(self.address, other_than(own)))
+
+
+def other_than(cluster_id: str) -> str:
+    """Return the name of another cluster. A node that reads answers its Syns with a BadCluster, which always fits."""
+    return f"not {cluster_id}"[:100]

@@ -1,0 +1,175 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Says in words what a replay has sent, what it has skipped, and why it has failed."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import suppress
+
+from scapy_chitchat.capture.address_filter import names_a_node
+from scapy_chitchat.net.addresses import join_address
+from scapy_chitchat.node.cluster_guard import ClusterGuard
+from scapy_chitchat.records.classes import KeyValueOp, Syn
+from scapy_chitchat.records.codec import DecodeError, decode
+from scapy_chitchat.replay.gaps import GapFinder
+from scapy_chitchat.replay.guards import NAMES_ELSEWHERE, NOT_ITS_CLUSTER, UNREAD_BLOCK
+from scapy_chitchat.replay.messages import Messages
+from scapy_chitchat.replay.restarts import digest_in, has_restarted
+from scapy_chitchat.replay.tally import REFUSED, Tally
+from scapy_chitchat.util.text import counted, printable
+
+_LONGEST_EXAMPLE = 100
+
+_ADVICE = {
+    NAMES_ELSEWHERE: "the node would send gossip there; change the addresses with --to-loopback, or add --allow-remote",
+    UNREAD_BLOCK: "a node may read them all the same; run it in a network namespace, and add --allow-remote",
+}
+"""What to do about messages that the address guard has skipped."""
+
+
+def summary(tally: Tally, *, to_file: bool, to_node: bool, is_timed: bool) -> Iterator[str]:
+    """Yield the lines that say how many messages were sent, skipped and answered."""
+    sent, verb = tally.sent.total(), "written" if to_file else "sent"
+    speed = f", {sent / tally.seconds:,.0f} per second" if tally.seconds and not to_file else ""
+    yield f"{verb:<11} {counted(sent, 'message')}, {counted(tally.bytes, 'byte')} in {tally.seconds:.2f} s{speed}"
+    yield f"            {_counts(tally.sent)}"
+    if tally.skipped and sent:
+        yield f"skipped     {tally.skipped.total():,}: {_counts(tally.skipped)}"
+    if to_node:
+        expect = "expects" if tally.wanted == 1 else "expect"
+        yield f"answered    {tally.answered:,} of {tally.wanted:,} that {expect} an answer"
+        yield f"BadCluster  {tally.answers['BadCluster']:,}"
+        yield f"unanswered  {tally.unanswered:,}"
+        if tally.dropped:
+            yield f"dropped     {tally.dropped:,}"
+        if tally.answers[REFUSED]:
+            yield f"refused     {counted(tally.answers[REFUSED], 'answer')} that no node would accept"
+    if is_timed and not to_file:
+        yield f"delay       at most {tally.late * 1000:.1f} ms"
+
+
+def _counts(counter: Counter[str]) -> str:
+    words = [f"{count:,} {'that nodes refuse' if name == REFUSED else name}" for name, count in counter.most_common()]
+    return ", ".join(words) or "none"
+
+
+def _first_names(names: set[str]) -> str:
+    """Return the first 20 node_ids or addresses, for a line that says which there are."""
+    return ", ".join(map(printable, sorted(names)[:20]))
+
+
+def remarks(messages: Messages) -> Iterator[str]:
+    """Yield a line for each thing that the user may not have expected, but that is no failure."""
+    if messages.tally.sent and messages.unused:
+        unused = ", ".join(map(printable, sorted(messages.unused)))
+        line = f"not found in {', '.join(messages.captures.arguments)}: {unused}; check --map-node and --map-addr"
+        if names := messages.rewriter.node_ids_instead():
+            line += f"; the nodes are {_first_names(names)}"
+        yield line
+    for reason, advice in _ADVICE.items():
+        if messages.tally.sent and (skipped := messages.tally.skipped[reason]):
+            yield f"skipped {counted(skipped, 'message')} {reason}: {advice}"
+    if messages.filler and (members := messages.filler.renumbered):
+        yield f"late keys of {_first_names(set(members))} got higher versions than captured: {_why_late(messages)}"
+
+
+def _why_late(messages: Messages) -> str:
+    if messages.captures.has_pipes:
+        return "--fill-gaps cannot read ahead in a pipe, so save the capture to a file"
+    return "either the capture has grown meanwhile, or two keys of a member have the same version"
+
+
+def remote_value(op: KeyValueOp) -> str:
+    """Return the warning about a key-value that has the address of another machine."""
+    text = printable(f"{op.key}={op.value}")
+    example = text if len(text) <= _LONGEST_EXAMPLE else f"{text[:_LONGEST_EXAMPLE]} …"
+    return (
+        f"values still hold what may be addresses of other machines, such as {example}: "
+        "the node's application may connect to them, unless you run it in a network namespace"
+    )
+
+
+def ignored_deltas(gaps: GapFinder, guard: ClusterGuard) -> str:
+    """Return a line about the deltas that the node has ignored, if any. Call it after ``failures_of``."""
+    digest = tuple(digest_in(guard.last_answer).values())
+    if not (members := gaps.ignored(digest)):
+        return ""
+    names = ", ".join(map(printable, members[:3])) + (" …" if len(members) > 3 else "")
+    what = f"key updates of {counted(len(members), 'member')} ({names}), because earlier versions were not sent"
+    if digest:
+        return f"the node ignored {what}: add --fill-gaps"
+    return f"a node ignores {what}, unless it has them already: add --fill-gaps"
+
+
+def failures_of(messages: Messages, guard: ClusterGuard | None) -> Iterator[str]:
+    """Yield why the replay has failed, and what to do. ``guard``: that of the node, which is asked once more."""
+    tally = messages.tally
+    if not tally.sent:
+        yield _why_nothing_was_sent(messages)
+    elif guard and (trouble := _trouble_of_node(tally, guard)):
+        yield trouble
+    if messages.filler and (lost := messages.filler.lost):
+        yield f"{counted(lost, 'key')} came after higher versions, too late for a node: {_why_late(messages)}"
+    if skipped := tally.skipped[NOT_ITS_CLUSTER]:
+        why = "the captures do not show that they are of the node's cluster"
+        if guard is None:
+            why = "the node that listens at their destination has not confirmed their cluster"
+        elif guard.is_silent:
+            why = "the node did not say whether it is in their cluster"
+        elif guard.others:
+            why = f"the node is not in cluster {' or '.join(map(repr, sorted(guard.others)[:5]))}"
+        yield (
+            f"left out {counted(skipped, 'SynAck or Ack message')}: {why}. To send them, name the node's cluster "
+            "with --cluster-id; the node then keeps their members and keys"
+        )
+
+
+def _why_nothing_was_sent(messages: Messages) -> str:
+    skipped, captures = messages.tally.skipped, messages.captures
+    names = ", ".join(captures.arguments)
+    if skipped:
+        advice = "".join(f"; {text}" for reason, text in _ADVICE.items() if skipped[reason])
+        return f"nothing to send, all messages were skipped: {_counts(skipped)}{advice}"
+    if messages.senders and not any(map(messages.sender.means, messages.senders)):
+        by_name = names_a_node(messages.sender.patterns)
+        alike = {name for name in messages.senders if names_a_node(name) == by_name}
+        senders = _first_names(alike or messages.senders)
+        return f"{printable(', '.join(messages.sender.patterns))} sent nothing in {names}; there are {senders}"
+    if captures.counters.datagrams > captures.counters.other:
+        return f"nothing to send: no message in {names} passes the filters"
+    return "" if captures.failed else captures.nothing_found(messages.filter.ports or ())
+
+
+def _has_restarted(tally: Tally, guard: ClusterGuard) -> bool:
+    """Return True if the node has restarted since it first answered a Syn of the replay, or one of the guard."""
+    cluster_id = guard.cluster_id
+    with suppress(DecodeError):
+        if cluster_id is None and isinstance(syn := decode(tally.answered_syn), Syn):
+            cluster_id = syn.cluster_id
+    if cluster_id is None or not (first := tally.first_syn_ack or guard.first_answer):
+        return False
+    return has_restarted(guard.address, cluster_id, first, tally.answers["SynAck"])
+
+
+def _trouble_of_node(tally: Tally, guard: ClusterGuard) -> str:
+    node = join_address(*guard.address[:2])
+    if not tally.answers and guard.cluster_id is None:
+        if tally.nobody:
+            return f"no program listens at {node}"
+        if tally.wanted:
+            return f"nothing at {node} answered"
+    elif guard.has_stopped():
+        return f"the node at {node} stopped answering during the replay: look at its log"
+    elif _has_restarted(tally, guard):
+        return f"the node at {node} restarted during the replay, and has lost what was sent before: look at its log"
+    elif tally.nobody:
+        return f"the node at {node} was down during a part of the replay: look at its log"
+    if tally.dropped:
+        dropped = counted(tally.dropped, "datagram")
+        return f"the kernel dropped {dropped}: the node was too slow; use --rate, or --asap without --no-window"
+    if tally.wanted and not tally.answers:
+        return f"the node at {node} answered none of the messages: before 0.12, nodes need --protocol 0"
+    if tally.answers["BadCluster"] >= tally.sent["Syn"] > 0 and not tally.skipped[NOT_ITS_CLUSTER]:
+        return f"the node at {node} is in another cluster: give its cluster_id with --cluster-id"
+    return ""

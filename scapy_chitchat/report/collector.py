@@ -1,0 +1,100 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Collects the figures of the page, in bounded memory, while the engine reads a capture."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from scapy_chitchat.capture import CapturedMessage
+from scapy_chitchat.cluster import Cluster, Event, Exchanges
+from scapy_chitchat.report.bins import FIRST_WIDTH, count_bounded
+from scapy_chitchat.report.liveness import Liveness
+from scapy_chitchat.report.propagation import ChangeTimes
+from scapy_chitchat.report.traffic import Traffic, figures_of
+
+MOST_CLUSTERS = 8
+"""The most clusters of a capture that have figures. The page only names others."""
+
+_MOST_LEFT_OUT = 256
+_MOST_COUNTED = 100_000
+
+
+class Collected:
+    """The figures of one cluster over time. ``start``: when the capture begins, in nanoseconds since 1970."""
+
+    def __init__(self, start: int, phi_threshold: float) -> None:
+        self.traffic = Traffic(start)
+        self.liveness = Liveness(start, phi_threshold)
+        self.spreading = ChangeTimes()
+        self.unanswered: Counter[tuple[str | None, str]] = Counter()
+        """By the sender's node_id and the receiver's address."""
+        self.resets: Counter[str] = Counter()
+        """By the node_id of the owner: how often others dropped their copy of its state, and got it again."""
+
+
+class Collector:
+    """Collects the figures that the report shows of each cluster, while the engine reads the capture."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self.clusters: dict[str, Collected] = {}
+        self.left_out: set[str] = set()
+        """The cluster_ids without figures, because there are too many."""
+        self.unassigned_traffic = Traffic(0)
+        """The messages of unknown clusters."""
+        self.unassigned = 0
+        self._start = 0
+        self._next_look = 0
+        self._exchanges = Exchanges()
+
+    def _collected(self, cluster_id: str) -> Collected | None:
+        """Return the figures of a cluster, or None if there are too many clusters. A new cluster gets empty figures."""
+        if cluster_id not in self.clusters:
+            if len(self.clusters) >= MOST_CLUSTERS:
+                if len(self.left_out) < _MOST_LEFT_OUT:
+                    self.left_out.add(cluster_id)
+                return None
+            self.clusters[cluster_id] = Collected(self._start, self.cluster.settings.threshold)
+        return self.clusters[cluster_id]
+
+    def message(self, message: CapturedMessage) -> None:
+        """Count a message before the engine gets it. From time to time, also sample the observers' verdicts."""
+        time = message.datagram.nanoseconds
+        if not self._start:
+            self._start, self._next_look = time, time + FIRST_WIDTH
+            self.unassigned_traffic = Traffic(time)
+        figures = figures_of(message)
+        cluster_id = self._exchanges.cluster_of(message)
+        if cluster_id is None:
+            self.unassigned_traffic.add(message, time, figures)
+            self.unassigned += 1
+        elif (collected := self._collected(cluster_id)) is not None:
+            collected.traffic.add(message, time, figures)
+        if time >= self._next_look:
+            self.look(time)
+
+    def look(self, time: int) -> None:
+        """Sample the observers' verdicts at a time in nanoseconds since 1970. Call this at the capture's end, too."""
+        width = FIRST_WIDTH
+        for cluster_id, glances in self.cluster.glance().items():
+            collected = self._collected(cluster_id)
+            if collected is not None:
+                collected.liveness.look(time, glances)
+                width = max(width, collected.liveness.samples.width)
+        self._next_look = time + width - (time - self._start) % width
+
+    def event(self, event: Event) -> None:
+        """Add an event of the engine to the figures of its cluster."""
+        if event.cluster_id is None or (collected := self._collected(event.cluster_id)) is None:
+            return
+        if event.event in ("changed", "deleted"):
+            collected.spreading.changed(event)
+        elif event.event == "propagated":
+            collected.spreading.propagated(event)
+        elif event.event == "unanswered" and isinstance(event.to, str):
+            count_bounded(collected.unanswered, (event.node_id, event.to), _MOST_COUNTED)
+        elif event.event == "reset" and event.node_id is not None:
+            count_bounded(collected.resets, event.node_id, _MOST_COUNTED)
+        elif event.event == "dead" and isinstance(event.phi, float) and event.observer is not None:
+            subject = event.node_id or "", event.generation_id or 0
+            collected.liveness.dies(event.observer, subject, event.phi, event.time)

@@ -1,0 +1,221 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Handles the signals of all commands.
+
+Every request to end takes the same way. SIGTERM, SIGHUP and Ctrl-Break become Ctrl-C, and Ctrl-C runs one action. That
+action raises KeyboardInterrupt, unless a command has chosen another one with ``on_ctrl_c``.
+
+A Ctrl-C that closely follows another is ignored. ``timeout`` and a terminal that closes signal the process and then its
+group, and the repeat would interrupt the command while it writes its results.
+
+After SIGTERM or SIGHUP, nobody may be reading the output any more. A timer therefore discards outputs that block.
+"""
+
+from __future__ import annotations
+
+import atexit
+import os
+import signal
+import sys
+import time
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, nullcontext, suppress
+from math import inf
+from typing import TypeVar
+
+BLOCKED_AFTER = 2.0
+"""Seconds after SIGTERM from which an output that takes nothing is discarded."""
+DEADLINE = 8.0
+"""Seconds after SIGTERM at which a live capture or ``watch`` ends in any case. Docker kills after ten."""
+_UNBLOCK_EVERY = 0.5
+"""Seconds between two checks of the outputs."""
+_WRITABLE_WITHIN = 0.1
+"""Seconds for which such a check waits for an output."""
+_REPEAT_WITHIN = 1.0
+"""Seconds after a Ctrl-C in which another one is ignored."""
+_KILLED_BY_SIGNAL = 128
+"""A shell adds this to the number of a signal to get the exit code."""
+
+_TERMINATING = ("SIGTERM", "SIGHUP", "SIGBREAK")
+
+_Item = TypeVar("_Item")
+_Result = TypeVar("_Result")
+
+_handled_at = -inf
+_has_deadline = False
+
+
+def install_handlers() -> None:
+    """Handle Ctrl-C and the signals that do the same. Those that are ignored, as after nohup, stay ignored."""
+    if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
+        _handle_ctrl_c(_raise_interrupt)
+    for number in _available(_TERMINATING):
+        if signal.getsignal(number) is signal.SIG_DFL:
+            signal.signal(number, _terminate)
+
+
+def _available(names: Iterable[str]) -> list[int]:
+    """Return the numbers of those signals that this system has."""
+    return [getattr(signal, name) for name in names if hasattr(signal, name)]
+
+
+# --- Ctrl-C ---
+
+
+def _handle_ctrl_c(action: Callable[[], None]) -> None:
+    def handle(*_: object) -> None:
+        global _handled_at
+        now = time.monotonic()
+        if now >= _handled_at + _REPEAT_WITHIN:
+            _handled_at = now
+            atexit.register(signal.signal, signal.SIGINT, signal.SIG_IGN)  # Python removes handlers before it ends
+            action()
+
+    signal.signal(signal.SIGINT, handle)
+
+
+def _raise_interrupt() -> None:
+    raise KeyboardInterrupt
+
+
+@contextmanager
+def on_ctrl_c(action: Callable[[], None]) -> Iterator[None]:
+    """Let Ctrl-C call ``action`` during the ``with`` block, even if it was ignored before."""
+    before = signal.getsignal(signal.SIGINT)
+    try:
+        _handle_ctrl_c(action)
+        yield
+    finally:
+        signal.signal(signal.SIGINT, before)
+
+
+def end_at_once() -> None:
+    """End the process without any cleanup, as Ctrl-C ends a program that has no handler."""
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
+    signal.raise_signal(signal.SIGINT)
+
+
+class DeferredCtrlC:
+    """Lets Ctrl-C raise KeyboardInterrupt only between two steps of some work, so that none is left half done."""
+
+    def __init__(self) -> None:
+        self.was_pressed = False
+        self._is_in_step = False
+
+    def map(self, step: Callable[[_Item], _Result], items: Iterable[_Item]) -> Iterator[_Result]:
+        """Yield what ``step`` returns for each item. Waiting for the next item can be interrupted at once."""
+        is_handled = callable(signal.getsignal(signal.SIGINT))
+        with on_ctrl_c(self._pressed) if is_handled else nullcontext():
+            for item in items:
+                self._is_in_step = True
+                result = step(item)
+                self._is_in_step = False
+                yield result
+                if self.was_pressed:
+                    raise KeyboardInterrupt
+
+    def _pressed(self) -> None:
+        self.was_pressed = True
+        if not self._is_in_step:
+            raise KeyboardInterrupt
+
+
+# --- SIGTERM, SIGHUP and Ctrl-Break ---
+
+
+def set_deadline() -> None:
+    """Let the process end DEADLINE seconds after one of these signals, whatever it is doing."""
+    global _has_deadline
+    _has_deadline = True
+
+
+def _terminate(number: int, _: object) -> None:
+    for each in _available(_TERMINATING):  # a repeat would move the deadline
+        signal.signal(each, signal.SIG_IGN)
+    if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:  # a shell does so for programs in the background
+        _handle_ctrl_c(_raise_interrupt)
+    if hasattr(signal, "setitimer"):
+        deadline = time.monotonic() + DEADLINE
+        signal.signal(signal.SIGALRM, lambda *_: _unblock(number, deadline))
+        signal.setitimer(signal.ITIMER_REAL, BLOCKED_AFTER, _UNBLOCK_EVERY)
+        atexit.register(signal.setitimer, signal.ITIMER_REAL, 0)
+    signal.raise_signal(signal.SIGINT)
+
+
+def _unblock(number: int, deadline: float) -> None:
+    """Turn full pipes and stopped terminals into /dev/null. Python then repeats the interrupted write (PEP 475)."""
+    import select
+
+    from scapy_chitchat.util.output_files import OPEN_OUTPUTS
+
+    if _has_deadline and time.monotonic() >= deadline:
+        os._exit(_KILLED_BY_SIGNAL + number)
+    for file in (sys.stdout, sys.stderr, *OPEN_OUTPUTS):
+        with suppress(OSError, ValueError):  # it may be closed
+            _, writable, _ = select.select([], [file], [], _WRITABLE_WITHIN)
+            if not writable:
+                os.dup2(os.open(os.devnull, os.O_WRONLY), file.fileno())
+
+
+# --- other uses of signals ---
+
+
+@contextmanager
+def on_signals(names: Iterable[str], action: Callable[[], None]) -> Iterator[None]:
+    """Let signals such as "SIGUSR1" call ``action`` during the ``with`` block. Afterwards they are ignored."""
+    numbers = _available(names)
+    for number in numbers:
+        signal.signal(number, lambda *_: action())
+    try:
+        yield
+    finally:
+        for number in numbers:
+            signal.signal(number, signal.SIG_IGN)
+
+
+class _AlarmError(Exception):
+    """The time of ``next_within`` has run out. TimeoutError would be taken for an error of the file being read."""
+
+
+def _raise_alarm(*_: object) -> None:
+    raise _AlarmError
+
+
+def next_within(items: Iterator[_Item], seconds: float) -> _Item | None:
+    """Return the next item, or None if none comes in time. Only the main thread on Unix can limit the time."""
+    import threading  # --version does not wait for it
+
+    if not hasattr(signal, "setitimer") or threading.current_thread() is not threading.main_thread():
+        return next(items, None)
+    with suppress(_AlarmError):
+        signal.signal(signal.SIGALRM, _raise_alarm)
+        signal.setitimer(signal.ITIMER_REAL, seconds)
+        try:
+            return next(items, None)
+        finally:
+            if signal.getsignal(signal.SIGALRM) is _raise_alarm:  # otherwise _terminate has taken the timer
+                signal.setitimer(signal.ITIMER_REAL, 0)
+    return None
+
+
+@contextmanager
+def without_interrupts() -> Iterator[None]:
+    """Let processes that start in the ``with`` block ignore Ctrl-C, SIGTERM and SIGHUP: this process handles them."""
+    if sys.platform == "win32":
+        import ctypes
+
+        ignore_ctrl_c = ctypes.windll.kernel32.SetConsoleCtrlHandler  # a new process inherits what this sets
+        ignore_ctrl_c(None, True)
+        try:
+            yield
+        finally:
+            ignore_ctrl_c(None, False)
+        return
+    from multiprocessing import resource_tracker
+
+    resource_tracker.ensure_running()  # its start would unblock the signals
+    # a new process inherits the blocked signals; for this one they are only delayed
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGINT, signal.SIGTERM, signal.SIGHUP))
+    try:
+        yield
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)

@@ -1,0 +1,168 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Translates functions that choose a layer by the first bytes: a ``dispatch_hook``, or a function in place of a class.
+
+Such a function uses tables and calls classes, so it cannot be recorded. Instead, it is called for each value of the
+bytes that it looks at.
+"""
+
+from __future__ import annotations
+
+import random
+import sys
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import cache
+from typing import Any
+
+from scapy.packet import Packet
+
+from scapy_chitchat.wireshark.translator.tracing import UnreadableError
+
+AHEAD = 64
+"""The number of bytes that such a function is given."""
+
+TRIED = 200
+"""The number of random messages for which the resulting table is compared with the function."""
+
+
+class _ConstructedError(BaseException):
+    """Stops a function that chooses a layer, as soon as it creates a packet. ``layer``: the layer of this packet."""
+
+    def __init__(self, layer: type[Packet]) -> None:
+        super().__init__(layer)
+        self.layer = layer
+
+
+class _Watched(bytes):
+    """Bytes that remember the positions at which a function has read them."""
+
+    def __init__(self, _: bytes | int) -> None:
+        self.seen: set[int] = set()
+
+    def __getitem__(self, part: Any) -> Any:
+        at = range(len(self))[part]
+        self.seen.update([at] if isinstance(at, int) else at)
+        return super().__getitem__(part)
+
+    def __bool__(self) -> bool:
+        frame = sys._getframe(1)
+        if frame.f_code is Packet.__init__.__code__:
+            raise _ConstructedError(type(frame.f_locals["self"]))
+        return len(self) > 0
+
+
+@dataclass(frozen=True)
+class ByBytes:
+    """A table that selects a layer by the big-endian number in the ``size`` bytes from offset ``at``."""
+
+    at: int
+    size: int
+    layers: dict[int, type[Packet]]
+    otherwise: type[Packet]
+    """The layer for all numbers that are not in ``layers``."""
+    least: int
+    """The number of bytes that are needed to choose a layer."""
+
+
+class Untouchable:
+    """A stand-in for a packet, for functions that should use bytes alone. Any attribute raises UnreadableError."""
+
+    def __getattr__(self, name: str) -> Any:
+        raise UnreadableError("chooses by the packet around")
+
+
+def returns_unchanged(change: Callable[..., Any]) -> bool:
+    """Return whether ``change``, a method such as ``pre_dissect``, returns the bytes of a message unchanged.
+
+    The method is called with messages of many lengths. Those for which it raises an exception are ignored.
+    """
+    for length in range(1, 4 * AHEAD):
+        watched = _Watched(length)
+        try:
+            if change(Untouchable(), watched) is not watched or watched.seen:
+                return False
+        except UnreadableError:
+            return False
+        except Exception:
+            continue
+    return True
+
+
+@cache
+def layers_made_by(maker: Callable[..., Any]) -> ByBytes | type[Packet]:
+    """Return the layer of the packets that ``maker`` creates, or a ByBytes if the layer depends on the first bytes.
+
+    ``maker``: a layer with a ``dispatch_hook``, or a function that is called with bytes and returns a packet.
+    """
+
+    def choose(data: bytes) -> Any:
+        try:
+            return maker(data, _parent=Untouchable())
+        except TypeError:  # as Scapy's lists do
+            return maker(data)
+
+    return _by_bytes(choose)
+
+
+@cache
+def layers_guessed_by(method: Callable[..., Any]) -> ByBytes | type[Packet]:
+    """Return the layers that ``method``, such as a ``guess_payload_class``, selects for a payload."""
+    return _by_bytes(lambda data: method(Untouchable(), data))
+
+
+def _by_bytes(choose: Callable[[bytes], Any]) -> ByBytes | type[Packet]:
+    """Return the layers that the function ``choose`` selects, or the layer if it always selects the same.
+
+    Raises UnreadableError if the choice depends on anything but one byte or two neighbouring bytes.
+    """
+    generator = random.Random(0)
+    samples = [bytes(AHEAD), *(generator.randbytes(AHEAD) for _ in range(TRIED))]
+    seen = set().union(*(_chosen(choose, data)[1] for data in samples))
+    if not seen:
+        return _chosen(choose, samples[0])[0]
+    at, size = min(seen), max(seen) - min(seen) + 1
+    if size > 2:
+        raise UnreadableError(f"chooses a layer by {len(seen)} of the first bytes")
+    found = {value: _chosen(choose, _bytes_with(value, at, size))[0] for value in range(256**size)}
+    usual = max(set(found.values()), key=list(found.values()).count)
+    table = {value: layer for value, layer in found.items() if layer is not usual}
+    for data in samples:
+        if _chosen(choose, data)[0] is not found[int.from_bytes(data[at : at + size], "big")]:
+            raise UnreadableError("chooses a layer by more than it looks at")
+    return ByBytes(at, size, table, usual, _bytes_needed(choose, found, at, size))
+
+
+def _chosen(choose: Callable[[bytes], Any], data: bytes) -> tuple[type[Packet], set[int]]:
+    """Return the layer that a function chooses for some bytes, and the positions of the bytes that it read."""
+    watched = _Watched(data)
+    try:
+        found = choose(watched)
+    except _ConstructedError as made:
+        found = made.layer
+    except Exception as error:  # whatever a layer's own function raises
+        raise UnreadableError(f"chooses a layer by a function that raises {type(error).__name__}") from None
+    if not (isinstance(found, type) and issubclass(found, Packet)):
+        raise UnreadableError("chooses a layer by a function that gives none")
+    return found, watched.seen
+
+
+def _bytes_with(value: int, at: int, size: int) -> bytes:
+    """Return bytes that are all zero except for ``value`` in the ``size`` bytes from offset ``at``."""
+    return (bytes(at) + value.to_bytes(size, "big") + bytes(AHEAD))[:AHEAD]
+
+
+def _bytes_needed(choose: Callable[[bytes], Any], found: dict[int, type[Packet]], at: int, size: int) -> int:
+    """Return how many bytes of a message the function ``choose`` needs to select the right layer.
+
+    ``found``: the layer for each value of the ``size`` bytes from offset ``at``.
+    """
+    needed = at + size
+    examples = {layer: _bytes_with(value, at, size) for value, layer in found.items()}
+    for length in range(needed, AHEAD):
+        for layer, data in examples.items():
+            try:
+                if _chosen(choose, data[:length])[0] is not layer:
+                    needed = length + 1
+            except UnreadableError:
+                needed = length + 1
+    return needed

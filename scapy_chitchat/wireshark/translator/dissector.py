@@ -1,0 +1,230 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Writes a Wireshark dissector for any layer of Scapy, with all layers that belong to it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+from scapy.layers.inet import IP, TCP, UDP
+from scapy.layers.inet6 import IPv6
+from scapy.layers.l2 import ARP, Ether
+from scapy.packet import Packet
+
+from scapy_chitchat.wireshark.lua.source import LuaSource, literal, quoted
+from scapy_chitchat.wireshark.model.names import layer_name, protocol_title
+from scapy_chitchat.wireshark.translator.dispatch import ByBytes, layers_made_by, returns_unchanged
+from scapy_chitchat.wireshark.translator.layers import FieldsWriter, Note
+from scapy_chitchat.wireshark.translator.names import DissectorNames, plain
+from scapy_chitchat.wireshark.translator.payloads import PayloadWriter, is_bytes
+from scapy_chitchat.wireshark.translator.tracing import UnreadableError
+
+WIRESHARKS = {Ether: "eth_withoutfcs", IP: "ip", IPv6: "ipv6", ARP: "arp"}
+"""Layers that Wireshark dissects itself, and the names of its dissectors."""
+
+OWN_FIELDS = {
+    "payload": "What the layer carries",
+    "padding": "Bytes behind the layer",
+    "unread": "Bytes that are not read",
+}
+"""Fields of bytes that belong to no layer, with their labels."""
+
+FINDINGS = {
+    "TOO_SHORT": ("The message ends within a field", "MALFORMED", "ERROR"),
+    "CUT": ("The rest of the message was not captured", "UNDECODED", "NOTE"),
+}
+"""The expert infos of a dissector: text, group, severity."""
+
+MOST_NAMED = 12
+"""The most layers that one line names."""
+
+
+@dataclass(frozen=True)
+class Ports:
+    """The UDP and TCP ports whose messages a dissector reads."""
+
+    udp: Sequence[int] = ()
+    tcp: Sequence[int] = ()
+
+
+def bound_ports(layer: type[Packet]) -> Ports:
+    """Return the ports that a layer is bound to in Scapy."""
+
+    def of(below: type[Packet]) -> list[int]:
+        ports = {port for when, bound in below.payload_guess if bound is layer for port in when.values()}
+        return sorted(port for port in ports if isinstance(port, int))
+
+    return Ports(of(UDP), of(TCP))
+
+
+class StockDissector:
+    """A dissector in Lua for the layer ``root``, the layers in its fields, and payloads from its module or package.
+
+    ``name``: the first word of every filter. Raises UnreadableError if nothing of the layer can be read.
+    """
+
+    def __init__(self, root: type[Packet], name: str) -> None:
+        self.root = root
+        self.names = DissectorNames(name, root)
+        self.names.layer(root)
+        self.notes: list[Note] = []
+        self.asked: set[str] = set()
+        """The names of fields whose values a contained layer needs."""
+        self.waiting: list[type[Packet]] = []
+        """The layers of the dissector, in the order in which they are written."""
+        self.foreign: dict[type[Packet], None] = {}
+        """Layers that are shown as bytes, because they cannot be translated."""
+        self.elsewhere: dict[type[Packet], None] = {}
+        """Payloads that are shown as bytes, because they belong to other dissectors."""
+        self.out = LuaSource()
+        """The functions that read layers."""
+        self.choices: dict[str, int] = {}
+        """Lua for each choice of layers by their first bytes, with its number."""
+        self.start = self.target(root)
+        if refusal(root) and not self.waiting:
+            raise UnreadableError(refusal(root))
+
+    def write_layers(self) -> None:
+        """Write the Lua function that reads each layer."""
+        asked = None
+        while asked != self.asked:  # a layer needs a field of the layer around, whose function must keep the value
+            asked = set(self.asked)
+            self.out, self.notes = LuaSource(), []
+            for layer in self.waiting:  # the list grows meanwhile
+                self.write_layer(layer)
+
+    # --- layers ---
+
+    def owns(self, layer: type[Packet]) -> bool:
+        """Return whether this dissector also reads ``layer``: it is in the same module or package as ``root``."""
+        own, other = self.root.__module__, layer.__module__
+        return own == other or (not own.startswith("scapy.") and own.partition(".")[0] == other.partition(".")[0])
+
+    def target(self, found: Any) -> str:
+        """Return the Lua expression for a layer. ``found``: a layer, a ByBytes, or a function that creates a packet."""
+        if not isinstance(found, (type, ByBytes)) or "dispatch_hook" in getattr(found, "__dict__", {}):
+            found = layers_made_by(found)
+        if not isinstance(found, ByBytes):
+            return self._layer_target(found)
+        cases = ", ".join(f"[{value}] = {self._layer_target(layer)}" for value, layer in found.layers.items())
+        place = f"from = {found.at}, size = {found.size}, least = {found.least}"
+        lua = f"{{ {place}, otherwise = {self._layer_target(found.otherwise)}, by_bytes = {{ {cases} }} }}"
+        return f"CHOICES[{self.choices.setdefault(lua, len(self.choices) + 1)}]"
+
+    def payload_target(self, found: Any) -> str:
+        """Return Lua for the layer of a payload, or ``nil`` to show it as bytes. ``found``: as for ``target``."""
+        if isinstance(found, type) and found in WIRESHARKS and found is not self.root:
+            return f"{{ dissector = {quoted(WIRESHARKS[found])} }}"
+        if isinstance(found, type) and is_bytes(found):
+            return "nil"
+        if isinstance(found, type) and not self.owns(found):
+            self.elsewhere[found] = None
+            return "nil"
+        return self.target(found)
+
+    def _layer_target(self, layer: type[Packet]) -> str:
+        """Return the Lua expression for a layer, and note that the dissector needs a function for it."""
+        if is_bytes(layer):
+            return "BYTES"
+        if refusal(layer):
+            self.foreign[layer] = None
+            return f"{{ foreign = {quoted(layer.__name__)} }}"
+        if layer not in self.waiting:
+            self.waiting.append(layer)
+        return f"LAYERS.{self.names.layer(layer)}"
+
+    def write_layer(self, layer: type[Packet]) -> None:
+        """Write the Lua function that reads a layer."""
+        used = set(self.asked)
+        for _ in range(2):  # the first only shows which values of fields the function must store for other fields
+            fields = FieldsWriter(self.names, layer, used, self.asked, self.target)
+            fields.write_fields(layer.fields_desc)
+            PayloadWriter(fields, self.payload_target).write()
+        self.notes += fields.notes
+        key = self.names.layer(layer)
+        self.out.add("")
+        with self.out.block(f"LAYERS.{key}.read = function(r, v)"):
+            self.out.add(*fields.out.lines)
+
+    # --- the file ---
+
+    def text(self, written_by: str, ports: Ports) -> str:
+        """Return the text of the dissector for these ``ports``. ``written_by``: the command that writes it."""
+        out, title = LuaSource(), protocol_title(self.root, self.names.abbreviation)
+        add, missing = out.add, self.not_expressed()
+        add("-- SPDX-License-Identifier: GPL-2.0-or-later", "--")
+        add(f"-- {title}: a dissector for Wireshark and tshark, 4.0 and newer.", "--", f"-- Written by {written_by}.")
+        if missing:
+            add("--", "-- Not expressed:", *(f"-- * {line}" for line in missing))
+        out.section("Names and fields")
+        add(f"local PROTOCOL = Proto({quoted(self.names.abbreviation)}, {quoted(title)})")
+        self._tables(out, ports)
+        out.section("Reading (hand-written)")
+        add(*_hand_written("reading"))
+        out.section("Layers")
+        add(*self.out.lines[1:])
+        out.section("A whole message (hand-written)")
+        add(f"local NAME, FIRST = {quoted(layer_name(self.root))}, {self.start}", *_hand_written("message"))
+        return "\n".join(out.lines) + "\n"
+
+    def not_expressed(self) -> list[str]:
+        """Return lines of text that say what the dissector does not show as Scapy does."""
+        lines = [
+            f"{note.layer.__name__}{f'.{note.field}' if note.field else ', what it carries,'} {note.reason}"
+            + ("; from there on the layer is shown as bytes" if note.ends else "")
+            for note in self.notes
+        ]
+        lines += [f"{layer.__name__} {refusal(layer)}; it is shown as bytes" for layer in self.foreign]
+        if self.elsewhere:
+            names = sorted({layer.__name__ for layer in self.elsewhere})
+            more = f" and {len(names) - MOST_NAMED} more" if len(names) > MOST_NAMED else ""
+            lines.append(f"layers of other modules are shown as bytes: {', '.join(names[:MOST_NAMED])}{more}")
+        return lines
+
+    def _tables(self, out: LuaSource, ports: Ports) -> None:
+        """Write to ``out`` the Lua tables of fields, names of values, ports, layers, and choices between layers."""
+        names, add = self.names, out.add
+        for key, label in OWN_FIELDS.items():
+            names.fields[key] = names.declaration(key, label, "bytes")
+        for title, table in (("NAMES", names.values), ("F", names.fields)):
+            with out.block(f"local {title} = {{", "}"):
+                add(*(f"{key} = {value}," for key, value in table.items()))
+        add("PROTOCOL.fields = F")
+        for name, (text, group, severity) in FINDINGS.items():
+            code = quoted(f"{names.abbreviation}.{name.lower()}")
+            kind = f"expert.group.{group}, expert.severity.{severity}"
+            add(f"local {name} = ProtoExpert.new({code}, {quoted(text)}, {kind})")
+        add(f"PROTOCOL.experts = {{ {', '.join(FINDINGS)} }}")
+        add(f'local PORTS = {{ ["udp.port"] = {literal(ports.udp)}, ["tcp.port"] = {literal(ports.tcp)} }}')
+        with out.block("local LAYERS = {", "}"):
+            for layer in self.waiting:
+                key = names.layer(layer)
+                add(f"{key} = {{ name = {quoted(layer_name(layer))}, field = F.{key} }},")
+        add("local BYTES = {}")
+        with out.block("local CHOICES = {", "}"):
+            add(*(f"{choice}," for choice in self.choices))
+
+
+def _hand_written(name: str) -> list[str]:
+    """Return the lines of a hand-written file in this folder, without its licence."""
+    return Path(__file__).with_name(f"{name}.lua").read_text(encoding="utf-8").splitlines()[2:]
+
+
+@cache
+def refusal(layer: type[Packet]) -> str | None:
+    """Return why a layer cannot be translated; None if it can."""
+    for name in ("dissect", "do_dissect", "do_dissect_payload"):
+        if getattr(layer, name) is not getattr(Packet, name):
+            return f"reads its bytes by itself, in {getattr(layer, name).__qualname__}"
+    if layer.pre_dissect is not Packet.pre_dissect and not returns_unchanged(layer.pre_dissect):
+        return "may change its bytes before it reads them, in pre_dissect"
+    return None
+
+
+def default_name(layer: type[Packet]) -> str:
+    """Return the first word of every filter, made from the name of the layer."""
+    # Wireshark has its own dissectors for most of Scapy's layers
+    return f"scapy_{plain(layer.__name__)}" if layer.__module__.startswith("scapy.") else plain(layer.__name__)

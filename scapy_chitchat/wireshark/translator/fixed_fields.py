@@ -1,0 +1,255 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Finds out how Wireshark can show a field of fixed size, and how its value is computed.
+
+A field is recognized by the functions that read it, not by its class: ``getfield`` says where its bytes end, and
+``m2i`` makes the value. A subclass that only prints the value in another way is therefore known.
+"""
+
+from __future__ import annotations
+
+import re
+import struct
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from scapy.fields import (
+    AnyField,
+    BCDFloatField,
+    Field,
+    FlagsField,
+    IP6Field,
+    IPField,
+    MACField,
+    NBytesField,
+    ThreeBytesField,
+    UUIDField,
+    XBitField,
+    XByteField,
+    XIntField,
+    XLongField,
+    XShortField,
+    _BitField,
+    _FieldContainer,
+    _ScalingField,
+)
+
+from scapy_chitchat.wire.conditions import BareField
+from scapy_chitchat.wireshark.translator.tracing import UnreadableError
+
+EXACT = 6
+"""The most bytes of a number that Lua can compute with exactly: Lua 5.2 has doubles."""
+
+LONGEST_NAME = 100
+"""The most characters of a value's name."""
+
+MOST_NAMES = 2000
+"""The most values of a field whose names are written."""
+
+IN_HEXADECIMAL = (XByteField, XShortField, XIntField, XLongField, XBitField)
+"""The classes of fields that are shown in hexadecimal digits."""
+
+
+@dataclass(frozen=True)
+class Shape:
+    """The way in which Wireshark shows a field of fixed size, and Lua reads its value."""
+
+    form: str
+    """The type of the field, as Wireshark's Lua calls it."""
+    size: int
+    little_endian: bool = False
+    value: str = ""
+    """The Lua function that reads the number; empty if the field is none, or too large to compute with."""
+    base: str = ""
+    """The base in which a number is shown, as Wireshark's Lua calls it."""
+    note: str = ""
+    """What is not shown as Scapy does."""
+    converted: tuple[str, ...] = ()
+    """If the value differs from what the bytes say: the Lua function that shows it, and its further arguments."""
+
+
+def reader(field: AnyField) -> object:
+    """Return the ``getfield`` of a field's class: the function that reads the field's bytes."""
+    return getattr(type(field), "getfield", None)
+
+
+def unwrapped(field: AnyField) -> Any:
+    """Return the field inside wrappers that only change how Scapy prints or sets it."""
+    while isinstance(field, _FieldContainer) and reader(field) is None:
+        field = field.fld
+    return field
+
+
+def value_maker(field: BareField) -> object:
+    """Return the ``m2i`` of a field's class: the function that makes the field's value from its bytes."""
+    return getattr(type(field), "m2i", None)
+
+
+def whole_number(size: int, little_endian: bool, *, signed: bool = False) -> Shape:
+    """Return how Wireshark shows a whole number of ``size`` bytes."""
+    bits = next((bits for bits in (8, 16, 24, 32, 64) if size * 8 <= bits), 0)
+    if not bits:
+        return Shape("bytes", size, note="is shown as bytes: a number of more than 64 bits")
+    little_endian = little_endian and size > 1
+    value = f"{'signed' if signed else 'unsigned'}{'_le' if little_endian else ''}" if size <= EXACT else ""
+    return Shape(f"{'int' if signed else 'uint'}{bits}", size, little_endian, value)
+
+
+def _by_format(field: BareField) -> Shape:
+    """Return how Wireshark shows a field that Scapy reads with Python's ``struct``."""
+    size = struct.calcsize(field.fmt)
+    parts = re.fullmatch(r"([@=<>!])(\d*)(.)", field.fmt)
+    if not size:
+        raise UnreadableError("has no bytes, which Scapy cannot read")
+    if parts is None:
+        return Shape("bytes", size, note=f"is shown as bytes: it is unpacked as {field.fmt}")
+    order, count, code = parts.groups()
+    if field.sz != size:
+        raise UnreadableError(f"says that it has {field.sz} bytes and reads {size}")
+    if order in "@=" and size > 1 and code != "s":
+        raise UnreadableError("has the byte order of the machine that Scapy runs on")
+    little_endian = order == "<"
+    if code == "s":
+        return _address(field, size)
+    if count not in ("", "1"):
+        raise UnreadableError(f"is unpacked as {field.fmt}")
+    if code in "bhilqBHILQ":
+        return whole_number(size, little_endian, signed=code.islower())
+    if code in "fd":
+        return Shape("float" if code == "f" else "double", size, little_endian)
+    return Shape("bytes", size, note=f"is shown as bytes: struct's {code!r}")
+
+
+def _address(field: BareField, size: int) -> Shape:
+    """Return how Wireshark shows an address or a UUID; as bytes if the field is neither."""
+    if value_maker(field) is UUIDField.m2i:
+        order = field.uuid_fmt  # type: ignore[attr-defined]  # a UUIDField has it
+        if order == UUIDField.FORMAT_REV:
+            return Shape("bytes", size, note="is shown as bytes: a UUID back to front")
+        return Shape("guid", size, order == UUIDField.FORMAT_LE)
+    return Shape(_ADDRESSES.get((value_maker(field), size), "bytes"), size)
+
+
+_ADDRESSES: Mapping[tuple[object, int], str] = {
+    (MACField.m2i, 6): "ether",
+    (IPField.m2i, 4): "ipv4",
+    (IP6Field.m2i, 16): "ipv6",
+}
+"""The types of addresses, by the function that makes their value from bytes, and their size."""
+
+BACKWARDS = {"LEMACField.m2i", "BDAddrField.m2i"}
+"""The functions that make a MAC address of reversed bytes, in Scapy itself and for Bluetooth."""
+
+PLAIN_VALUES = {Field.m2i, FlagsField.m2i, NBytesField.m2i, MACField.m2i, IPField.m2i, IP6Field.m2i, UUIDField.m2i}
+"""The functions that make the same value as Wireshark shows."""
+
+
+def shape_of(field: BareField) -> Shape:
+    """Return how Wireshark shows a field of fixed size. Raises UnreadableError for any other field."""
+    read = reader(field)
+    if read is Field.getfield:
+        shape = _by_format(field)
+    elif read is NBytesField.getfield:
+        shape = whole_number(field.sz, False)
+    elif read is ThreeBytesField.getfield:
+        shape = whole_number(3, False)
+    elif name_of(read) == "LEThreeBytesField.getfield" and getattr(read, "__module__", "").startswith("scapy."):
+        shape = whole_number(3, True)
+    else:
+        raise UnreadableError(f"is read by {name_of(read)}, which the generator does not know")
+    return as_shown(field, shape)
+
+
+def shape_of_bits(field: BareField, part: Bits) -> Shape:
+    """Return how Wireshark shows a field of bits. ``part``: the place of the field in its bytes."""
+    if part.size > 8 or (not part.is_whole() and part.size > EXACT):
+        return Shape("bytes", part.size, note="is shown as the bytes around it: too large a number")
+    return as_shown(field, whole_number(part.size, part.little_endian))
+
+
+def as_shown(field: BareField, shape: Shape) -> Shape:
+    """Return how Wireshark shows a field, given the ``shape`` that follows from its bytes alone.
+
+    If Lua cannot compute the value, the field is shown as bytes.
+    """
+    maker = value_maker(field)
+    if maker is _ScalingField.m2i and shape.value and not isinstance(field, _BitField):
+        factor, offset = field.scaling, field.offset  # type: ignore[attr-defined]
+        return replace(shape, form="double", converted=("scaled", shape.value, repr(factor), repr(offset)))
+    if maker is BCDFloatField.m2i and shape.value:
+        return replace(shape, form="double", converted=("scaled", shape.value, "1 / 256", "0"))
+    if name_of(maker) in BACKWARDS and shape.size == 6:
+        return Shape("ether", 6, converted=("mac_backwards",))
+    if maker not in PLAIN_VALUES:
+        note = f"is shown as bytes: its value is made by {name_of(maker)}"
+        return Shape("bytes", shape.size, note=shape.note or note)
+    if "int" not in shape.form:
+        return shape
+    in_hexadecimal = isinstance(field, (*IN_HEXADECIMAL, FlagsField)) and shape.form.startswith("uint")
+    return replace(shape, base="base.HEX" if in_hexadecimal else "base.DEC")
+
+
+def value_names(field: BareField, bits: int) -> dict[int, str]:
+    """Return the names of a field's values from its dict ``i2s``; {} without one, or for more than 32 ``bits``."""
+    names: Any = getattr(field, "i2s", None)
+    if not isinstance(names, Mapping) or bits > 32:
+        return {}
+    return {
+        int(value): str(name)[:LONGEST_NAME]
+        for value, name in list(names.items())[:MOST_NAMES]
+        if isinstance(value, int) and 0 <= value < 2**bits and isinstance(name, (str, int))
+    }
+
+
+def name_of(function: object) -> str:
+    """Return the name of a function, for notes and errors."""
+    return str(getattr(function, "__qualname__", function))
+
+
+# --- fields of bits ---
+
+
+@dataclass(frozen=True)
+class Bits:
+    """The place of a field of ``width`` bits within a number of ``size`` bytes, above ``shift`` lower bits."""
+
+    at: int
+    """The position of the bytes, counted from the first field."""
+    size: int
+    little_endian: bool
+    shift: int
+    width: int
+
+    def is_whole(self) -> bool:
+        """Return whether the field takes up all bits of its bytes."""
+        return self.width == self.size * 8
+
+
+def places_of_bits(fields: Sequence[_BitField[int]]) -> tuple[int, list[Bits]]:
+    """Return how many bytes the first fields of bits fill together, and the place of each of these fields.
+
+    Raises UnreadableError if the fields never fill whole bytes. Places are counted in the message as received: Scapy
+    reverses the bytes of little-endian fields when it reads them.
+    """
+    ahead: list[int] = []  # the positions of bytes that Scapy has reversed, or read in part
+    fetched = bit = 0
+    parts: list[Bits] = []
+    for field in fields:
+        turned = field.tot_size if bit == 0 and field.rev and field.tot_size > 1 else 0
+        size = (field.size + bit - 1) // 8 + 1
+        missing = max(turned, size) - len(ahead)
+        ahead += range(fetched, fetched + missing)
+        fetched += max(missing, 0)
+        ahead[:turned] = reversed(ahead[:turned])
+        places = ahead[:size]
+        first, last = min(places), max(places)
+        if field.size < 1 or places not in (list(range(first, last + 1)), list(range(last, first - 1, -1))):
+            raise UnreadableError("has its bits in bytes that are not side by side")
+        shift = size * 8 - field.size - bit
+        parts.append(Bits(first, size, places[0] > places[-1], shift, field.size))
+        bit += field.size
+        del ahead[: bit // 8]
+        bit %= 8
+        if not (bit or ahead):
+            return fetched, parts
+    raise UnreadableError("is in a run of bits that ends within a byte")

@@ -1,0 +1,119 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Writes the Lua that reads the payload of a layer: which of the bytes after its fields, and as which layer."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from scapy.packet import Packet, Padding, Raw
+
+from scapy_chitchat.wireshark.translator.dispatch import layers_guessed_by
+from scapy_chitchat.wireshark.translator.layers import FieldsWriter
+from scapy_chitchat.wireshark.translator.tracing import Conditional, Outcome, Rest, UnreadableError, as_condition
+
+
+class PayloadWriter:
+    """Writes the Lua that reads the payload of a layer.
+
+    ``fields``: the writer for the layer's fields. ``target``: returns the Lua expression for a layer. In the methods,
+    ``size`` is Lua for the number of bytes in the payload; ``nil`` for all bytes that follow.
+    """
+
+    def __init__(self, fields: FieldsWriter, target: Callable[[Any], str]) -> None:
+        self.fields = fields
+        self.layer = fields.layer
+        self.out = fields.out
+        self.target = target
+        self.whole = Rest()
+
+    def write(self) -> None:
+        """Write the Lua that reads the payload, if the layer has one."""
+        try:
+            if self.fields.result_of(self.layer.post_dissect, self.whole) is not self.whole:
+                raise UnreadableError("is changed by post_dissect")
+            split = self.fields.result_of(self.layer.extract_padding, self.whole)
+        except UnreadableError as error:
+            self.fields.note("", str(error), ends=True)
+            self.out.add('unread(r, "payload")')
+            return
+        self._write_branches(split, self._write_split)
+
+    def _write_branches(self, outcome: Outcome, write: Callable[[Outcome], None]) -> None:
+        """Write a Lua ``if`` with a branch for each result in ``outcome``. ``write(result)`` fills the branch."""
+        cases = []
+        while isinstance(outcome, Conditional):
+            cases.append((outcome.condition, outcome.then))
+            outcome = outcome.otherwise
+        for branch in self.out.branches(cases, outcome):
+            if isinstance(branch, Conditional):
+                self._write_branches(branch, write)
+            else:
+                write(branch)
+
+    def _write_split(self, split: Outcome) -> None:
+        """Write the Lua that reads the payload. ``split``: payload and padding, as ``extract_padding`` returns them."""
+        payload, padding = split if isinstance(split, tuple) and len(split) == 2 else (None, None)
+        if not isinstance(payload, Rest) and not payload:
+            if padding is not self.whole:
+                self.out.add("show_rest(r, F.padding)")  # Scapy drops it
+        elif payload is self.whole and (padding is None or padding == b""):
+            self._write_payload("nil")
+        elif isinstance(payload, Rest) and payload.stop and split == (Rest(None, payload.stop), Rest(payload.stop)):
+            self._write_payload(payload.stop)
+        else:
+            self.fields.note("", "has a size that extract_padding does not say plainly", ends=True)
+            self.out.add('unread(r, "payload")')
+
+    def _write_payload(self, size: str) -> None:
+        """Write the Lua that chooses the layer of a payload, and reads ``size`` bytes."""
+        before = len(self.out.lines), self.out.depth
+        try:
+            if self.layer.guess_payload_class is Packet.guess_payload_class:
+                cases, usual = self._bindings()
+                while cases and not isinstance(usual, Conditional) and self.target(cases[-1][1]) == self.target(usual):
+                    cases.pop()
+            else:
+                cases, usual = [], self._chosen_layer(self.layer.guess_payload_class)
+            for choice in self.out.branches(cases, usual):
+                self._write_branches(choice, lambda layer: self._write_layer(size, layer))
+        except UnreadableError as error:
+            self.out.forget(*before)
+            self.fields.note("", f"is shown as bytes: {error}")
+            self.out.add(f"payload(r, {size})")
+
+    def _chosen_layer(self, method: Callable[..., Any]) -> Outcome:
+        """Return the layer that a method chooses for the payload, by fields or by the first bytes of the payload."""
+        try:
+            return self.fields.result_of(method, Rest(filled=True))
+        except UnreadableError:
+            return layers_guessed_by(method)
+
+    def _bindings(self) -> tuple[list[tuple[str, Outcome]], Outcome]:
+        """Return a list of Lua conditions, each with the layer that is bound for it, and the layer for other cases."""
+        cases: list[tuple[str, Outcome]] = []
+        for bindings in (alias.payload_guess for alias in self.layer.aliastypes):
+            for when, layer in bindings:
+                if any(name not in self.fields.known for name in when):
+                    continue
+                condition = as_condition(self.fields.result_of(lambda packet, when=when: _has_values(packet, when)))
+                if condition == "true":
+                    return cases, layer
+                if condition != "false":
+                    cases.append((condition, layer))
+        return cases, self._chosen_layer(self.layer.default_payload_class)
+
+    def _write_layer(self, size: str, layer: Outcome) -> None:
+        """Write the Lua that reads a payload as ``layer``. Padding needs none: unread bytes are shown as padding."""
+        if layer is not Padding or size != "nil":
+            self.out.add(f"payload(r, {size}, {self.target(layer)})")
+
+
+def is_bytes(layer: object) -> bool:
+    """Return whether a layer is Raw or Padding, which Scapy uses for plain bytes."""
+    return layer in (Raw, Padding)
+
+
+def _has_values(packet: Packet, values: dict[str, Any]) -> bool:
+    """Return whether the fields of a packet have these values."""
+    return all(value == packet.getfieldval(name) for name, value in values.items())

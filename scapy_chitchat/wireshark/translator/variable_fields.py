@@ -1,0 +1,213 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Writes the Lua for fields without a fixed size, one function for each kind of field."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
+
+from scapy.fields import (
+    AnyField,
+    BitExtendedField,
+    FieldListField,
+    MultipleTypeField,
+    PacketLenField,
+    PacketListField,
+    PadField,
+    ReversePadField,
+    StrFixedLenField,
+    StrLenField,
+    StrNullField,
+    StrStopField,
+    _BitField,
+    _FieldContainer,
+    _PacketField,
+    _PacketFieldSingle,
+    _StrField,
+    _XStrField,
+)
+
+from scapy_chitchat.wire.conditions import BareField
+from scapy_chitchat.wireshark.lua.source import quoted, quoted_bytes
+from scapy_chitchat.wireshark.translator.fixed_fields import name_of, reader, unwrapped, value_maker
+from scapy_chitchat.wireshark.translator.tracing import ReadField, UnreadableError, as_condition, as_number
+
+if TYPE_CHECKING:
+    from scapy_chitchat.wireshark.translator.layers import FieldsWriter
+
+
+def _declare_text(writer: FieldsWriter, field: BareField) -> tuple[str, str]:
+    """Declare a field of text or bytes in ``writer``. Return its name in the Lua table F, and Lua for its encoding."""
+    writer.known[field.name] = ReadField(reason="is no number")
+    if value_maker(field) is not _StrField.m2i:
+        writer.note(field.name, f"is shown as on the wire: its value is made by {name_of(value_maker(field))}")
+    elif not isinstance(field, (_XStrField, StrFixedLenField)):
+        return writer.names.field(writer.layer, field.name, "string"), "ENC_UTF_8"
+    return writer.names.field(writer.layer, field.name, "bytes"), "nil"
+
+
+def _string(writer: FieldsWriter, field: StrLenField | StrFixedLenField) -> None:
+    size = as_number(writer.result_of(field.length_from)) if field.length_from else "0"
+    if not getattr(field, "ON_WIRE_SIZE_UTF16", True):
+        size = f"{size} * 2"
+    key, encoding = _declare_text(writer, field)
+    writer.out.add(f"span(r, F.{key}, {size}, {encoding})")
+
+
+def _rest(writer: FieldsWriter, field: _StrField[Any]) -> None:
+    key, encoding = _declare_text(writer, field)
+    size = "r.stop - r.at" + (f" - {field.remain}" if field.remain else "")
+    writer.out.add(f"span(r, F.{key}, {size}, {encoding})")
+
+
+def _terminated(writer: FieldsWriter, field: StrNullField) -> None:
+    key, encoding = _declare_text(writer, field)
+    mark = field.DELIMITER
+    writer.out.add(f"until_mark(r, F.{key}, {quoted_bytes(mark)}, {len(mark)}, 0, {encoding})")
+
+
+def _stopped(writer: FieldsWriter, field: StrStopField) -> None:
+    key, encoding = _declare_text(writer, field)
+    writer.out.add(f"until_mark(r, F.{key}, {quoted_bytes(field.stop)}, 1, {field.additional}, {encoding})")
+
+
+def _layer_of(writer: FieldsWriter, field: _PacketField[Any]) -> str:
+    """Return the Lua expression for the layer of the packets in a field."""
+    writer.known[field.name] = ReadField(reason="is a packet")
+    if value_maker(field) is not _PacketField.m2i:
+        raise UnreadableError(f"has packets made by {name_of(value_maker(field))}")
+    return writer.target(field.cls)
+
+
+def _packet(writer: FieldsWriter, field: _PacketFieldSingle[Any]) -> None:
+    writer.out.add(f"read_layer(r, {_layer_of(writer, field)})")
+
+
+def _sized_packet(writer: FieldsWriter, field: PacketLenField) -> None:
+    layer = _layer_of(writer, field)
+    writer.out.add(f"held(r, {as_number(writer.result_of(field.length_from))}, {layer})")
+
+
+def _extent(writer: FieldsWriter, field: PacketListField | FieldListField) -> str:
+    """Return a list's length as two Lua arguments, items and bytes. One is ``nil``, or both if there is no limit."""
+    function = field.length_from or field.count_from
+    result = writer.result_of(function) if function else None
+    number = "nil" if result is None else as_number(result)
+    return f"nil, {number}" if field.length_from else f"{number}, nil"
+
+
+def _list(writer: FieldsWriter, field: PacketListField) -> None:
+    if field.next_cls_cb is not None:
+        raise UnreadableError("asks a function for the layer of each item")
+    layer = _layer_of(writer, field)
+    extent = _extent(writer, field)
+    key = writer.names.field(writer.layer, field.name, "none")
+    writer.out.add(f"list(r, F.{key}, {quoted(field.name)}, {extent}, {layer})")
+
+
+def _repeated(writer: FieldsWriter, field: FieldListField) -> None:
+    extent = _extent(writer, field)
+    item = unwrapped(field.field)
+    if isinstance(item, _FieldContainer) or reader(item) is _BitField.getfield:
+        raise UnreadableError(f"is a list of {type(item).__name__}")
+    item = item.copy()
+    item.name = field.name
+    with writer.out.block(f"items(r, {extent}, function()", "end)"):
+        writer.write_field(item)
+    writer.known[field.name] = ReadField(reason="is a list")
+
+
+def _multiple(writer: FieldsWriter, field: MultipleTypeField) -> None:
+    """Write the Lua that reads one of several fields, chosen by conditions."""
+    several = ReadField(reason="is one of several fields")
+    cases: list[tuple[str, AnyField]] = []
+    usual: AnyField = field.dflt
+    for alternative, exists in field.flds:
+        condition = as_condition(writer.result_of(exists[0] if isinstance(exists, tuple) else exists))
+        if condition == "true":
+            usual = alternative
+            break
+        cases.append((condition, alternative))
+    known = []
+    for chosen in writer.out.branches(cases, usual):
+        writer.known.pop(field.name, None)
+        writer.write_fields([chosen])
+        known.append(writer.known.get(field.name, several))
+    writer.known[field.name] = known[0] if len(set(map(repr, known))) == 1 else several
+
+
+def _padded(writer: FieldsWriter, field: PadField) -> None:
+    """Write the Lua that reads a field, and the padding after it."""
+    if type(field).padlen is not PadField.padlen:
+        raise UnreadableError(f"is filled up by {name_of(type(field).padlen)}")
+    with writer.out.block("do"):
+        writer.out.add("local start = r.at")
+        writer.write_fields([field.fld])
+        key = writer.names.field(writer.layer, f"{field.name}_padding", "bytes")
+        writer.out.add(f"span(r, F.{key}, math.min(r.stop - r.at, (start - r.at) % {field._align}))")
+
+
+def _aligned(writer: FieldsWriter, field: ReversePadField) -> None:
+    """Write the Lua that reads a field, and the padding before it."""
+    if (type(field).padlen, type(field).original_length) != (PadField.padlen, ReversePadField.original_length):
+        raise UnreadableError(f"is filled up by {name_of(type(field).padlen)}")
+    key = writer.names.field(writer.layer, f"{field.name}_padding", "bytes")
+    writer.out.add(f"span(r, F.{key}, math.min(r.stop - r.at, (r.start - r.at) % {field._align}))")
+    writer.write_fields([field.fld])
+
+
+def _varying(writer: FieldsWriter, field: BareField) -> None:
+    """Write the Lua that reads a number of variable length: seven bits in each byte, the lowest first."""
+    if getattr(field, "extension_bit", 7) != 7:
+        raise UnreadableError("is a number that goes on by its lowest bits")
+    key = writer.names.field(writer.layer, field.name, "uint32", "base.DEC")
+    variable = writer.variable(field.name)
+    writer.known[field.name] = ReadField(variable)
+    writer.out.add(f"{variable} = varying(r, F.{key})")
+
+
+def _addresses(writer: FieldsWriter, field: FieldListField) -> None:
+    """Write the Lua that reads a list of IPv6 addresses."""
+    writer.known[field.name] = ReadField(reason="is a list")
+    extent = _extent(writer, field)
+    key = writer.names.field(writer.layer, field.name, "ipv6")
+    writer.out.add(f"items(r, {extent}, fixed, F.{key}, 16)")
+
+
+def _rest_of_element(writer: FieldsWriter, field: BareField) -> None:
+    """Write the Lua that reads the bytes after the known fields of a PFCP element, up to its end."""
+    key, encoding = _declare_text(writer, field)
+    length = as_number(writer.result_of(lambda packet: packet.length + 4))
+    writer.out.add(f"span(r, F.{key}, {length} - (r.at - r.start), {encoding})")
+
+
+WRITERS: dict[object, Callable[[FieldsWriter, Any], None]] = {
+    StrLenField.getfield: _string,
+    StrFixedLenField.getfield: _string,
+    _StrField.getfield: _rest,
+    StrNullField.getfield: _terminated,
+    StrStopField.getfield: _stopped,
+    _PacketFieldSingle.getfield: _packet,
+    PacketLenField.getfield: _sized_packet,
+    PacketListField.getfield: _list,
+    FieldListField.getfield: _repeated,
+    MultipleTypeField.getfield: _multiple,
+    PadField.getfield: _padded,
+    ReversePadField.getfield: _aligned,
+    BitExtendedField.getfield: _varying,
+}
+"""The functions that write the Lua for a field, by the function that reads its bytes in Scapy."""
+
+WRITERS_ELSEWHERE: dict[tuple[str, str], Callable[[FieldsWriter, Any], None]] = {
+    ("scapy.contrib.mqtt", "VariableFieldLenField.getfield"): _varying,
+    ("scapy.contrib.pfcp", "ExtraDataField.getfield"): _rest_of_element,
+    ("scapy.layers.inet6", "IP6ListField.getfield"): _addresses,
+}
+"""The same by module and name of the function, for modules that only some protocols need: they are not imported."""
+
+
+def writer_for(field: BareField) -> Callable[[FieldsWriter, Any], None] | None:
+    """Return the function that writes the Lua for a field; None if the field has a fixed size, or is unknown."""
+    read = reader(field)
+    name = (getattr(read, "__module__", ""), getattr(read, "__qualname__", ""))
+    return WRITERS.get(read) or WRITERS_ELSEWHERE.get(name)

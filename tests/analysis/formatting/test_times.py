@@ -1,0 +1,160 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The times that users type: their forms, the date of a time of day, and the note about a guessed zone."""
+
+from __future__ import annotations
+
+import json
+import struct
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from scapy.layers.inet import IP, UDP
+
+from scapy_chitchat.analysis.formatting.times import SECOND, TimeRange, parse_moment
+from scapy_chitchat.records.classes import Syn
+from scapy_chitchat.records.codec import encode
+from tests.support import PCAPS
+from tests.support.commands import run
+from tests.support.systems import ON_THIS_SYSTEM
+
+THREE = PCAPS / "v0-three-nodes.pcap"
+"""564 messages from 2026-11-24 06:24:56.38 UTC on."""
+HOUR = 3600 * SECOND
+START = parse_moment("2026-11-24T08:00:20.123456789Z").nanoseconds
+
+
+def hourly(folder: Path, hours: int) -> tuple[Path, list[int]]:
+    """Write a capture with a message at START and after each of ``hours`` hours. Return it and its times."""
+    packet = bytes(IP() / UDP(sport=7280, dport=7280) / encode(Syn(cluster_id="c", digest=[])))
+    times = [START + hour * HOUR for hour in range(hours + 1)]
+    frames = (struct.pack("<4I", *divmod(each, SECOND), len(packet), len(packet)) + packet for each in times)
+    path = folder / "hourly.pcap"
+    path.write_bytes(struct.pack("<IHH4I", 0xA1B23C4D, 2, 4, 0, 0, 65535, 101) + b"".join(frames))
+    return path, times
+
+
+@pytest.fixture
+def tokyo() -> Iterator[None]:
+    if not hasattr(time, "tzset"):
+        pytest.skip(f"{ON_THIS_SYSTEM} tzset, with which a test could choose its time zone")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("TZ", "JST-9")
+        time.tzset()
+        yield
+    time.tzset()
+
+
+@pytest.mark.usefixtures("tokyo")
+@pytest.mark.parametrize(
+    ("text", "same"),
+    [
+        ("16:50Z", "16:50"),
+        ("16:50:20.5 UTC", "16:50:20.5"),
+        ("2026-11-24Z", "1795478400"),
+        ("2026-11-24 utc", "1795478400"),
+        ("2026-11-24 00:01UTC", "1795478460"),
+        ("2026-11-24 09:00", "1795478400"),
+        ("2026-11-24T02:00:00.000000001+02:00", "1795478400.000000001"),
+        ("+10m", "+600"),
+        ("+40s", "+40"),
+        ("+1.5h", "+5400"),
+        ("+500ms", "+0.5"),
+    ],
+)
+def test_forms_of_the_same_time(text: str, same: str) -> None:
+    assert parse_moment(text) == parse_moment(same)
+
+
+@pytest.mark.parametrize("text", ["Z", "+10mZ", "-10x", "24:00Z", "+inf", "2026-11-24T02:00+02:00Z", "0001-01-01"])
+@pytest.mark.usefixtures("tokyo")
+def test_what_is_no_time(text: str) -> None:
+    with pytest.raises(ValueError, match="is no time"):
+        parse_moment(text)
+
+
+def test_a_duration_is_answered_with_the_time_to_write() -> None:
+    done = run("read", "--since", "10m", THREE)
+    assert done.returncode == 2
+    assert "write +10m for 10m after the first message" in done.stderr
+
+
+@pytest.mark.parametrize(
+    ("hours", "since", "until", "selected"),
+    [
+        (2, "08:00", "", range(3)),
+        (2, "", "08:00", range(0)),
+        (2, "23:00", "", range(3)),
+        (2, "11:00", "", range(0)),
+        (2, "20:30", "", range(0)),  # nearer to the end than to the start
+        (2, "07:00", "23:00", range(3)),
+        (2, "09:00", "08:30", range(0)),
+        (2, "2020-01-01Z", "09:30", range(2)),
+        (20, "22:00", "", range(14, 21)),
+        (20, "", "02:30", range(19)),
+        (20, "23:00", "01:30", range(15, 18)),
+        (50, "08:00", "", range(51)),
+        (50, "07:00", "09:30", range(23, 26)),
+        (50, "2026-11-25 10:00Z", "11:30", range(26, 28)),
+    ],
+)
+def test_the_date_of_a_time_of_day(tmp_path: Path, hours: int, since: str, until: str, selected: range) -> None:
+    path, times = hourly(tmp_path, hours)
+    period = TimeRange(since, until, [str(path)])
+    assert [hour for hour, each in enumerate(times) if period.holds(each)] == list(selected)
+    assert period.note().startswith("no message is selected") == (not selected)
+
+
+def test_a_pipe_that_reaches_the_time_of_day_after_all_gets_a_note(tmp_path: Path) -> None:
+    period = TimeRange("22:00", files=["-"])
+    assert all(map(period.holds, hourly(tmp_path, 20)[1]))
+    assert "--since 22:00 means 2026-11-23 22:00:00.000Z; write the date" in period.note()
+
+
+def test_the_time_that_read_prints_selects_that_message(tmp_path: Path) -> None:
+    path, _ = hourly(tmp_path, 2)
+    for line in run("read", path).stdout.splitlines():
+        date = line.split()[1]
+        for text in (date, date.partition("T")[2]):
+            assert run("read", "--since", text, "--until", text, path).stdout == f"{line}\n"
+
+
+def test_commands_take_the_minute_in_which_the_capture_begins() -> None:
+    assert run("read", "--since", "06:24", THREE).stdout.count("\n") == 564
+    assert run("timeline", "--since", "06:24", THREE).stdout == run("timeline", THREE).stdout
+    assert "no message by then" in run("state", "--at", "06:24:56", THREE).stderr
+
+
+@pytest.mark.parametrize("jobs", [1, 2])
+def test_read_takes_the_time_of_day_in_a_long_capture(tmp_path: Path, jobs: int) -> None:
+    assert run("read", "--jobs", jobs, "--since", "22:30", hourly(tmp_path, 20)[0]).stdout.count("\n") == 6
+
+
+def test_state_takes_the_time_of_day_in_a_long_capture(tmp_path: Path) -> None:
+    done = run("state", "--json", "--at", "22:30", hourly(tmp_path, 20)[0])
+    assert json.loads(done.stdout)["messages"] == 15
+
+
+COMMANDS = [
+    "read --since",
+    "read --until",
+    "read --jobs 2 --since",
+    "timeline --since",
+    "timeline --until",
+    "state --at",
+]
+
+
+@pytest.mark.usefixtures("tokyo")
+@pytest.mark.parametrize("command", COMMANDS)
+def test_the_zone_is_named_if_a_local_date_selects_all_or_nothing(command: str) -> None:
+    def said(date: str) -> str:
+        return run(*command.split(), date, THREE).stderr
+
+    before, after = said("2026-11-24 06:25"), said("2026-11-24 16:00")
+    assert "means 2026-11-23 21:25:00.000Z, because it is local time (JST, UTC+0900); add Z for UTC" in before
+    empty, whole = (after, before) if command.endswith("since") else (before, after)
+    assert "no message is selected" in empty
+    assert "all messages are selected" in whole
+    assert "JST" not in said("2026-11-24 15:25") + said("2026-11-24 16:00Z")

@@ -1,0 +1,62 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""A capture comes in pieces of any size, from a pipe or a packed file: the frames are the same."""
+
+from __future__ import annotations
+
+import gzip
+import io
+import struct
+from collections.abc import Callable
+
+import pytest
+
+from scapy_chitchat.capture import CaptureFile
+from scapy_chitchat.capture.files import pcap, pcapng
+from tests.capture.files.test_pcapng import block
+
+
+class Pipe:
+    """Gives at most so many bytes at a time."""
+
+    def __init__(self, data: bytes, most: int) -> None:
+        self._file = io.BytesIO(data)
+        self._most = most
+
+    def read1(self, size: int) -> bytes:
+        return self._file.read(min(size, self._most))
+
+    read = read1
+
+
+LENGTHS = (7, 90, 300, 64, 301, 5)
+"""Of frames: some are longer than what is kept of one, and the rest is skipped."""
+
+
+def pcap_capture() -> bytes:
+    head = struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 262144, 1)
+    return head + b"".join(struct.pack("<IIII", 1, size, size, size) + bytes([size & 255]) * size for size in LENGTHS)
+
+
+def pcapng_capture() -> bytes:
+    out = block("<", 0x0A0D0D0A, struct.pack("<IHHq", 0x1A2B3C4D, 1, 0, -1)) + block(
+        "<", 1, struct.pack("<HHI", 1, 0, 0)
+    )
+    for size in LENGTHS:
+        out += block("<", 6, struct.pack("<IIIII", 0, 0, size, size, size) + bytes([size & 255]) * size)
+        out += block("<", 0x7777, bytes(size))
+    return out
+
+
+@pytest.mark.parametrize("made", [pcap_capture, pcapng_capture])
+def test_pieces_of_every_size_give_the_same_frames(made: Callable[[], bytes], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(pcap, "LARGEST_FRAME", 64)
+    monkeypatch.setattr(pcapng, "LARGEST_FRAME", 64)
+    monkeypatch.setattr(pcapng, "_KEPT", 128)
+    data = made()
+    whole = list(CaptureFile(io.BytesIO(data)))
+    assert [len(each.data) for each in whole] == [min(size, 64) for size in LENGTHS]
+    for most in range(1, len(data) + 1):
+        assert list(CaptureFile(Pipe(data, most))) == whole, most
+    packed = gzip.compress(data)
+    for most in range(1, len(packed) + 1):
+        assert list(CaptureFile(Pipe(packed, most))) == whole, most

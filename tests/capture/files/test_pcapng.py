@@ -1,0 +1,138 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""What a pcapng capture says beside its packets: times of interfaces, and remarks that are written again."""
+
+from __future__ import annotations
+
+import io
+import shutil
+import struct
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from scapy_chitchat.capture import CaptureFile, in_time
+from scapy_chitchat.capture.files.frame import RemarkedFrame
+from scapy_chitchat.capture.writing import CaptureWriter
+from tests.support.wrapped import FRAME4
+
+MOMENT = 1_700_000_000 * 10**9
+TEXT = ("frame.comment", "frame.interface_name", "frame.interface_description", "frame.packet_flags")
+
+
+def options(order: str, *given: tuple[int, bytes]) -> bytes:
+    """The options of a block, and their end."""
+    parts = (struct.pack(order + "HH", code, len(value)) + value + bytes(-len(value) % 4) for code, value in given)
+    return b"".join(parts) + bytes(4)
+
+
+def block(order: str, kind: int, body: bytes) -> bytes:
+    body += bytes(-len(body) % 4)
+    size = struct.pack(order + "I", 12 + len(body))
+    return struct.pack(order + "I", kind) + size + body + size
+
+
+def remarked(order: str) -> bytes:
+    """Three messages on two interfaces: one with nanoseconds and an offset of an hour, one with microseconds."""
+    number = struct.Struct(order + "Q").pack
+    about = options(order, (1, b"whole capture"), (1, b"and more"), (4, b"a program"))
+    out = block(order, 0x0A0D0D0A, struct.pack(order + "IHHq", 0x1A2B3C4D, 1, 0, -1) + about)
+    first = options(order, (2, b"eth7"), (9, b"\x09"), (8, number(10**9)), (14, number(3600)), (3, "Büro".encode()))
+    out += block(order, 1, struct.pack(order + "HHI", 1, 0, 0) + first)
+    out += block(order, 1, struct.pack(order + "HHI", 1, 0, 0) + options(order, (2, b"eth8")))
+    flags = struct.pack(order + "I", 1)
+    for interface, ticks, remarks in (
+        (0, MOMENT, options(order, (1, b"see ticket 12"), (1, b"and 13"), (2, flags))),
+        (1, MOMENT // 1000, b""),
+        (0, MOMENT + 1, options(order, (4, number(7)), (1, b"last"))),
+    ):
+        data = bytes(FRAME4)
+        head = struct.pack(order + "IIIII", interface, ticks >> 32, ticks & 0xFFFFFFFF, len(data), len(data))
+        out += block(order, 6, head + data + bytes(-len(data) % 4) + remarks)
+    return out
+
+
+@pytest.mark.parametrize("order", "<>")
+def test_the_offset_of_an_interface_is_in_seconds_whatever_its_units(order: str) -> None:
+    times = [(each.time, each.decimals) for each in CaptureFile(io.BytesIO(remarked(order)))]
+    hour = 3600 * 10**9
+    assert times == [(MOMENT + hour, 9), (MOMENT // 1000, 6), (MOMENT + hour + 1, 9)]
+
+
+@pytest.mark.parametrize("order", "<>")
+def test_remarks_are_written_again(order: str, tmp_path: Path) -> None:
+    others = io.BytesIO(struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 262144, 1))
+    with CaptureWriter(tmp_path / "kept.pcapng") as writer:
+        for frame in in_time([others, io.BytesIO(remarked(order))], CaptureFile):
+            writer.frame(frame)
+    kept, wanted = CaptureFile(tmp_path / "kept.pcapng"), CaptureFile(io.BytesIO(remarked("<")))
+    for frame, original in zip(kept, wanted, strict=True):
+        assert isinstance(frame, RemarkedFrame)
+        assert isinstance(original, RemarkedFrame)
+        assert (frame, frame.remarks) == (original, original.remarks)
+
+
+@pytest.mark.skipif(not shutil.which("tshark"), reason="needs tshark")
+def test_tshark_sees_what_it_would_have_written_itself(tmp_path: Path) -> None:
+    given, ours, its = (tmp_path / f"{name}.pcapng" for name in ("given", "ours", "its"))
+    given.write_bytes(remarked(">"))
+    with CaptureWriter(ours) as writer:
+        for frame in CaptureFile(given):
+            writer.frame(frame)
+    subprocess.run(["tshark", "-r", given, "-w", its], check=True, capture_output=True)
+    fields = [word for name in TEXT for word in ("-e", name)]
+    seen = [
+        subprocess.run(["tshark", "-r", path, "-T", "fields", *fields], check=True, capture_output=True).stdout
+        for path in (ours, its)
+    ]
+    assert seen[0] == seen[1]
+    assert b"see ticket 12,and 13\teth7\tB" in seen[0]
+    assert b"whole capture" in ours.read_bytes()
+
+
+@pytest.mark.parametrize("order", "<>")
+def test_the_processes_that_wireshark_describes_take_no_frame_numbers(order: str) -> None:
+    rest = remarked(order)
+    size = struct.unpack_from(order + "I", rest, 4)[0]
+    described = block(order, 0xBAD, struct.pack(order + "IIII", 32622, 3, 20, 1234))
+    other = block(order, 0xBAD, struct.pack(order + "IIII", 32622, 4, 20, 1234))
+    for custom, first in ((described, 1), (other, 2)):
+        frames = CaptureFile(io.BytesIO(rest[:size] + custom + rest[size:]))
+        assert next(iter(frames)).number == first
+
+
+def test_the_process_of_a_packet_is_the_same_in_both_byte_orders() -> None:
+    def first(order: str) -> object:
+        data = bytes(FRAME4)
+        out = block(order, 0x0A0D0D0A, struct.pack(order + "IHHq", 0x1A2B3C4D, 1, 0, -1))
+        out += block(order, 1, struct.pack(order + "HHI", 1, 0, 0))
+        head = struct.pack(order + "IIIII", 0, 0, 1, len(data), len(data)) + data + bytes(-len(data) % 4)
+        out += block(order, 6, head + options(order, (8, struct.pack(order + "II", 1234, 0))))
+        (frame,) = CaptureFile(io.BytesIO(out))
+        return frame.remarks
+
+    assert first("<") == first(">")
+
+
+@pytest.mark.parametrize("order", "<>")
+def test_processes_that_wireshark_describes_are_written_again(order: str, tmp_path: Path) -> None:
+    """Also those in front of frames that are not written, and each once."""
+    rest = remarked(order)
+    size = struct.unpack_from(order + "I", rest, 4)[0]
+    bodies = {
+        way: [
+            struct.pack(way + "IIII", 32622, 3, 20, number) + options(way, (2, name))
+            for number, name in ((1234, b"quickwit"), (77, b"curl"))
+        ]
+        for way in {order, "<"}
+    }
+    described = b"".join(block(order, 0xBAD, body) for body in bodies[order])
+    private = block(order, 0x40000BAD, bodies[order][0])
+    path = tmp_path / "kept.pcapng"
+    with CaptureWriter(path) as writer:
+        for frame in list(CaptureFile(io.BytesIO(rest[:size] + described + private + rest[size:])))[1:]:
+            writer.frame(frame)
+    kept = path.read_bytes()
+    assert [kept.count(block("<", 0xBAD, body)) for body in bodies["<"]] == [1, 1]
+    assert kept.count(struct.pack("<II", 32622, 3)) == 2
+    assert [each.number for each in CaptureFile(path)] == [1, 2]

@@ -1,0 +1,112 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``--probe`` with real nodes that were NOT_READY before the capture, and a real Prometheus behind the exporter."""
+
+from __future__ import annotations
+
+import json
+import re
+import signal
+import subprocess
+from contextlib import ExitStack
+from pathlib import Path
+from shutil import which
+
+import pytest
+
+from tests.capture.sniffing.lab import Lab
+from tests.metrics.alerts import ALERTS, PROMTOOL, needs_promtool
+from tests.support import PCAPS
+from tests.support.commands import run
+from tests.support.peers import eventually, running
+
+pytestmark = pytest.mark.long
+PROBE = "--probe 127.0.0.1:7280"
+
+
+@pytest.fixture
+def nodes(lab: Lab, peer):
+    """Three nodes on the loopback of the host, of which two are NOT_READY. All know that already."""
+    states = {"metastore-0": "READY", "indexer-0": "NOT_READY", "searcher-0": "NOT_READY"}
+    common = {"version": "0.13", "cluster_id": "prod", "seeds": ["127.0.0.1:7280"], "interval": 200}
+    configs = [
+        {**common, "node_id": name, "listen": f"127.0.0.{number}:7280", "keys": {"readiness": state}}
+        for number, (name, state) in enumerate(states.items(), 1)
+    ]
+    with running(*configs, within=lab.host) as started:
+        for name in states:
+            assert eventually(lambda: sum(each["max_version"] for each in started.known(name).values()) == 3)  # noqa: B023
+        yield started
+
+
+def test_only_a_probe_tells_what_was_set_before(lab: Lab, nodes) -> None:
+    silent = lab.start("diagnose", "-i lo --seconds 8")
+    assert silent.process.wait(60) == 0
+    assert re.search(r"No problem found.*\n.*3 nodes.*readiness is unknown(.|\n)*--probe", silent.said)
+    assert set(map(tuple, lab.fields("udp.srcport"))) == {("7280",)}, "it has sent something"
+    asking = lab.start("diagnose", f"-i lo --seconds 15 {PROBE}")
+    assert asking.process.wait(60) == 3
+    assert "told the keys of 3 nodes" in asking.said
+    assert "indexer-0 and searcher-0 gossip, but have been NOT_READY" in asking.said
+    assert "since before the capture" in " ".join(asking.said.split())
+
+
+def test_watch_shows_it(lab: Lab, nodes) -> None:
+    view = lab.start("watch", f"-i lo {PROBE}")
+    assert eventually(lambda: "have been NOT_READY" in view.said, 60)
+    view.end()
+
+
+@pytest.mark.parametrize(
+    ("words", "said"),
+    [
+        ("diagnose a.pcap --probe 127.0.0.1", "--probe needs -i"),
+        ("sniff -i lo --probe 127.0.0.1", "--probe needs --metrics"),
+        ("diagnose -i lo --allow-remote", "--allow-remote needs --probe"),
+    ],
+)
+def test_wrong_usage(words: str, said: str, tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    Path("a.pcap").symlink_to(PCAPS / "v0-three-nodes.pcap")
+    done = run(*words.split())
+    assert (done.returncode, said in done.stderr) == (2, True), done.stderr
+
+
+@pytest.mark.parametrize("command", ["diagnose", "watch", "sniff --metrics 9117"])
+def test_another_machine_needs_allow_remote(lab: Lab, command: str) -> None:
+    refused = lab.start(command, "-i e1 --probe 10.9.1.2:7280", wait=False)
+    assert refused.process.wait(60) == 2
+    assert "--allow-remote" in refused.said
+
+
+@needs_promtool
+def test_prometheus_notices_that_the_exporter_is_gone_and_keeps_the_page(lab: Lab, nodes, tmp_path: Path) -> None:
+    # the alerts as they are, with a second for each minute that they wait
+    (tmp_path / "alerts.yml").write_text(re.sub(r"( for: \d+)m", r"\1s", ALERTS.read_text("utf-8")))
+    target = {"targets": ["127.0.0.1:9117"], "labels": {"cluster": "eu-west"}}
+    config = {
+        "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
+        "rule_files": ["alerts.yml"],
+        "scrape_configs": [{"job_name": "chitchat", "static_configs": [target]}],
+    }
+    (tmp_path / "prometheus.yml").write_text(json.dumps(config))
+
+    def query(expression: str) -> list[dict[str, str]]:
+        command = [*lab.host, PROMTOOL, "query", "instant", "-o", "json", "http://127.0.0.1:9090", expression]
+        return [each["metric"] for each in json.loads(subprocess.run(command, capture_output=True).stdout or "[]")]
+
+    def firing(expected: set[str]) -> bool:
+        return eventually(lambda: {each["alertname"] for each in query('ALERTS{alertstate="firing"}')} == expected, 90)
+
+    exporter = lab.start("sniff", f"-i lo --metrics 9117 {PROBE}")
+    server = [*lab.host, Path(which(PROMTOOL)).with_name("prometheus"), "--web.listen-address=127.0.0.1:9090"]
+    with ExitStack() as stack:
+        server += ["--config.file=prometheus.yml", "--storage.tsdb.path=data"]
+        stack.callback(stack.enter_context(subprocess.Popen(server, cwd=tmp_path, stderr=subprocess.DEVNULL)).kill)
+        assert firing({"ChitchatNotReady"})
+        (alert,) = query("ALERTS")
+        assert (alert["cluster"], alert["exported_cluster"]) == ("eu-west", "prod")
+        exporter.end(signal.SIGKILL)
+        assert firing({"ChitchatNotReady", "ChitchatExporterGone"})
+        lab.start("sniff", f"-i lo --metrics 9117 {PROBE}")
+        assert eventually(lambda: query('chitchat_problems{kind="not-ready"} > 0'), 90)
+        assert firing({"ChitchatNotReady"})

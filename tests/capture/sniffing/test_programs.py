@@ -1,0 +1,113 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Capture through the real dumpcap and the real tcpdump."""
+
+from __future__ import annotations
+
+import os
+import re
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from scapy_chitchat.util.programs import find_program
+from tests.capture.sniffing.lab import Lab, syn
+from tests.capture.sniffing.test_sniff_tunnels import FRAMED
+from tests.support import PCAPS
+from tests.support.peers import PATIENCE, eventually
+from tests.support.tools import needs
+from tools.live import PROGRAM
+
+
+def with_each_program(test):
+    return pytest.mark.long(needs("dumpcap", "tcpdump")(pytest.mark.parametrize("way", ["dumpcap", "tcpdump"])(test)))
+
+
+def pid_of(lab: Lab, program: str) -> int:
+    return next(pid for pid in lab.processes() if Path(f"/proc/{pid}/comm").read_text("utf-8") == f"{program}\n")
+
+
+@with_each_program
+@pytest.mark.parametrize("end", ["SIGINT", "SIGKILL"])
+def test_the_program_is_never_left_running(lab: Lab, way: str, end: str) -> None:
+    running = lab.start("sniff", f"-i any --capture-with {way}")
+    assert pid_of(lab, way)
+    subprocess.run(["tcpdump", "-r", lab.file], check=True, capture_output=True)
+    lab.send(syn("live"))
+    assert running.says("cluster=live")
+    running.end(signal.Signals[end])
+    assert eventually(lambda: not lab.processes())
+    subprocess.run(["tcpdump", "-r", lab.file], check=True, capture_output=True)
+
+
+@with_each_program
+def test_its_errors_are_passed_on(lab: Lab, way: str) -> None:
+    refused = lab.start("sniff", f"-i nothing0 --capture-with {way}", wait=False)
+    assert refused.process.wait(PATIENCE) == 1
+    assert re.fullmatch(rf"scapy-chitchat: {way}: .*nothing0.*\n", refused.said)
+    running = lab.start("sniff", f"-i e1 --capture-with {way}")
+    os.kill(pid_of(lab, way), signal.SIGKILL)
+    assert running.process.wait(PATIENCE) == 1
+    assert way in running.said.splitlines()[-1]
+
+
+@with_each_program
+def test_its_count_of_drops_is_passed_on(lab: Lab, way: str) -> None:
+    running = lab.start("sniff", f"-i e1 --capture-with {way} --stats")
+    os.kill(program := pid_of(lab, way), signal.SIGSTOP)
+    lab.send(*[syn("c" * 1400)] * 50_000)
+    os.kill(program, signal.SIGCONT)
+    assert way == "dumpcap" or running.says("so far, the kernel")
+    running.end(signal.SIGINT)
+    dropped = int(re.findall(r"dropped ([\d,]+) frames", running.said)[-1].replace(",", ""))
+    assert 0 <= len(lab.saved()) + dropped - 50_000 < 20  # the kernel's own multicast reports pass the filter, too
+
+
+@with_each_program
+def test_every_tunnel_passes_its_filter(lab: Lab, way: str) -> None:
+    running = lab.start("sniff", f"-i e1 --tunnels --fields type --capture-with {way}")
+    lab.put_on_wire(*(tunnel.frame for tunnel in FRAMED))
+    running.end()
+    assert running.said.count("Syn\n") == len(FRAMED)
+
+
+@pytest.mark.parametrize(
+    ("system", "folder"), [("darwin", "Applications/Wireshark.app/Contents/MacOS"), ("win32", "Wireshark")]
+)
+def test_dumpcap_is_found_where_wireshark_installs_it(system: str, folder: str, tmp_path: Path, monkeypatch) -> None:
+    searched = []
+    monkeypatch.setattr("shutil.which", lambda name, path=None: searched.append(path))
+    monkeypatch.setattr(sys, "platform", system)
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("USERPROFILE", str(tmp_path))
+    monkeypatch.setenv("PROGRAMFILES", str(tmp_path))
+    assert find_program("dumpcap") is None
+    assert tmp_path / folder in map(Path, searched[-1].split(os.pathsep))
+
+
+def test_read_prints_when_its_input_pauses() -> None:
+    with subprocess.Popen([sys.executable, "-c", PROGRAM, "read", "-"], stdin=-1, stdout=-1) as process:
+        process.stdin.write((PCAPS / "v0-three-nodes.pcap").read_bytes()[:600])
+        process.stdin.flush()
+        assert b"Syn" in process.stdout.readline()
+        process.kill()
+
+
+@pytest.mark.long
+@needs("dumpcap")
+def test_the_interface_that_dumpcap_has_taken_is_named(lab: Lab) -> None:
+    running = lab.start("sniff", "-i loo --capture-with dumpcap")
+    running.end()
+    assert "listening on Loopback: lo through dumpcap" in running.said
+
+
+@pytest.mark.long
+@needs("dumpcap")
+def test_dumpcap_keeps_the_frames_of_several_interfaces_during_a_suspension(lab: Lab) -> None:
+    running = lab.start("sniff", "-i e1 -i e2 --capture-with dumpcap --stats")
+    with running.suspended():
+        lab.send(*[syn("c")] * 5000)
+    running.end()
+    assert len(lab.saved()) == 5000

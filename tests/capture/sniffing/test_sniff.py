@@ -1,0 +1,333 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``scapy-chitchat sniff`` on loopback and in namespaces of its own."""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+import re
+import signal
+import subprocess
+import sys
+import threading
+import time
+from functools import partial
+from pathlib import Path
+
+import pytest
+from scapy.layers.inet import IP, UDP
+from scapy.layers.l2 import Dot1Q, Ether
+from scapy.packet import Packet
+
+from scapy_chitchat import (
+    Chitchat,
+    ChitchatSyn,
+    NodeDigest,
+    read_messages,
+)
+from scapy_chitchat.capture import CaptureFile
+from tests.capture.sniffing.sniffed import ACK, BEGINS, SYN, lines_of, needs_root, send
+from tests.support.hostile import dense_ack
+from tests.support.namespaces import linked, put_on_wire
+from tests.support.peers import PATIENCE, eventually, free_port, why_no_peer
+from tests.support.tools import needs
+from tools import live
+from tools.live import PROGRAM, SNIFF, sniffing, tcpdump
+
+pytestmark = pytest.mark.long
+
+NO_PEER = why_no_peer()
+
+
+@needs_root
+@pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
+def test_messages_are_shown_as_they_come(host: str) -> None:
+    port = free_port(host)
+    with sniffing("-i", "lo", "--port", str(port)) as process:
+        send(port, SYN, host=host)
+        (line,) = lines_of(process, 1)
+        assert f":{port}  Syn         V0" in line
+        assert line.endswith("cluster=c  digest=1")
+        send(port, ACK, host=host)
+        (line,) = lines_of(process, 1)
+        assert "Ack         V1" in line
+        assert line.endswith("delta=1 node/1 key")
+
+
+@needs_root
+def test_a_message_on_loopback_is_seen_once_and_others_not_at_all() -> None:
+    port = free_port()
+    with sniffing("-i", "lo", "--port", str(port), "--json") as process:
+        send(free_port(), SYN)
+        send(port, SYN, b"not gossip", ACK)
+        first, second, third = map(json.loads, lines_of(process, 3))
+    assert [message["frame"] for message in (first, second, third)] == [1, 2, 3]
+    assert (first["type"], second["error"]["code"], third["type"]) == ("Syn", "bad-magic", "Ack")
+    assert abs(first["time"] - time.time()) < 60
+
+
+@needs_root
+@pytest.mark.parametrize("interface", ["lo", "any"])
+def test_any_port_knows_messages_by_their_header(interface: str) -> None:
+    port = free_port()
+    message = bytes(Chitchat() / ChitchatSyn(cluster_id=f"at {port}"))
+    seen = threading.Event()
+
+    def send_until_seen() -> None:
+        while not seen.wait(0.1):
+            send(port, b"something else", message)
+
+    with sniffing("-i", interface, "--any-port", "--fields", "destination,cluster_id") as process:
+        sender = threading.Thread(target=send_until_seen)
+        sender.start()
+        try:
+            lines = iter(lambda: lines_of(process, 1)[0], "")  # of others too: whatever passes
+            assert f"127.0.0.1:{port}\tat {port}" in lines, process.stderr and process.stderr.read()
+        finally:
+            seen.set()
+            sender.join()
+
+
+@needs_root
+@pytest.mark.parametrize("way", [signal.SIGINT, signal.SIGTERM])
+def test_a_signal_stops_it_cleanly_with_all_that_came_before(way: signal.Signals, tmp_path: Path) -> None:
+    port, kept = free_port(), tmp_path / "kept.pcapng"
+    arguments = ["-i", "lo", "--port", str(port), "--json", "--summary", "--stats", "--user", "root", "-w", str(kept)]
+    with sniffing(*arguments, output=(tmp_path / "out").open("w")) as process:
+        send(port, *[SYN, ACK] * 100)
+        process.send_signal(way)
+        time.sleep(0.002)
+        process.send_signal(way)  # as timeout does
+        _, said = process.communicate(timeout=PATIENCE)
+    assert process.returncode == 0
+    shown = (tmp_path / "out").read_text("utf-8").splitlines()
+    assert len(shown) == 200
+    assert all(json.loads(line) for line in shown)
+    assert "Node pairs" in said
+    assert re.search(r"lost: frames that the kernel dropped +0 ", said)
+    assert [message.data for message in read_messages(kept)] == [SYN, ACK] * 100
+    assert [message.as_json().decode() for message in read_messages(kept)] == shown
+
+
+@needs_root
+def test_it_stops_after_so_many_messages() -> None:
+    port = free_port()
+    with sniffing("-i", "lo", "--port", str(port), "-c", "2", "--type", "Syn") as process:
+        send(port, SYN, ACK, SYN, SYN)
+        out, said = process.communicate(timeout=PATIENCE)
+    assert (process.returncode, said) == (0, f"scapy-chitchat: listening on lo, UDP port {port}\n")
+    assert len(out.splitlines()) == 2
+
+
+@needs_root
+def test_it_stops_in_time_and_says_what_to_try_when_there_was_nothing() -> None:
+    done = subprocess.run(
+        [*SNIFF, "-i", "lo", "--port", str(free_port()), "--seconds", "0.2"],
+        capture_output=True,
+        text=True,
+        timeout=PATIENCE,
+        check=False,
+    )
+    assert (done.returncode, done.stdout) == (0, "")
+    began, said = done.stderr.splitlines()
+    assert began.startswith("scapy-chitchat: listening on lo, ")
+    assert "--any-port looks at all" in said
+
+
+@needs_root
+def test_a_reader_that_has_seen_enough_is_no_error() -> None:
+    port = free_port()
+    with sniffing("-i", "lo", "--port", str(port)) as process:
+        assert process.stdout
+        send(port, SYN)
+        lines_of(process, 1)
+        process.stdout.close()
+
+        def ended() -> bool:
+            send(port, SYN)
+            return process.poll() is not None
+
+        assert eventually(ended)
+        assert process.returncode == 0
+        assert process.stderr
+        assert BEGINS.fullmatch(process.stderr.read())
+        process.stdout = None
+
+
+@pytest.mark.parametrize(
+    ("arguments", "code", "says"),
+    [
+        (["-i", "nothing0"], 1, "no such interface; there are"),
+        (["-i", "lo", "--port", "1", "--any-port"], 2, "--port and --any-port"),
+        ([], 2, "name an interface with -i: "),
+        (["--json"], 2, "name an interface with -i: "),
+    ],
+)
+def test_bad_usage_is_one_line(arguments: list[str], code: int, says: str) -> None:
+    done = subprocess.run([*SNIFF, *arguments], capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stdout) == (code, "")
+    assert says in done.stderr
+    assert done.stderr.count("\n") == 1
+
+
+# --- too much ---
+
+
+@needs_root
+@pytest.mark.parametrize("with_metrics", [False, True])
+def test_hostile_messages_do_not_keep_others_from_being_read(with_metrics: bool) -> None:
+    port = free_port()
+    options = ["--metrics", str(free_port()), "--fields", "type"] if with_metrics else []
+    with sniffing("-i", "lo", "--port", str(port), *options) as process:
+        for number in range(50):
+            send(port, dense_ack(number), *[SYN] * 10)
+        assert len(lines_of(process, 500)) == 500
+        process.send_signal(signal.SIGINT)
+        rest, said = process.communicate(timeout=PATIENCE)
+    assert (process.returncode, rest) == (0, "")
+    assert "scapy-chitchat: 50 messages not read: too much work after decompression" in said
+
+
+@needs_root
+def test_it_does_not_read_on_for_long_after_ctrl_c() -> None:
+    port = free_port()
+    program = f"from scapy_chitchat.capture.sniffing import live; live.SHOW_AFTER_END = 0; {PROGRAM}"
+    with sniffing("-i", "lo", "--port", str(port), program=program) as process:
+        process.send_signal(signal.SIGSTOP)
+        send(port, *[SYN] * 1000)
+        process.send_signal(signal.SIGINT)
+        time.sleep(0.3)
+        process.send_signal(signal.SIGCONT)
+        out, said = process.communicate(timeout=PATIENCE)
+    assert process.returncode == 0
+    unread = 1000 - len(out.splitlines())
+    assert unread > 900
+    assert f"scapy-chitchat: {unread} frames not read: they came faster than they could be shown\n" in said
+
+
+# --- in namespaces ---
+
+
+def in_namespace(within: list[str], text: str) -> None:
+    """Run a few lines of Python in a namespace."""
+    subprocess.run([*within, sys.executable, "-c", text], check=True)
+
+
+@pytest.mark.usefixtures("namespaces")
+@pytest.mark.parametrize(("addresses", "target"), [
+    ((["10.77.0.1/24"], ["10.77.0.2/24"]), "10.77.0.2"),
+    ((["fd77::1/64", "10.77.0.1/24"], ["fd77::2/64"]), "fd77::2"),
+])  # fmt: skip
+def test_fragments_on_a_wire_are_put_together(addresses: tuple[list[str], list[str]], target: str) -> None:
+    data = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id=f"n{i:04}") for i in range(1000)]))
+    with linked(*addresses) as (here, there), sniffing("-i", "gossip", "--json", within=there) as process:
+        text = f"""
+import socket, time
+family = socket.AF_INET6 if ":" in {target!r} else socket.AF_INET
+with socket.socket(family, socket.SOCK_DGRAM) as sender:
+    for attempt in range(100):  # an IPv6 address is not usable at once
+        try:
+            sender.bind(("fd77::1" if family == socket.AF_INET6 else "10.77.0.1", 0))
+            break
+        except OSError:
+            time.sleep(0.1)
+    for _ in range(20):
+        sender.sendto(bytes.fromhex({data.hex()!r}), ({target!r}, 7280))
+        time.sleep(0.05)
+"""
+        in_namespace(here, text)
+        message = json.loads(lines_of(process, 1)[0])
+    assert message["length"] == len(data)
+    assert len(message["digest"]) == 1000
+    assert message["frame"] > 30
+
+
+ether = partial(Ether, src="02:00:00:00:00:01", dst="ff:ff:ff:ff:ff:ff")
+"""A header with both addresses: Scapy would ask this machine's network for them."""
+FOR_ANOTHER = "02:00:00:00:00:99"
+"""A MAC address that no interface has."""
+
+
+def packet(number: int) -> Packet:
+    """A message that can be known again."""
+    return IP(src="10.77.0.1", dst="10.77.0.2") / UDP() / Chitchat() / ChitchatSyn(cluster_id=str(number))
+
+
+@pytest.mark.usefixtures("namespaces")
+@pytest.mark.parametrize(("option", "seen"), [([], ["1", "2"]), (["-p"], ["2"])])
+def test_frames_for_other_addresses_are_seen_as_at_a_mirror_port(option: list[str], seen: list[str]) -> None:
+    """A bridge leaves out frames for others as a network card does; a veth device does not."""
+    with linked(["10.77.0.1/24"], ["10.77.0.2/24"]) as (here, there):
+        for command in ("add mirror type bridge", "set gossip master mirror", "set mirror up"):
+            subprocess.run([*there, "ip", "link", *command.split()], check=True)
+        with sniffing("-i", "mirror", "--fields", "cluster_id", *option, within=there) as process:
+            frames = [ether(dst=FOR_ANOTHER) / packet(1), ether() / packet(2)]
+            put_on_wire(here, [bytes(frame) for frame in frames])
+            found = lines_of(process, 1)
+            while found[-1] != "2":
+                found += lines_of(process, 1)
+    assert found == seen
+
+
+@pytest.mark.usefixtures("namespaces")
+@needs("tcpdump")
+def test_vlan_tags_are_kept_as_tcpdump_keeps_them(tmp_path: Path) -> None:
+    ours, theirs = tmp_path / "ours.pcapng", tmp_path / "theirs.pcap"
+    tags = [ether(), ether() / Dot1Q(vlan=5, prio=3), ether(type=0x88A8) / Dot1Q(vlan=6), ether()]
+    sent = [bytes(tag / packet(number)) for number, tag in enumerate(tags)]
+    with (
+        linked(["10.77.0.1/24"], ["10.77.0.2/24"]) as (here, there),
+        tcpdump("gossip", theirs, there),
+        sniffing("-i", "gossip", "-c", str(len(sent)), "-w", str(ours), within=there) as process,
+    ):
+        put_on_wire(here, sent)
+        process.communicate(timeout=PATIENCE)
+        assert eventually(lambda: theirs.stat().st_size >= sum(map(len, sent)))
+    with CaptureFile(ours) as read, CaptureFile(theirs) as expected:
+        frames = [frame.data for frame in read if frame.data[12:14] != b"\x86\xdd"]  # not the kernel's own, by IPv6
+        assert frames == [frame.data for frame in expected] == sent
+
+
+@needs_root
+def test_a_capture_goes_to_standard_output_and_messages_to_standard_error() -> None:
+    port = free_port()
+    with sniffing("-i", "lo", "--port", str(port), "-c", "2", "--fields", "type", "-w", "-", text=False) as process:
+        send(port, SYN, ACK)
+        capture, said = process.communicate(timeout=PATIENCE)
+    assert [message.data for message in read_messages(io.BytesIO(capture))] == [SYN, ACK]
+    assert said.splitlines()[1:] == [b"Syn", b"Ack"]
+
+
+@needs_root
+def test_a_file_that_cannot_grow_is_named_and_what_was_seen_is_shown(tmp_path: Path) -> None:
+    port, path = free_port(), tmp_path / "full.pcapng"
+    small = ["prlimit", "--fsize=80"]  # room for the file's header alone
+    with sniffing("-i", "lo", "--port", str(port), "--fields", "type", "-w", str(path), within=small) as process:
+        send(port, SYN)
+        out, said = process.communicate(timeout=PATIENCE)
+    assert (process.returncode, out) == (1, "Syn\n")
+    assert said.splitlines()[1:] == [f"scapy-chitchat: {path}: File too large"]
+
+
+@pytest.mark.usefixtures("namespaces")
+@needs("tcpdump")
+@pytest.mark.skipif(bool(NO_PEER), reason=NO_PEER)
+def test_all_that_tcpdump_sees_of_a_real_cluster_is_shown_and_decoded(tmp_path: Path) -> None:
+    figures = live.run(4, tmp_path)
+    assert (figures.missing, figures.refused, figures.dropped) == (0, 0, 0)
+    assert figures.by_tcpdump > 300
+    assert figures.largest > 50_000
+    assert figures.fragments > 500
+
+
+def test_a_logger_that_ends_does_not_end_the_capture(lab) -> None:
+    reading, writing = os.pipe()
+    running = lab.start("sniff", "-i e1", wait=False, stderr=writing)
+    os.close(writing)
+    with open(reading) as lines:
+        assert any("listening on" in line for line in lines)  # from then on it handles the signal
+    running.process.send_signal(signal.SIGUSR1)
+    time.sleep(1)
+    lab.send(SYN)
+    assert running.says("cluster=c")

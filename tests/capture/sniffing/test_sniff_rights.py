@@ -1,0 +1,137 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The rights of ``scapy-chitchat sniff``: what it wants, and what it gives up."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import pytest
+
+from scapy_chitchat import (
+    Block,
+    Chitchat,
+    ChitchatAck,
+    ChitchatSyn,
+    NodeOp,
+    read_messages,
+)
+from scapy_chitchat.capture.sniffing import privileges
+from scapy_chitchat.wire.protocol import BlockType
+from tests.capture.sniffing.sniffed import ACK, SYN, lines_of, needs_root, send
+from tests.support.legacy import legacy_frame
+from tests.support.peers import PATIENCE, free_port
+from tests.support.systems import IS_ROOT, unix_module
+from tests.support.tools import needs
+from tools.live import SNIFF, sniffing
+
+pytestmark = pytest.mark.long
+
+
+@needs_root
+@pytest.mark.parametrize(("sudo", "option", "uid"), [("", [], None), ("1", [], 1), ("1", ["--user", "bin"], 2)])
+def test_once_it_captures_it_has_no_rights_left(
+    sudo: str, option: list[str], uid: int | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("SUDO_UID", sudo)
+    wanted = unix_module("pwd").getpwnam("nobody").pw_uid if uid is None else uid
+    port = free_port()
+    with tempfile.TemporaryDirectory() as folder:  # those of pytest are root's alone
+        Path(folder).chmod(0o777)
+        kept = Path(folder) / "kept.pcapng"
+        arguments = ["-i", "lo", "--port", str(port), "--summary", "-v", "-w", str(kept), *option]
+        with sniffing(*arguments) as process:
+            send(port, SYN)
+            lines_of(process, 1)
+            status = Path(f"/proc/{process.pid}/status").read_text("utf-8")
+            process.send_signal(signal.SIGINT)
+            said = process.communicate(timeout=PATIENCE)[1]
+        assert process.returncode == 0, said
+        assert re.findall(r"Uid:\t(\d+)\t(\d+)\t(\d+)", status) == [(str(wanted),) * 3]
+        assert set(re.findall(r"Cap(?:Prm|Eff|Inh):\t(\w+)", status)) == {"0" * 16}
+        assert kept.stat().st_uid == wanted
+        assert len(list(read_messages(kept))) == 1
+
+
+def legacy_ack() -> bytes:
+    """An Ack with a block of zstd 0.7, which another library reads than all others."""
+    items = Chitchat(bytes(Chitchat() / ChitchatAck(delta=[NodeOp(node_id="a")]))).delta_blocks[0].data
+    block = Block(type=BlockType.Compressed, data=legacy_frame(items))
+    return bytes(Chitchat() / ChitchatAck(delta_blocks=[block, Block(type=BlockType.NoMoreBlocks)]))
+
+
+@needs_root
+@pytest.mark.parametrize("options", ["", "-v", "--json", "--fields cluster_id,delta.key,error", "--summary --stats"])
+def test_modules_are_imported_without_the_rights_of_root(options: str) -> None:
+    """Where Python lies in a home of root's, nobody else can read it."""
+    odd = bytes(Chitchat() / ChitchatSyn(cluster_id="\x1b[2J\u202e\x85 日本 \U0001f525 [red]"))
+    port = free_port()
+    with sniffing("-i", "lo", "--port", str(port), "-c", "6", *options.split()) as process:
+        send(port, SYN, odd, ACK, ACK[:-5], b"no gossip", legacy_ack())
+        shown, said = process.communicate(timeout=PATIENCE)
+    assert process.returncode == 0, said
+    assert shown
+    assert "Error" not in said
+
+
+@needs_root
+@pytest.mark.parametrize("command", ["sniff", "diagnose"])
+def test_root_keeps_a_capture_in_its_own_folder(command: str, tmp_path: Path) -> None:
+    tmp_path.chmod(0o700)
+    kept = tmp_path / "kept.pcapng"
+    done = subprocess.run(
+        [*SNIFF[:-1], command, "-i", "lo", "--port", str(free_port()), "--seconds", "0.1", "-w", str(kept)],
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert "listening on lo" in done.stderr
+    assert kept.owner() == "root"
+    assert list(read_messages(kept)) == []
+
+
+@needs_root
+@pytest.mark.parametrize(
+    ("arguments", "says"),
+    [
+        (["-w", "/nowhere/kept.pcapng"], "/nowhere/kept.pcapng: No such file or directory"),
+        (["--user", "no-such-user"], "there is no user no-such-user: name one with --user"),
+    ],
+)
+def test_what_cannot_be_is_one_line(arguments: list[str], says: str) -> None:
+    done = subprocess.run([*SNIFF, "-i", "lo", *arguments], capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stdout, done.stderr) == (1, "", f"scapy-chitchat: {says}\n")
+
+
+# --- without the right to capture ---
+
+
+@needs("setpriv")
+@pytest.mark.skipif(not IS_ROOT, reason="setpriv takes the right from root only")
+def test_without_privileges_there_is_one_line() -> None:
+    taken = ["setpriv", "--bounding-set", "-net_raw", "--inh-caps", "-net_raw"]
+    done = subprocess.run([*taken, *SNIFF, "-i", "lo"], capture_output=True, text=True, check=False)
+    assert done.returncode == 1
+    assert done.stderr.startswith("scapy-chitchat: capturing needs root or CAP_NET_RAW: ")
+    assert done.stderr.count("\n") == 1
+
+
+@pytest.mark.parametrize(
+    ("system", "has_sudo", "remedy"),
+    [
+        ("linux", True, "run sudo "),
+        ("linux", False, "run it as root, or install Wireshark and join the group wireshark"),
+        ("darwin", True, "ChmodBPF"),
+        ("win32", False, "Npcap"),
+    ],
+)
+def test_the_remedy_fits_the_system(monkeypatch: pytest.MonkeyPatch, system: str, has_sudo: bool, remedy: str) -> None:
+    monkeypatch.setattr(privileges, "is_root", lambda: False)
+    monkeypatch.setattr(sys, "platform", system)
+    monkeypatch.setattr(shutil, "which", lambda name: has_sudo)
+    assert remedy in privileges.how_to_get_the_right()

@@ -1,0 +1,114 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Datagrams that Linux joined before they were captured: on a router, a Syn, the same Syn and an Ack in each frame.
+
+The three captures are of a real kernel: with rx-gro-list, with and without checksums by the sender's network card, and
+with rx-udp-gro-forwarding.
+"""
+
+from __future__ import annotations
+
+import io
+from pathlib import Path
+
+import pytest
+from scapy.layers.inet import IP, UDP
+from scapy.layers.inet6 import IPv6
+from scapy.packet import Packet, Raw
+from scapy.sendrecv import sniff
+
+from scapy_chitchat import Chitchat, ChitchatSession, ChitchatSyn, NodeDigest, read_messages
+from scapy_chitchat.capture import Counters, notes
+from scapy_chitchat.capture.gro import TURN_OFF
+from scapy_chitchat.integration.captures import CaptureSocket
+from scapy_chitchat.integration.session import BytesSession
+from scapy_chitchat.net.packets import PROTOCOL_UDP
+from tests.capture.test_losses import ACK, SYN, capture
+from tests.cli.commands.test_read_filters import run
+from tests.support import ROOT
+
+FOLDER = ROOT / "tests" / "capture" / "faults"
+CAPTURES = ["gro-list.pcap", "gro-list-checksums.pcap", "gro-forwarding.pcap"]
+TYPES = ["Syn", "Syn", "Ack"] * 2
+
+
+def read(*frames: Packet, **options: object) -> tuple[list[bytes], list[str]]:
+    """The messages in frames, and the notes about them."""
+    counters = Counters()
+    data = io.BytesIO(capture([(0.0, bytes(each)) for each in frames]))
+    found = [each.data for each in read_messages(data, counters=counters, **options)]  # type: ignore[arg-type]
+    return found, list(notes(counters))
+
+
+def datagram(data: bytes, *, checksum: int | None = None, ip: Packet | None = None) -> Packet:
+    ip = ip or IP(src="10.0.0.1", dst="10.0.0.2", id=7)
+    return type(ip)(bytes(ip / UDP(sport=7280, dport=7280, chksum=checksum) / Raw(data)))
+
+
+@pytest.mark.parametrize("name", CAPTURES)
+def test_all_messages_of_a_joined_datagram_are_read(name: str, tmp_path: Path) -> None:
+    counters = Counters()
+    found = list(read_messages(FOLDER / name, counters=counters))
+    assert [(each.frame, each.values()["type"]) for each in found] == list(zip([1, 1, 1, 2, 2, 2], TYPES, strict=True))
+    assert [each.findings for each in found] == [[]] * 6
+    assert (counters.frames, counters.datagrams, list(notes(counters))) == (2, 6, [])
+    copy = str(tmp_path / "copy.pcapng")
+    shown = run("read", str(FOLDER / name), "-w", copy).stdout
+    assert run("read", copy).stdout == shown
+    assert run("read", "--jobs", "2", "--dedup", copy).stdout == shown
+
+
+@pytest.mark.parametrize("name", CAPTURES)
+@pytest.mark.parametrize("session", [ChitchatSession, BytesSession])
+def test_sniff_gives_a_packet_for_each(name: str, session: type[ChitchatSession]) -> None:
+    messages = [each.data for each in read_messages(FOLDER / name)]
+    for source in ({"offline": str(FOLDER / name)}, {"opened_socket": CaptureSocket(FOLDER / name)}):
+        packets = sniff(session=session, quiet=True, **source)
+        assert [bytes(each[UDP].payload) for each in packets] == messages
+
+
+JOINED = SYN + SYN + ACK
+IPV6 = IPv6(src="fd00::1", dst="fd00::2")
+
+
+@pytest.mark.parametrize("ip", [None, IPV6], ids=["IPv4", "IPv6"])
+@pytest.mark.parametrize("signature", [b"", b"\xaa" * 64])
+def test_the_checksum_of_the_first_datagram_proves_it(ip: Packet | None, signature: bytes) -> None:
+    parts = [signature + each for each in (SYN, SYN, ACK)]
+    checksum = datagram(parts[0], ip=ip)[UDP].chksum
+    joined = datagram(b"".join(parts), checksum=checksum, ip=ip)
+    assert read(joined, skip_bytes=len(signature)) == ([SYN, SYN, ACK], [])
+
+
+def test_what_was_sent_in_one_datagram_stays_one() -> None:
+    """A node ignores what follows the first message, and so does who reads the capture."""
+    assert read(datagram(JOINED)) == ([JOINED], [])
+    assert read(datagram(JOINED, checksum=0)) == ([JOINED], [])
+
+
+def test_on_loopback_nothing_is_joined() -> None:
+    local = IP(src="127.0.0.1", dst="127.0.0.2", id=7)
+    first = datagram(SYN, ip=local)[UDP].chksum
+    assert read(datagram(JOINED, checksum=first, ip=local)) == ([JOINED], [])
+
+
+def test_if_the_checksum_shows_nothing_the_note_says_how_to_capture_again() -> None:
+    found, (note,) = read(datagram(JOINED, checksum=0x1234))
+    assert found == [JOINED]
+    assert note.startswith("1 datagram with several messages, of which only the first was read")
+    assert note.endswith(TURN_OFF)
+
+
+def test_a_longer_datagram_is_never_joined_to_a_shorter_one() -> None:
+    first = datagram(ACK)[UDP].chksum
+    assert read(datagram(ACK + SYN, checksum=first)) == ([ACK + SYN], [])
+
+
+def test_a_number_that_looks_like_a_header_begins_no_message() -> None:
+    """As captured where it was sent, the checksum is only the sum of addresses and length."""
+    entry = NodeDigest(node_id="n" * 100, generation_id=int.from_bytes(ACK[:4], "little"))
+    syn = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[entry]))
+    assert ACK[:4] in syn[4:]
+    packet = datagram(syn)
+    partial = (int.from_bytes(bytes(packet)[12:20], "big") + PROTOCOL_UDP + 8 + len(syn)) % 0xFFFF
+    for checksum in (partial, 0x1234):
+        assert read(datagram(syn, checksum=checksum)) == ([syn], [])

@@ -1,0 +1,67 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``--unwrap``: a function of the user decrypts datagrams. An error in the function is reported in one line."""
+
+from __future__ import annotations
+
+import pickle
+from pathlib import Path
+
+import pytest
+
+from scapy_chitchat.cli.options.unwrap import Unwrapper
+from tests.cli.commands.test_read_filters import run
+from tests.support import PCAPS
+
+CAPTURE = str(PCAPS / "v0-three-nodes.pcap")
+MODULE = """
+def unchanged(data): return data
+def shorter(data): return data[1:]
+def nothing(data): return None
+def text(data): return "text"
+def fails(data): raise ValueError("no key")
+NUMBER = 1
+"""
+
+
+@pytest.fixture(autouse=True)
+def _module(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "opening.py").write_text(MODULE)
+    (tmp_path / "broken.py").write_text("1 +")
+    monkeypatch.chdir(tmp_path)
+
+
+def test_messages_are_what_the_function_returns() -> None:
+    assert run("read", CAPTURE, "--unwrap", "opening:unchanged").stdout == run("read", CAPTURE).stdout
+    assert run("read", CAPTURE, "--unwrap", "opening:nothing").stdout == ""
+
+
+@pytest.mark.parametrize(
+    ("name", "says"),
+    [
+        ("missing:opened", "No module named 'missing'; the module must be in this folder or installed"),
+        ("opening:missing", "module 'opening' has no attribute 'missing'"),
+        ("broken:opened", "the module cannot be imported: SyntaxError("),
+        ("opening:text", "the function returned str; it must return bytes or None"),
+        ("opening:fails", "the function raised ValueError('no key'); it must return None for datagrams"),
+        ("opening:NUMBER", "the function raised TypeError("),
+    ],
+)
+@pytest.mark.parametrize("command", [("read",), ("read", "--jobs", "2"), ("state",)], ids=" ".join)
+def test_what_is_wrong_with_the_function_is_one_line(command: tuple[str, ...], name: str, says: str) -> None:
+    done = run(*command, CAPTURE, "--unwrap", name)
+    assert (done.returncode, done.stdout) == (1, "")
+    assert done.stderr.startswith(f"scapy-chitchat: --unwrap {name}: {says}")
+    assert done.stderr.count("\n") == 1
+
+
+def test_only_one_way_to_find_the_message_can_be_named() -> None:
+    done = run("read", CAPTURE, "--unwrap", "opening:unchanged", "--skip-bytes", "1")
+    assert done.returncode == 2
+    assert "choose one of --skip-bytes and --unwrap" in done.stderr
+    assert "'opening' is not MODULE:FUNCTION" in run("read", CAPTURE, "--unwrap", "opening").stderr
+
+
+def test_other_processes_import_the_function_again() -> None:
+    copy = pickle.loads(pickle.dumps(Unwrapper("opening:shorter")))
+    assert copy(b"1234") == b"234"
+    assert repr(copy) == "Unwrapper('opening:shorter')"

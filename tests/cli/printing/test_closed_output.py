@@ -1,0 +1,113 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Standard output that takes no more: a reader that has seen enough is no error, a full disk is one."""
+
+from __future__ import annotations
+
+import io
+import os
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from scapy_chitchat.cli import COMMANDS, main
+from scapy_chitchat.util.output_files import write_whole
+from tests.support import PCAPS
+from tests.support.systems import needs_unix, unix_module
+
+THREE = str(PCAPS / "v0-three-nodes.pcap")
+PRINTING = [
+    ["read", "--json", THREE],
+    ["read", "-v", THREE],
+    ["state", THREE],
+    ["state", "--json", THREE],
+    ["timeline", "--json", THREE],
+    ["follow", "*", "--json", THREE],
+    ["report", "-o", "-", THREE],
+    ["wireshark", "generate", "-o", "-"],
+    ["--version"],
+    ["-h"],
+    *([command, "-h"] for command in COMMANDS),
+]
+
+
+def code_of(arguments: list[str], monkeypatch: pytest.MonkeyPatch) -> object:
+    """The exit code of the command, run in this process."""
+    monkeypatch.setattr(sys, "argv", ["scapy-chitchat", *arguments])
+    try:
+        main()
+    except SystemExit as ended:
+        return ended.code or 0
+    return 0
+
+
+@pytest.mark.parametrize("arguments", PRINTING, ids=lambda arguments: " ".join(arguments[:2]))
+def test_a_reader_that_has_seen_enough_is_no_error(
+    arguments: list[str], monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
+) -> None:
+    reading, writing = os.pipe()
+    os.close(reading)
+    with os.fdopen(writing, "w") as nobody_reads:
+        monkeypatch.setattr(sys, "stdout", nobody_reads)
+        assert (code_of(arguments, monkeypatch), capfd.readouterr().err) == (0, "")
+
+
+@pytest.mark.skipif(not Path("/dev/full").is_char_device(), reason="needs /dev/full")
+@pytest.mark.parametrize("arguments", PRINTING[:10], ids=lambda arguments: " ".join(arguments[:2]))
+def test_a_full_disk_is_named(
+    arguments: list[str], monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
+) -> None:
+    with open("/dev/full", "w") as full:
+        monkeypatch.setattr(sys, "stdout", full)
+        assert code_of(arguments, monkeypatch) == 1
+        assert capfd.readouterr().err.endswith("scapy-chitchat: standard output: No space left on device\n")
+
+
+@contextmanager
+def small_files() -> Iterator[None]:
+    """No file can be larger than 1,000 bytes: of what is written, the first part is taken."""
+    resource = unix_module("resource")
+    limits = resource.getrlimit(resource.RLIMIT_FSIZE)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (1000, limits[1]))
+    try:
+        yield
+    finally:
+        resource.setrlimit(resource.RLIMIT_FSIZE, limits)
+
+
+def test_what_an_unbuffered_output_did_not_take_is_no_success(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
+) -> None:
+    """PYTHONUNBUFFERED, as most images of containers set it."""
+    raw = (tmp_path / "state.json").open("wb", buffering=0)
+    monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(raw, write_through=True))  # type: ignore[type-var]
+    with small_files():
+        code = code_of(["state", "--json", THREE], monkeypatch)
+    assert code == 1
+    assert capfd.readouterr().err == "scapy-chitchat: standard output: File too large\n"
+
+
+@needs_unix("FIFOs")
+def test_a_page_goes_into_a_device_or_a_pipe_and_replaces_neither(tmp_path: Path) -> None:
+    """A rename over /dev/null would take it away from the whole machine."""
+    pipe, link, page = tmp_path / "pipe", tmp_path / "link", tmp_path / "page"
+    os.mkfifo(pipe)
+    reading = os.open(pipe, os.O_RDONLY | os.O_NONBLOCK)
+    write_whole(str(pipe), b"text")
+    assert (os.read(reading, 9), pipe.is_fifo()) == (b"text", True)
+    os.close(reading)
+    link.symlink_to(page)
+    write_whole(str(link), b"text")
+    assert (page.read_bytes(), link.is_symlink()) == (b"text", True)
+    assert len(list(tmp_path.iterdir())) == 3
+
+
+def test_a_file_that_cannot_be_written_whole_stays_as_it_was(tmp_path: Path) -> None:
+    path = tmp_path / "page"
+    path.write_bytes(b"before")
+    with small_files(), pytest.raises(OSError, match="page") as raised:
+        write_whole(str(path), bytes(2000))
+    assert raised.value.filename == str(path)
+    assert [path.read_bytes() for path in tmp_path.iterdir()] == [b"before"]

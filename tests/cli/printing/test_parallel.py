@@ -1,0 +1,218 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``read --jobs``: several processes print what one prints, and end as one does."""
+
+from __future__ import annotations
+
+import gc
+import os
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from scapy_chitchat.cli.printing import parallel
+from scapy_chitchat.util.workers import Worker, WorkerDied, Workers
+from tests.cli.commands.test_read_filters import run
+from tests.support import PCAPS, ROOT
+from tests.support.rotated import rotated
+
+pytestmark = pytest.mark.long
+
+STORY = PCAPS / "story.pcap.gz"
+MIXED = PCAPS / "v0-v1-mixed-fragmented.pcap.gz"
+THREE = PCAPS / "v0-three-nodes.pcap"
+FAULTS = ROOT / "tests" / "capture" / "faults"
+
+OPTIONS = [
+    ["--json"],
+    [],
+    ["-v", "--limit", "5"],
+    ["--findings"],
+    ["--fields", "frame,time,type,digest.node_id"],
+    ["--rows", "--fields", "time,delta.key,delta.value", "--status", "Set"],
+    ["--summary", "--json"],
+    ["--key", "key-*", "--type", "SynAck"],
+    ["--since", "+3", "--until", "+9.5"],
+    ["--from", "node-1"],
+    ["--to", "node-2", "--since", "+5", "--summary"],
+    ["--cluster", "prod", "--type", "Ack", "--json"],
+    ["--cluster", "nobody"],
+    ["--from", "nobody", "--findings"],
+    ["--key", "nothing", "--until", "+9"],
+    ["-c", "7"],
+]
+"""Ways to choose and to show messages; some in which one message decides about those behind it."""
+
+
+@pytest.fixture
+def small_batches(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Batches of which even small captures have many."""
+    monkeypatch.setattr(parallel, "MOST_BYTES", 20_000)
+
+
+@pytest.mark.usefixtures("small_batches")
+@pytest.mark.parametrize("options", OPTIONS, ids=" ".join)
+def test_several_jobs_print_what_one_prints(options: list[str]) -> None:
+    assert run("read", "--jobs", 3, *options, THREE, MIXED) == run("read", *options, THREE, MIXED)
+
+
+@pytest.mark.usefixtures("small_batches")
+def test_files_that_end_badly_are_told_in_their_place() -> None:
+    found = run("read", "--jobs", 2, "--json", FAULTS, THREE)
+    assert found == run("read", "--json", FAULTS, THREE)
+    assert found.returncode == 1
+
+
+@pytest.mark.usefixtures("small_batches")
+def test_fragments_over_the_end_of_a_file_are_whole(tmp_path: Path) -> None:
+    parts = rotated(MIXED, tmp_path)
+    fields = ("--fields", "time,source,type,length")  # not the frame, because each file numbers its own
+    assert run("read", "--jobs", 2, *fields, *parts) == run("read", *fields, MIXED)
+    assert run("read", "--jobs", 2, "--summary", *parts) == run("read", "--summary", *parts)
+
+
+@pytest.mark.usefixtures("small_batches")
+@pytest.mark.parametrize("options", [["--type", "SynAck"], ["--from", "node-1"]], ids=" ".join)
+def test_frames_are_written_as_by_one(tmp_path: Path, options: list[str]) -> None:
+    one, several = tmp_path / "one.pcapng", tmp_path / "several.pcapng"
+    run("read", *options, "-w", one, MIXED)
+    run("read", *options, "-w", several, "--jobs", 2, MIXED)
+    assert several.read_bytes() == one.read_bytes()
+    assert len(one.read_bytes()) > 10_000
+
+
+@pytest.mark.parametrize("wrong", ["0", "-1", "many", "1.5", "99999"])
+def test_a_number_of_jobs_that_makes_no_sense(wrong: str) -> None:
+    done = run("read", "--jobs", wrong, THREE)
+    assert done.returncode == 2
+    assert "not a number from 1 to" in done.stderr
+
+
+# --- ends of all kinds ---
+
+COMMAND = [sys.executable, "-m", "scapy_chitchat", "read", "--json", "--jobs", "2"]
+
+
+@pytest.fixture
+def reading(tmp_path: Path) -> Iterator[subprocess.Popen[bytes]]:
+    """Two jobs at work on a capture of many seconds, in the middle of it; nobody reads what they print any more."""
+    large = tmp_path / "large.pcap"
+    data = THREE.read_bytes()
+    large.write_bytes(data[:24] + data[24:] * 400)
+    with subprocess.Popen([*COMMAND, large], stdout=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0) as process:
+        assert process.stdout
+        assert process.stdout.read(1000)
+        yield process
+        process.kill()
+
+
+def _children(process: subprocess.Popen[bytes]) -> list[int]:
+    """The workers; Python also starts a process that looks after what they share."""
+    children = Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text("utf-8").split()
+    return [int(process) for process in children if b"spawn_main" in Path(f"/proc/{process}/cmdline").read_bytes()]
+
+
+def _are_gone(processes: list[int]) -> bool:
+    until = time.monotonic() + 10
+    while any(Path(f"/proc/{process}").exists() for process in processes):
+        if time.monotonic() > until:
+            return False
+        time.sleep(0.02)
+    return True
+
+
+def test_ctrl_c_ends_all(reading: subprocess.Popen[bytes]) -> None:
+    workers = _children(reading)
+    assert len(workers) == 2
+    for process in (*workers, reading.pid):  # a terminal sends it to all of them
+        os.kill(process, signal.SIGINT)
+    out, told = reading.communicate(timeout=20)
+    assert (reading.returncode, told) == (130, b"")
+    assert out.endswith(b"\n")
+    assert _are_gone(workers)
+
+
+def test_a_reader_that_has_seen_enough_ends_all(reading: subprocess.Popen[bytes]) -> None:
+    workers = _children(reading)
+    assert reading.stdout
+    reading.stdout.close()
+    assert reading.wait(20) == 0
+    assert reading.stderr
+    assert reading.stderr.read() == b""
+    assert _are_gone(workers)
+
+
+def test_a_worker_that_is_killed_is_told_in_a_line(reading: subprocess.Popen[bytes]) -> None:
+    workers = _children(reading)
+    os.kill(workers[0], signal.SIGKILL)
+    _, told = reading.communicate(timeout=20)
+    assert reading.returncode == 1
+    assert told.decode() == (
+        "scapy-chitchat: a worker process was killed by signal 9, as the kernel does where memory runs out: "
+        "try fewer --jobs\n"
+    )
+    assert _are_gone(workers)
+
+
+def test_no_worker_outlives_who_is_killed(reading: subprocess.Popen[bytes]) -> None:
+    workers = _children(reading)
+    reading.kill()
+    assert _are_gone(workers)
+
+
+# --- the workers themselves ---
+
+
+class Sums:
+    """Something to ask."""
+
+    def __init__(self, start: int) -> None:
+        self._sum = start
+
+    def add(self, number: int) -> int:
+        self._sum += number
+        return self._sum
+
+    def fail(self) -> None:
+        raise ValueError("as asked")
+
+    def end(self) -> None:
+        os._exit(3)
+
+
+def test_answers_come_in_order_and_errors_as_they_are() -> None:
+    with Workers(Worker(Sums, 0) for _ in range(3)) as workers:
+
+        def asked(number: int) -> int:
+            return number
+
+        def slow(number: int, worker: Worker) -> int:
+            time.sleep(0.01 * (number % 3))
+            worker.ask("add", number)
+            return asked(number)
+
+        tasks = (lambda worker, number=number: slow(number, worker) for number in range(20))
+        assert list(workers.in_order(tasks)) == list(range(20))
+        with pytest.raises(ValueError, match="as asked"):
+            list(workers.in_order([lambda worker: worker.ask("fail")]))
+        with pytest.raises(WorkerDied, match="ended with exit code 3"):
+            list(workers.in_order([lambda worker: worker.ask("end")]))
+
+
+def test_who_asks_a_worker_that_is_gone_hears_that_alone(monkeypatch: pytest.MonkeyPatch) -> None:
+    complaints: list[object] = []
+    monkeypatch.setattr(sys, "unraisablehook", complaints.append)
+    worker = Worker(Sums, 0)
+    worker.end()
+    try:
+        worker.ask("add", 1)
+    except WorkerDied as error:
+        error.args = (error,)  # a cycle, as threads leave one
+    else:
+        raise AssertionError("nobody was there to answer")
+    gc.collect()
+    assert not complaints

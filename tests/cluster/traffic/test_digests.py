@@ -1,0 +1,76 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Many replicas at a time give what each gives alone: in whatever order they stand, however late they are judged."""
+
+from __future__ import annotations
+
+import random
+from array import array
+from copy import deepcopy
+
+import pytest
+
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.nodes.phi_window import DetectorSettings, Window
+from scapy_chitchat.cluster.traffic.digests import Digest, Numbers, Replicas
+
+OWN = 3
+
+
+def digest(said: dict[int, Numbers]) -> Digest:
+    """A digest."""
+    heartbeats, collected, held = (array("Q", column) for column in zip(*said.values(), strict=True))
+    return Digest({run: place for place, run in enumerate(said)}, heartbeats, collected, held)
+
+
+@pytest.mark.parametrize("arranged", [True, False])
+def test_what_a_digest_has_higher_or_other_is_found_in_any_order(arranged: bool) -> None:
+    replicas = Replicas()
+    for run in (OWN, 1, 4, 2):
+        replicas[run] = (10, 0, 7)
+    replicas[4] = (0, 0, 0)
+    said = digest({1: (11, 0, 7), 2: (9, 0, 7), OWN: (12, 0, 7), 4: (5, 0, 0)})
+    if arranged:
+        replicas.arrange(said.places)
+    assert replicas.differing_subjects(said, OWN) == [1, 2, 4]
+    news = replicas.take_heartbeats(said, OWN, SECOND)
+    assert [list(replicas)[list(replicas.places.values()).index(place)] for place in news] == [1]
+    assert dict(replicas) == {OWN: (10, 0, 7), 1: (11, 0, 7), 4: (5, 0, 0), 2: (10, 0, 7)}
+    assert replicas.differing_subjects(said, OWN) == [2]
+    del replicas[1]
+    assert replicas.differing_subjects(said, OWN) == [1, 2]
+    assert said.without({1, 4}) == {2: (9, 0, 7), OWN: (12, 0, 7)}
+
+
+@pytest.mark.parametrize("size", [5, 40, 1000])
+def test_heartbeats_that_are_entered_late_give_the_same_window(size: int) -> None:
+    chance = random.Random(size)
+    detector = DetectorSettings(5 * SECOND, 8.0, size, 10 * SECOND)
+    for _ in range(100):
+        one, many, now = Window(), Window(), SECOND
+        for _ in range(20):
+            times = [now := now + int(chance.expovariate(2) ** 3 * SECOND) for _ in range(chance.randint(1, 9))]
+            for time in times:
+                one.report(time, detector)
+            many.report_all(times, detector)
+            assert one == many
+
+
+def test_whoever_is_patient_would_not_judge_otherwise() -> None:
+    chance = random.Random(1)
+    sure = 0
+    for turn in range(2000):
+        detector = DetectorSettings(chance.choice([0, SECOND, 5 * SECOND]), 8.0, 50, 10 * SECOND)
+        window, now = Window(incomplete_since=chance.choice([0, 1])), SECOND
+        for _ in range(chance.randint(1, 120)):
+            now += int(chance.expovariate(2) * SECOND)
+            window.report(now, detector)
+        window.alive, more = True, chance.randint(0, 20)
+        patience = window.patience(detector, more)
+        later = deepcopy(window)
+        for _ in range(chance.randint(0, more)):
+            now += chance.choice([0, 1000, SECOND])
+            later.report(now, detector)
+        if patience >= 0:
+            sure += 1
+            assert later.verdict(later.last + patience, detector), turn
+    assert sure > 1000

@@ -1,0 +1,116 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``export`` from and to a real S3 server on loopback."""
+
+from __future__ import annotations
+
+import signal
+import socket
+import subprocess
+import sys
+from contextlib import suppress
+
+import pytest
+
+from tests.export.distributed.test_cluster import EXPORT, _until, dask  # noqa: F401
+from tests.export.distributed.test_plan import tables_in
+from tests.support import PCAPS
+from tests.support.rotated import rotated
+
+pytestmark = pytest.mark.long
+CAPTURES, TABLES = "s3://captures/monday/*.pcap.gz", "s3://tables/monday"
+
+
+@pytest.fixture
+def s3(monkeypatch):
+    """A server with the buckets of the manual. Commands and workers that start afterwards use it."""
+    s3fs = pytest.importorskip("s3fs")
+    pytest.importorskip("moto.server")
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = free.getsockname()[1]
+    url = f"http://127.0.0.1:{port}"
+    variables = dict.fromkeys(("AWS_ENDPOINT_URL", "FSSPEC_S3_ENDPOINT_URL"), url)
+    variables |= dict.fromkeys(("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"), "dummy")
+    variables |= {"AWS_DEFAULT_REGION": "us-east-1", "AWS_EC2_METADATA_DISABLED": "true", "no_proxy": "127.0.0.1"}
+    for name, value in variables.items():
+        monkeypatch.setenv(name, value)
+
+    def listens():
+        with suppress(OSError), socket.create_connection(("127.0.0.1", port)):
+            return True
+
+    command = [sys.executable, "-m", "moto.server", "-H", "127.0.0.1", "-p", str(port)]
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as server:
+        try:
+            _until(listens)
+            files = s3fs.S3FileSystem(endpoint_url=url, use_listings_cache=False, skip_instance_cache=True)
+            files.mkdir("captures")
+            files.mkdir("tables")
+            yield files
+        finally:
+            server.kill()
+
+
+@pytest.fixture
+def expected(s3, tmp_path):
+    """The rows of a local export of the captures in the bucket."""
+    files = rotated(PCAPS / "story.pcap.gz", tmp_path / "ring", 8)
+    for file in files:
+        s3.put_file(str(file), f"captures/monday/{file.stem}.pcap.gz")
+    subprocess.run([*EXPORT, *files, "-o", tmp_path / "plain"], check=True, capture_output=True)
+    return tables_in(tmp_path / "plain")
+
+
+def in_bucket(s3, folder):
+    for path in s3.find("tables/monday"):
+        (target := folder / path.removeprefix("tables/monday/")).parent.mkdir(parents=True, exist_ok=True)
+        target.write_bytes(s3.cat_file(path))
+    assert not (folder / "_parts").exists()
+    return tables_in(folder)
+
+
+def test_the_object_of_a_folder_and_subfolders_are_no_files(s3):
+    """S3's console makes an empty object with the folder's name."""
+    for bucket, key in (("captures", "in/"), ("tables", "new/")):
+        s3.call_s3("put_object", Bucket=bucket, Key=key)
+    for key in ("in/a.pcap", "in/old/a.pcap"):
+        s3.put_file(str(PCAPS / "v0-three-nodes.pcap"), f"captures/{key}")
+    done = subprocess.run([*EXPORT, "s3://captures/in/", "-o", "s3://tables/new"], capture_output=True, text=True)
+    assert (done.returncode, done.stderr) == (0, "")
+    assert " 564 " in done.stdout
+
+
+def parts_done(s3):
+    return len(s3.glob("tables/monday/_parts/rows-*"))
+
+
+def test_the_command_of_the_manual_with_a_worker_that_is_killed(s3, expected, dask, tmp_path):  # noqa: F811
+    command = [*EXPORT, "--scheduler", dask.address, CAPTURES, "-o", TABLES]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as export:
+        _until(lambda: parts_done(s3) >= 2, 200)
+        dask.workers[0].kill()
+        assert export.poll() is None
+        _, told = export.communicate(timeout=240)
+    assert (export.returncode, told) == (0, b"")
+    assert in_bucket(s3, tmp_path / "got") == expected
+
+
+def test_without_a_scheduler_and_continued(s3, expected, tmp_path):
+    command = [*EXPORT, CAPTURES, "-o", TABLES]
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True, cwd=tmp_path) as export:
+        _until(lambda: parts_done(s3) >= 1, 200)
+        export.send_signal(signal.SIGINT)
+        assert "run the same command again" in export.communicate(timeout=240)[1]
+    subprocess.run(command, check=True, capture_output=True, cwd=tmp_path)
+    assert in_bucket(s3, tmp_path / "got") == expected
+    assert not (tmp_path / "s3:").exists()
+    subprocess.run([*EXPORT, CAPTURES, "-o", tmp_path / "local"], check=True, capture_output=True)
+    assert tables_in(tmp_path / "local") == expected
+
+
+@pytest.mark.parametrize("options", [[], ["--scheduler", "local", "--jobs", "1"]])
+def test_a_failure_of_the_store_names_the_url_and_the_cause(s3, options):
+    command = [*EXPORT, *options, PCAPS / "v0-three-nodes.pcap", "-o", "s3://missing/monday"]
+    done = subprocess.run(command, capture_output=True, text=True)
+    assert done.returncode == 1
+    assert done.stderr.startswith("scapy-chitchat: s3://missing/monday")
+    assert done.stderr.endswith("bucket does not exist\n")

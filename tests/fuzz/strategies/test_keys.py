@@ -1,0 +1,178 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The strategy that attacks an application's keys: its values, its guard, and what it finds in real applications."""
+
+import hashlib
+import json
+import re
+from itertools import islice
+from pathlib import Path
+
+import pytest
+
+from scapy_chitchat import encode, read_messages
+from scapy_chitchat.fuzz import Context, cases, read_finding
+from scapy_chitchat.fuzz.strategies.draw import FAKE_NODES
+from scapy_chitchat.fuzz.strategies.keys import RealKeys, keys_in
+from scapy_chitchat.fuzz.strategies.messages import ack, section
+from scapy_chitchat.fuzz.strategies.wrong_values import wrong_values
+from scapy_chitchat.net.hosts import has_other_host, to_loopback
+from scapy_chitchat.records.classes import KeyValueOp
+from scapy_chitchat.replay.remote_addresses import names_elsewhere
+from scapy_chitchat.testing.node import NodeUnderTest
+from tests.fuzz.commands import run
+from tests.support import PCAPS
+from tests.support.peers import FOLDER, free_port
+
+
+@pytest.mark.parametrize(
+    ("value", "wrong"),
+    [
+        ("8", ["", "0", "-1", "7", "NaN", str(2**64)]),
+        ("127.0.0.1:80", ["127.0.0.1", "127.0.0.1:65536", "[::1]:80"]),
+        ("a,b", ["a", "a,b,", "?,b"]),
+        ("512MB", ["512", "0MB", "512?"]),
+        ('{"a":{"n":4},"b":[1]}', ["null", '{"b":[1]}', '{"a":{"n":0},"b":[1]}', '{"a":{"n":4},"b":[]}']),
+        ("[]", ['[""]', "[0]"]),
+        ('{"m":{}}', ['{"m":{"a":0}}']),
+        ('{"a":{"b":{"c":{"d":[1,"x"]}}}}', ['{"a":{"b":{"c":{"d":[1,""]}}}}']),
+        ("localhost", ["é?"]),
+    ],
+)
+def test_values_are_wrong_for_what_they_look_like(value, wrong):
+    assert set(wrong) <= {each.text for each in wrong_values(value)}
+
+
+@pytest.mark.parametrize(
+    ("value", "moved"),
+    [
+        ("10.42.3.12:7281,10.42.3.13:7281", "127.66.3.12:7281,127.66.3.13:7281"),
+        ("[2001:db8::7]:80", "[::1]:80"),
+        ("2001:db8:1:2:3:4:5:6", "::1"),
+        ("db-0.prod:5432", "localhost:5432"),
+        ("postgres://me:secret@db/x", "postgres://me:secret@localhost/x"),
+        ('{"host":"db","url":"https://example.org/a"}', '{"host":"localhost","url":"https://localhost/a"}'),
+    ],
+)
+def test_a_host_in_a_value_is_kept_back_or_moved(value, moved):
+    def message(text, times=1):
+        return encode(ack(section(FAKE_NODES[0], [KeyValueOp("k", text, 1, "Set")]) * times))
+
+    assert to_loopback("k", value) == ("k", moved)
+    assert names_elsewhere(message(value))
+    assert names_elsewhere(message(value, times=2)), "also in a message that our decoder refuses"
+    assert not names_elsewhere(message(moved))
+
+
+@pytest.mark.parametrize("text", ["mail:10,video:20", "1.2.3", "12:30:45", "logs:01JX:source:123456789:1,2"])
+def test_other_texts_stay(text):
+    assert not has_other_host("shard:2048", text)
+
+
+def test_no_value_for_an_address_is_a_host_name():
+    real = RealKeys()
+    deviations = real.learn(KeyValueOp(*pair, 1, "Set") for pair in (("db_host", "db-1"), ("api", "10.0.0.1:80")))
+    assert real.values == {"db_host": "localhost", "api": "127.66.0.1:80"}
+    names = {each.value for each in deviations if re.fullmatch(r"[\w.-]+", each.value or "")}
+    assert names == {"localhost", "127.66.0.1"}
+
+
+def test_each_field_gets_its_likeliest_values_before_any_gets_further_ones():
+    value = json.dumps({f"field{number}": 4 for number in range(40)})
+    deviations = RealKeys().learn([KeyValueOp("meta", value, 1, "Set")])
+    likely = {each.part for each in deviations if each.rank < 2 and ":0" in (each.value or "")}
+    assert likely >= {f"/field{number}" for number in range(40)}
+
+
+def test_generated_cases_of_keys_keep_their_bytes():
+    value = json.dumps({"host": "db", "empty": [], **{f"field{number}": [4, "a"] for number in range(9)}})
+    captured = (encode(ack(section(FAKE_NODES[0], [KeyValueOp("meta", value, 1, "Set")]))),)
+    made = (
+        op.value
+        for case in islice(cases(1, ["keys"], Context(captured=captured)), 600)
+        for op in keys_in(case.messages)
+    )
+    assert hashlib.sha256("".join(made).encode()).hexdigest()[:16] == "90bcc36d611a639b"
+
+
+def test_cases_have_the_keys_of_a_capture_and_stay_on_this_machine():
+    captured = tuple(message.data for message in read_messages(PCAPS / "quickwit-rolling-restart.pcap.gz"))
+    made = [case.messages for case in islice(cases(1, ["keys"], Context(captured=captured)), 300)]
+    plain = {op.key: op.value for op in keys_in(made[0])}
+    assert plain["grpc_advertise_addr"].startswith("127.")
+    for messages in made[1:]:
+        final = {op.key: op.value for op in keys_in(messages)}
+        assert len({key for key, _ in final.items() ^ plain.items()}) == 1
+        assert not any(map(names_elsewhere, messages))
+
+
+def test_without_a_capture_no_generated_case_is_of_keys():
+    assert "keys" not in {case.strategy for case in islice(cases(1), 200)}
+
+
+def planted(name):
+    lines = (FOLDER / "src" / "bin" / f"{name}.rs").read_text("utf-8").splitlines()
+    return {f"src/bin/{name}.rs:{number}" for number, line in enumerate(lines, 1) if line.endswith("// BUG")}
+
+
+def fuzz(peer, folder, name, *options):
+    where = (
+        "--to",
+        f"127.0.0.1:{free_port()}",
+        "--spawn",
+        f"{peer.with_name(name)} --listen {{listen}} --interval 100",
+    )
+    return run("run", *where, "-o", folder, "--json", "--known", "crate", *options)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", ["job-runner", "cache-node"])
+def test_the_planted_bugs_are_found_with_their_keys(peer, tmp_path, name):
+    done = fuzz(peer, tmp_path, name, "--strategy", "keys", "-c", 400)
+    findings = json.loads(done.stdout)["findings"]
+    found = {each["group"] for each in findings}
+    assert done.returncode == 1
+    assert found <= planted(name)
+    assert len(found) >= 7
+    assert sum("cause" in each for each in findings) >= 6
+    again = run("reproduce", "--trust", "--tries", 1, *(each["folder"] for each in findings[:2]))
+    assert (again.returncode, again.stdout.splitlines()[-1]) == (1, "2 findings: 2 failed, 0 passed")
+
+
+@pytest.mark.long
+def test_minimize_finds_the_member_of_an_unfinished_finding(peer, tmp_path):
+    (first, *_) = json.loads(fuzz(peer, tmp_path, "job-runner", "--seconds", 0.001).stdout)["findings"]
+    assert first["unfinished"]
+    assert not read_finding(Path(first["folder"])).cause
+    done = run("minimize", "--trust", first["folder"])
+    assert done.returncode == 1
+    assert f"cause: {read_finding(Path(first['folder'])).cause}\n" in done.stdout
+
+
+@pytest.mark.long
+def test_sarif_points_into_the_repository(peer, tmp_path, monkeypatch):
+    monkeypatch.chdir(FOLDER.parent.parent)
+    fuzz(peer, tmp_path, "job-runner", "-c", 100, "--stop-on-first", "--sarif", tmp_path / "a.sarif")
+    (result,) = json.loads((tmp_path / "a.sarif").read_text("utf-8"))["runs"][0]["results"]
+    place = result["locations"][0]["physicalLocation"]
+    assert place["artifactLocation"]["uri"] == "tests/peer/src/bin/job-runner.rs"
+    assert f"src/bin/job-runner.rs:{place['region']['startLine']}" in planted("job-runner")
+    assert " the key " in result["message"]["text"] or " the further key " in result["message"]["text"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("seed", range(1, 11))
+def test_the_plain_node_passes_once_the_crate_is_known(peer, tmp_path, seed):
+    command = f"{peer} node --version 0.13 --node-id n --cluster-id c --listen {{listen}} --key a=1 --interval 50"
+    with NodeUnderTest(command, findings=tmp_path) as node:
+        progress = node.assert_survives(500, seed=seed, known="crate", state=True)
+    assert progress.cases == 500
+    assert any(finding.of_crate for finding in progress.findings)
+
+
+@pytest.mark.long
+def test_the_application_fails_in_pytest_with_its_cause(peer, tmp_path):
+    with (
+        NodeUnderTest(f"{peer.with_name('job-runner')} --listen {{listen}}", findings=tmp_path) as node,
+        pytest.raises(AssertionError, match=r"(?s)job-runner\.rs.*cause: a member"),
+    ):
+        node.assert_survives(500, known="crate")

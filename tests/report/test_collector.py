@@ -1,0 +1,52 @@
+"""The figures of a report, from few messages made by hand."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import Any
+
+import pytest
+
+from scapy_chitchat.cluster import Cluster
+from scapy_chitchat.cluster.traffic import cluster_ids
+from scapy_chitchat.cluster.traffic import decoding as engine
+from scapy_chitchat.report import traffic as page
+from scapy_chitchat.report.bins import FIRST_WIDTH, Bins
+from scapy_chitchat.report.collector import Collector
+from scapy_chitchat.report.liveness import SubjectLiveness
+from scapy_chitchat.sightings import reorder_buffer, sent_messages
+from tests.sightings.gossip import Gossip
+
+
+def test_what_is_earlier_than_the_first_message_counts_with_it() -> None:
+    bins: Bins[list[int]] = Bins(10 * FIRST_WIDTH, lambda: [0], lambda one, other: [one[0] + other[0]])
+    for time in (10 * FIRST_WIDTH, 8 * FIRST_WIDTH, 11 * FIRST_WIDTH):
+        bins.at(time)[0] += 1
+    assert bins.all() == [[2], [1]]
+
+
+@pytest.mark.parametrize("turned", [False, True])
+def test_of_two_moments_the_worse_is_shown(turned: bool) -> None:
+    moments = [SubjectLiveness(alive=3, judged=4, phi=1.0), SubjectLiveness(alive=4, judged=4, phi=6.0)]
+    first, second = reversed(moments) if turned else moments
+    worse = first.worse(second)
+    assert (worse.alive, worse.judged, worse.phi) == (3, 4, 6.0)
+
+
+def test_each_message_is_decoded_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    decoded: Counter[bytes] = Counter()
+    read = engine.outline
+
+    def counted(data: bytes, *more: Any) -> Any:
+        decoded[data] += 1
+        return read(data, *more)
+
+    for module in (engine, page, cluster_ids, reorder_buffer):
+        monkeypatch.setattr(module, "outline", counted)
+    cluster = Cluster()
+    collector = Collector(cluster)
+    messages = Gossip().rounds(3)
+    for message in sent_messages(messages):
+        collector.message(message)
+        cluster.feed(message)
+    assert decoded == Counter(message.data for message in messages)

@@ -1,0 +1,122 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Functions of layers, read as expressions: Lua gives what Python gives, and what cannot be followed is refused."""
+
+from __future__ import annotations
+
+import subprocess
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+from scapy.fields import BitField, ByteField, ConditionalField, FlagsField, ShortField
+from scapy.packet import Packet
+
+from scapy_chitchat.wireshark.translator.layers import FieldsWriter
+from scapy_chitchat.wireshark.translator.names import DissectorNames
+from scapy_chitchat.wireshark.translator.tracing import UnreadableError, as_condition, as_number
+from tests.support import ROOT
+from tests.support.tools import want
+
+READING = ROOT / "scapy_chitchat" / "wireshark" / "translator" / "reading.lua"
+
+
+class Sample(Packet):
+    """Some numbers."""
+
+    name = "Sample"
+    fields_desc = [
+        ByteField("a", 0),
+        ShortField("b", 0),
+        FlagsField("flags", 0, 8, ["S", "long", "M"]),
+        BitField("half", 0, 8),
+        ConditionalField(ByteField("maybe", 9), lambda pkt: pkt.a > 100),
+    ]
+
+    def words(self) -> Any:
+        """Four bytes each."""
+        return (self.b + 3) // 4
+
+
+FUNCTIONS: list[Callable[[Any], Any]] = [
+    lambda pkt: pkt.a,
+    lambda pkt: pkt.b * 4 - 20,
+    lambda pkt: -pkt.a % 4,
+    lambda pkt: (pkt.a >> 4) * 4 + (pkt.b & 0xFF0F) + (pkt.a ^ 85) + (pkt.a | 3) + (1 << (pkt.a & 7)),
+    lambda pkt: pkt.b & ~3,
+    lambda pkt: 4 if pkt.a == 1 else 16 if pkt.a in (2, 3) else 0,
+    lambda pkt: (pkt.a and pkt.b) or 7,
+    lambda pkt: max(pkt.a, pkt.b - 4, 0),
+    lambda pkt: 10 < pkt.a <= 200,
+    lambda pkt: not pkt.a or pkt.b != 5,
+    lambda pkt: pkt.flags.S and not pkt.flags.long,
+    lambda pkt: pkt.flags == "S" or pkt.flags & "M",
+    lambda pkt: pkt.words() + pkt.getfieldval("half"),
+    lambda pkt: (pkt.a == 1) + 2 * (pkt.b > 3),
+    lambda pkt: 3 if pkt.maybe == 4 else 5,
+    lambda pkt: pkt.getfieldval("maybe") + 1,
+]
+
+MESSAGES = [bytes((a, *b.to_bytes(2, "big"), flags, a ^ 90, 4)) for a in (0, 1, 2, 3, 60, 101, 255) for b, flags in
+            ((0, 0), (5, 1), (3, 2), (65535, 4), (300, 7))]  # fmt: skip
+
+
+def writer() -> FieldsWriter:
+    made = FieldsWriter(DissectorNames("sample", Sample), Sample, set(), set(), str)
+    made.write_fields(Sample.fields_desc)
+    return made
+
+
+def python_says(function: Callable[[Any], Any], data: bytes) -> int:
+    return int(function(Sample(data)))
+
+
+@pytest.mark.parametrize("lua", ["lua5.2", "lua5.4"])
+def test_lua_gives_what_python_gives(lua: str) -> None:
+    want(lua)
+    fields = writer()
+    source = READING.read_text("utf-8").partition("-- Fields\n")[0].replace("TreeItem.", "nil and TreeItem.")
+    lines = [source, "local function there(r, value) return value or error('not there') end", "local r"]
+    for data in MESSAGES:
+        packet = Sample(data)
+        values = {name: int(value) for name, value in packet.fields.items()}
+        lines.append(f"do local v = {{ {', '.join(f'{name} = {value}' for name, value in values.items())} }}")
+        for index, function in enumerate(FUNCTIONS):
+            outcome = fields.result_of(function)
+            if isinstance(function(packet), bool) or index == 11:
+                number = f"({as_condition(outcome)}) and 1 or 0"
+            else:
+                number = as_number(outcome)
+            lines.append(f'io.write(string.format("%.0f ", {number}))')
+        lines.append('print("") end')
+    said = subprocess.run([lua, "-"], input="\n".join(lines), capture_output=True, text=True)
+    assert not said.stderr
+    expected = [[int(bool(function(Sample(data)))) if index == 11 else python_says(function, data)
+                 for index, function in enumerate(FUNCTIONS)] for data in MESSAGES]  # fmt: skip
+    assert [[int(word) for word in line.split()] for line in said.stdout.splitlines()] == expected
+
+
+def helped(packet: Any) -> int:
+    return 1 if packet.maybe is None else 2
+
+
+TABLE = {1: 4, 2: 16}
+
+UNREADABLE: dict[str, Callable[[Any], Any]] = {
+    "looks a value up in a table": lambda pkt: TABLE.get(pkt.a, 0),
+    "wants a value itself": lambda pkt: int(pkt.a),
+    "wants the length of the packet": lambda pkt: len(pkt),
+    "looks at original": lambda pkt: len(pkt.original) - 4,
+    "asks which layer is around": lambda pkt: isinstance(pkt.underlayer, Sample),
+    "compares a value of the packet around": lambda pkt: pkt.parent.flags == "S",
+    "asks whether maybe is there": lambda pkt: 1 if pkt.maybe is None else 2,
+    "asks whether maybe is there ": lambda pkt: helped(pkt),
+    "raises AttributeError": lambda pkt: "".nothing,  # type: ignore[attr-defined]
+    "changes a": lambda pkt: setattr(pkt, "a", 1),
+    "gives no number": lambda pkt: b"",
+}
+
+
+@pytest.mark.parametrize("reason", UNREADABLE)
+def test_what_cannot_be_followed_is_refused(reason: str) -> None:
+    with pytest.raises(UnreadableError, match=reason.strip()):
+        as_number(writer().result_of(UNREADABLE[reason]))
