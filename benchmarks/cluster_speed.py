@@ -3,11 +3,12 @@
 
     python -m benchmarks.cluster_speed [--nodes 300]
 
-Messages are reckoned (benchmarks/gossip.py): once in clusters of ten, whose digests have 10 entries, once in a cluster
-where all observe all. Both are read from a capture, one process each; "alone" is reading and decoding without the
-engine, in the same process. "predicted" shows that the reckoned messages are such as nodes would say. Memory is what
-the process gained, after each tenth of the capture. Then a real capture is played ten times over, each time as if it
-came after the one before. Seconds are those of the processor, so that other work on the machine counts little.
+Messages are reckoned (tests/support/synthetic_cluster.py): once in clusters of ten, whose digests have 10 entries, once
+in a cluster where all observe all. Both are read from a capture, one process each; "alone" is reading and decoding
+without the engine, in the same process. "predicted" shows that the reckoned messages are such as nodes would say.
+Memory is what the process gained, after each tenth of the capture. Then a real capture is played ten times over, each
+time as if it came after the one before. Seconds are those of the processor, so that other work on the machine counts
+little.
 """
 
 from __future__ import annotations
@@ -25,11 +26,11 @@ from rich import box
 from rich.console import Console
 from rich.table import Table
 
-from benchmarks.gossip import Gossip, merged, write_capture
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import Cluster, Settings
 from tests.support import PCAPS
+from tests.support.synthetic_cluster import Gossip, merged, write_capture
 
 SMALL = 10
 """Nodes of a small cluster."""

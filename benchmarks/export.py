@@ -3,9 +3,9 @@
 
     python -m benchmarks.export [--messages 500000] [--nodes 10] [capture.pcap]
 
-The messages are reckoned (benchmarks/gossip.py), unless there is a capture. Seconds are those of whole commands, by the
-clock and of the processor; memory is the most that a command's processes were seen to have at a time, what they share
-counted once.
+The messages are reckoned (tests/support/synthetic_cluster.py), unless there is a capture. Seconds are those of whole
+commands, by the clock and of the processor; memory is the most that a command's processes were seen to have at a time,
+what they share counted once.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from typing import NamedTuple
 
 import psutil
 
-from benchmarks.gossip import FANOUT, Gossip, write_capture
+from tests.support.synthetic_cluster import FANOUT, Gossip, write_capture
 
 
 class Cost(NamedTuple):

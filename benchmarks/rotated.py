@@ -10,8 +10,8 @@ import argparse
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from benchmarks.gossip import Gossip, write_capture
 from tests.support import ROOT
+from tests.support.synthetic_cluster import Gossip, write_capture
 from tools.cpu_time import cost
 
 FILES, NODES = 24, 7

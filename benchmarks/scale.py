@@ -3,9 +3,9 @@
 
     python -m benchmarks.scale [--nodes 300] [--rounds 24] [--workers 2,8,32]
 
-The messages are reckoned (benchmarks/gossip.py), in two files; the second is measured, when all know each other.
-Seconds are those of the processor. The walk and the events go from part to part, so that each is on one processor at a
-time; the tables of messages are made by all workers.
+The messages are reckoned (tests/support/synthetic_cluster.py), in two files; the second is measured, when all know each
+other. Seconds are those of the processor. The walk and the events go from part to part, so that each is on one
+processor at a time; the tables of messages are made by all workers.
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from benchmarks.gossip import FANOUT, Gossip, write_capture
 from scapy_chitchat.cluster import Settings
 from scapy_chitchat.export.distributed.capture_parts import Captures
 from scapy_chitchat.export.distributed.plan import ACTIONS
 from scapy_chitchat.export.distributed.tasks import NOTES, Work, place_before
 from scapy_chitchat.export.schema import TABLES
 from scapy_chitchat.wire.protocol import STREAM_LIMIT
+from tests.support.synthetic_cluster import FANOUT, Gossip, write_capture
 
 DAY = 24 * 3600
 """Rounds of gossip, one a second."""

@@ -42,12 +42,12 @@ from urllib.request import urlopen
 
 from prometheus_client.parser import text_string_to_metric_families
 
-from benchmarks.gossip import FANOUT, PORT, Gossip, merged
 from scapy_chitchat import read_messages
 from tests.support import ROOT
 from tests.support.hostile import dense_ack
 from tests.support.peers import eventually, free_port
-from tools.live import SNIFF, has_packet_socket
+from tests.support.sniffing import SNIFF, has_packet_socket
+from tests.support.synthetic_cluster import FANOUT, PORT, Gossip, merged
 
 CAPTURE = ROOT / "pcaps" / "v0-gc-resets.pcap.gz"
 HOSTILE_RATE = 50

@@ -18,9 +18,9 @@ from dataclasses import replace
 from itertools import islice
 from pathlib import Path
 
-from benchmarks.gossip import Gossip, write_capture
 from scapy_chitchat.wireshark.c.plugin import CannotBuildError, built_for
 from tests.support import PCAPS
+from tests.support.synthetic_cluster import Gossip, write_capture
 from tests.support.tsharks import DISSECTOR, Tshark
 
 USES = ("list", "filter", "filter -2", "-V")

@@ -11,24 +11,25 @@ from pathlib import Path
 import pytest
 
 from tests.support import PCAPS, ROOT
+from tests.support.commands import COMMAND
 from tests.support.truth import read_truth
 
 STORY = PCAPS / "story.pcap.gz"
 
 
-def run(script: str, *arguments: object) -> subprocess.CompletedProcess[str]:
+def run_example(script: str, *arguments: object) -> subprocess.CompletedProcess[str]:
     command = [sys.executable, str(ROOT / "examples" / script), *map(str, arguments)]
     return subprocess.run(command, capture_output=True, text=True, check=False)
 
 
 @pytest.mark.long
 def test_the_check_passes_and_fails() -> None:
-    done = run("everybody_has_it.py", STORY, "indexer-1", 7, 10)
+    done = run_example("everybody_has_it.py", STORY, "indexer-1", 7, 10)
     assert (done.returncode, done.stdout) == (0, "every observer has version 7 of indexer-1\n")
-    late = run("everybody_has_it.py", STORY, "indexer-1", 10, 22)
+    late = run_example("everybody_has_it.py", STORY, "indexer-1", 10, 22)
     assert late.returncode == 1
     assert "searcher-0" in late.stdout, "it stood still at that time"
-    unknown = run("everybody_has_it.py", STORY, "nobody", 1, 1)
+    unknown = run_example("everybody_has_it.py", STORY, "nobody", 1, 1)
     assert (unknown.returncode, unknown.stderr.count("\n")) == (1, 1)
     assert "nobody has named nobody" in unknown.stderr
 
@@ -36,7 +37,7 @@ def test_the_check_passes_and_fails() -> None:
 def test_an_encrypted_capture_is_read_with_the_key(tmp_path: Path) -> None:
     capture = PCAPS / "v0-three-nodes.pcap"
     folder = ROOT / "examples"
-    program = [sys.executable, "-c", "from scapy_chitchat.cli import main; main()"]
+    program = COMMAND
     reading = [*program, "read", "--fields", "source,destination,type,digest.node_id"]
 
     def output(*command: object, key: str = "ab" * 32) -> list[str]:
@@ -57,7 +58,7 @@ def test_an_encrypted_capture_is_read_with_the_key(tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_the_walk_goes_to_its_end() -> None:
-    done = run("walk.py", STORY)
+    done = run_example("walk.py", STORY)
     assert (done.returncode, done.stderr) == (0, "")
     truth = read_truth(PCAPS / "story.jsonl.gz")
     for each in truth.runs:

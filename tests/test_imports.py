@@ -242,6 +242,25 @@ def test_programs_outside_the_package_import_modules_that_exist() -> None:
     assert not named - known
 
 
+def may_import(importer: str, module: str) -> bool:
+    """The rule outside the package: tests/support comes first, then tools/, then benchmarks/, and then the tests."""
+    order = ("tests.support", "tools", "benchmarks", "tests")
+    if not module.startswith(order):
+        return True
+    ours, theirs = (next(filter(name.startswith, order)) for name in (importer, module))
+    if theirs == "tests":  # only a helper that lies beside the test
+        return ".test_" not in module and module.rpartition(".")[0] == importer.rpartition(".")[0]
+    return order.index(theirs) <= order.index(ours)
+
+
+def test_shared_helpers_are_in_support_and_nobody_imports_a_test() -> None:
+    assert not may_import("tests.cli.test_a", "tests.cli.test_b")
+    assert not may_import("tests.support.peers", "tools.live")
+    paths = (path for folder in ("tests", "tools", "benchmarks") for path in (ROOT / folder).rglob("*.py"))
+    imports = {(name_of(path), module) for path in paths for module in imported_modules(path)}
+    assert {each for each in imports if not may_import(*each)} == set()
+
+
 def _is_ours(node: ast.AST) -> TypeGuard[ast.ImportFrom]:
     return isinstance(node, ast.ImportFrom) and (node.module or "").partition(".")[0] == "scapy_chitchat"
 

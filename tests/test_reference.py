@@ -13,10 +13,10 @@ from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.metrics.families import _traffic
 from scapy_chitchat.metrics.tally import Tally
 from tests.support import ROOT
-from tests.surface.released import load
 from tools import examples, reference
 from tools.reference import exit_codes, json_keys, json_samples, metrics, options
 from tools.reference.markdown import OutOfStepError, table
+from tools.surface.released import load
 
 RELEASED = load()
 """What the program offers, as tests/surface has seen it by running the commands."""

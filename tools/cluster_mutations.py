@@ -3,8 +3,8 @@
 
     python -m tools.cluster_mutations [FOLDER…] [--runs 10000] [--seed 1]
 
-Each run takes a piece of a capture (tests/judging/mutate.py says what becomes of it), feeds it, and asks for the
-state. One run in twenty takes a whole capture with a truth beside it, of which messages were lost and nothing else:
+Each run takes a piece of a capture (tests/support/judging/mutate.py says what becomes of it), feeds it, and asks for
+the state. One run in twenty takes a whole capture with a truth beside it, of which messages were lost and nothing else:
 what the engine then calls certain must be true. Ends with 1 where a run raised, took too long, or said what is false;
 ``--seed`` and the number of the run make it again.
 """
@@ -22,10 +22,10 @@ from pathlib import Path
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.cluster import Cluster, Settings
-from tests.judging.mutate import lossy, mutated
-from tests.judging.ours import Judged, captures_with_truth
-from tests.judging.score import Judge
-from tests.judging.traffic import Messages
+from tests.support.judging.mutate import lossy, mutated
+from tests.support.judging.ours import Judged, captures_with_truth
+from tests.support.judging.score import Judge
+from tests.support.judging.traffic import Messages
 from tests.support.truth import Truth, read_truth
 
 LONGEST = 400

@@ -23,9 +23,9 @@ from rich.console import Console
 from rich.table import Table
 
 from scapy_chitchat import read_messages
-from tests.judging.ours import Judged, captures_with_truth
-from tests.judging.score import Judge, Score, total
-from tests.judging.traffic import VARIANTS
+from tests.support.judging.ours import Judged, captures_with_truth
+from tests.support.judging.score import Judge, Score, total
+from tests.support.judging.traffic import VARIANTS
 from tests.support.truth import read_truth
 
 

@@ -13,8 +13,8 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.replay.targets import mock_node
 from tests.support import PCAPS
+from tests.support.replaying import mock_node
 from tools.checkouts import checkout, environment
 
 COMMANDS = ["read --json", "replay -w OUT", "replay -w OUT --cluster-id x", "diagnose"]

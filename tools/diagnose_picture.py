@@ -13,8 +13,8 @@ import io
 from rich.console import Console
 from rich.text import Text
 
-from tests.cli.commands.test_clusters_shown import on_terminal
 from tests.support import PCAPS, ROOT
+from tests.support.processes import on_terminal
 
 PICTURE = ROOT / "docs" / "pictures" / "diagnose.svg"
 COMMAND = ("diagnose", (PCAPS / "story.pcap.gz").relative_to(ROOT))

@@ -31,10 +31,10 @@ from scapy_chitchat.records.codec import Decoded, decode_whole
 from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.records.sections import Section, sections
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
-from tests.records.test_verdicts import REASONS
 from tests.support import debug_text
+from tests.support.debug_text import REASONS
+from tests.support.mutator import Mutator
 from tests.support.peers import NoPeer, Oracle, peer_program
-from tools.mutations import Mutator
 
 BATCH = 2000
 

@@ -14,23 +14,19 @@ import json
 import random
 import re
 import signal
-import subprocess
 import sys
 import tempfile
 import time
 from collections import Counter
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from scapy_chitchat import read_messages
 from tests.support.namespaces import namespace
-from tests.support.peers import PATIENCE, NoPeer, RunningNodes, eventually, running
+from tests.support.peers import PATIENCE, NoPeer, RunningNodes, running
+from tests.support.sniffing import sniffing, tcpdump
 
-PROGRAM = "from scapy_chitchat.cli import main; main()"
-SNIFF = [sys.executable, "-c", PROGRAM, "sniff"]
 NODES = 5
 PORT = 7280
 LARGE = 6
@@ -48,62 +44,6 @@ class Figures:
     largest: int
     fragments: int
     dropped: int
-
-
-def has_packet_socket(process: subprocess.Popen[Any]) -> bool:
-    """Whether a process listens on an interface, itself or through a program that it has started."""
-    try:
-        family = [str(process.pid)]
-        for pid in family:
-            family += Path(f"/proc/{pid}/task/{pid}/children").read_text("utf-8").split()
-        sockets = {link.readlink().name for pid in family for link in Path(f"/proc/{pid}/fd").iterdir()}
-        rows = Path(f"/proc/{process.pid}/net/packet").read_text("utf-8").splitlines()[1:]
-    except OSError:
-        return False
-    return any(f"socket:[{row.split()[8]}]" in sockets and row.split()[3] != "0000" for row in rows)
-
-
-def handles_signals(process: subprocess.Popen[Any]) -> bool:
-    """Whether ``sniff`` has set its signal handlers, which it does a moment after it has opened its socket."""
-    lines = Path(f"/proc/{process.pid}/status").read_text().splitlines()
-    caught = next(int(line.split()[1], 16) for line in lines if line.startswith("SigCgt:"))
-    return bool(caught & 1 << (signal.SIGUSR2 - 1))
-
-
-@contextmanager
-def sniffing(
-    *arguments: str,
-    within: Sequence[str] = (),
-    output: Any = subprocess.PIPE,
-    program: str = PROGRAM,
-    text: bool = True,
-) -> Iterator[subprocess.Popen[Any]]:
-    """``scapy-chitchat sniff`` at work; it ends by itself where a test waits for it in vain."""
-    command = [*within, sys.executable, "-c", program, "sniff", "--seconds", str(4 * PATIENCE), *arguments]
-    process = subprocess.Popen(command, stdout=output, stderr=subprocess.PIPE, text=text)
-    try:
-        assert eventually(lambda: has_packet_socket(process) or process.poll() is not None)
-        eventually(lambda: process.poll() is not None or handles_signals(process), 5)  # its output may be blocked
-        yield process
-    finally:
-        if process.poll() is None:
-            process.kill()
-        process.communicate()
-
-
-@contextmanager
-def tcpdump(
-    interface: str, path: Path, within: Sequence[str] = (), *, mebibytes: int = 64
-) -> Iterator[subprocess.Popen[str]]:
-    """tcpdump at work, writing to ``path``; the kernel buffers so much for it."""
-    command = ["tcpdump", "-i", interface, "-n", "-U", "-B", str(mebibytes << 10), "-s", "0", "-w", str(path), "udp"]
-    process = subprocess.Popen([*within, *command], stderr=subprocess.PIPE, text=True)
-    try:
-        assert eventually(lambda: has_packet_socket(process) or process.poll() is not None)
-        yield process
-    finally:
-        process.send_signal(signal.SIGINT)
-        process.communicate(timeout=PATIENCE)
 
 
 def cluster() -> list[dict[str, Any]]:

@@ -32,7 +32,7 @@ import msgspec
 from scapy_chitchat import read_messages
 from tests.support.namespaces import TUNNEL, VETH, NoNamespaces, add_tunnel, linked, namespace
 from tests.support.peers import PATIENCE, NoPeer
-from tools.live import tcpdump
+from tests.support.sniffing import tcpdump
 from tools.recording.recorder import Recorder
 from tools.recording.scenario import Scenario, host_of
 from tools.recording.scenarios import JUDGED, SCENARIOS, STORIES

@@ -16,8 +16,8 @@ import tempfile
 from html.parser import HTMLParser
 from pathlib import Path
 
-from tests.report.browser import chromium, opened
 from tests.support import PCAPS, ROOT
+from tests.support.browser import chromium, opened
 
 FOLDER = ROOT / "docs" / "pictures"
 TEXT = FOLDER / "report.txt"

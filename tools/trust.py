@@ -6,7 +6,7 @@
 
 Each seed gives four diagnoses: of the whole network, of one host, of three hosts with their own clocks and rotated
 files, and of a part. Each wrong one is printed with the truth and with a command that repeats it, and the exit code is
-1. tests/trust/stories.py makes the stories, and tests/trust/judge.py says what is right.
+1. tests/support/trust/stories.py makes the stories, and tests/support/trust/judge.py says what is right.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from functools import partial
 from pathlib import Path
 
 from tests.support.peers import why_no_peer
-from tests.trust.trial import try_seed
+from tests.support.trust.trial import try_seed
 
 
 def main() -> int:

@@ -31,8 +31,8 @@ from pathlib import Path
 import zstandard
 
 from scapy_chitchat import Block, Chitchat, ChitchatAck, ChitchatSynAck, KeyValueOp, NodeDigest, NodeOp, SetMaxVersionOp
+from tests.support.mutator import Mutator
 from tests.support.tsharks import DISSECTOR, Tshark, write_capture
-from tools.mutations import Mutator
 
 TIMER = """
 local slowest, PROTOCOL, dissect = 0, require("fields").PROTOCOL, require("dissector").dissect

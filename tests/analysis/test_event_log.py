@@ -11,8 +11,9 @@ from scapy_chitchat import read_messages
 from scapy_chitchat.analysis.event_log import MOST_ENTRIES, REPEATING, Entry, Log
 from scapy_chitchat.analysis.formatting.events import together
 from scapy_chitchat.cluster import Cluster, Event
+from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.records.identity import ChitchatId
-from tools.watch_pictures import SECOND, STORY
+from tests.support.captures import STORY
 
 
 def event(kind: str, node_id: str, at: float, observer: str = "", **more: Any) -> Event:

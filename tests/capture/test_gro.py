@@ -22,9 +22,10 @@ from scapy_chitchat.capture.gro import TURN_OFF
 from scapy_chitchat.integration.captures import CaptureSocket
 from scapy_chitchat.integration.session import BytesSession
 from scapy_chitchat.net.packets import PROTOCOL_UDP
-from tests.capture.test_losses import ACK, SYN, capture
-from tests.cli.commands.test_read_filters import run
 from tests.support import ROOT
+from tests.support.capture_files import ACK, capture
+from tests.support.commands import run
+from tests.support.wrapped import SYN
 
 FOLDER = ROOT / "tests" / "capture" / "faults"
 CAPTURES = ["gro-list.pcap", "gro-list-checksums.pcap", "gro-forwarding.pcap"]

@@ -22,7 +22,7 @@ from scapy.layers.l2 import CookedLinuxV2
 from scapy.layers.vxlan import VXLAN
 from scapy.packet import Packet, Raw
 
-from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, ChitchatSynAck, NodeDigest, read_messages
+from scapy_chitchat import Chitchat, ChitchatSyn, ChitchatSynAck, NodeDigest, read_messages
 from scapy_chitchat.capture import CaptureError, CaptureFile, Counters, expand, notes
 from scapy_chitchat.capture.files.frame import Frame
 from scapy_chitchat.capture.files.reader import Source, in_time
@@ -30,19 +30,10 @@ from scapy_chitchat.capture.reassembly import MOST_REMEMBERED, MOST_WAITING_BYTE
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.addresses import address_text
 from tests.support import PCAPS
+from tests.support.capture_files import ACK, START, capture
 from tests.support.wrapped import FRAME4, IP4, SYN
 
 LARGE = bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id=f"n{i:04}") for i in range(300)]))
-START = 1_700_000_000
-
-
-def capture(frames: list[tuple[float, bytes]], linktype: int = 101) -> bytes:
-    """A pcap file of frames with their seconds after START."""
-    out = struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 262144, linktype)
-    for seconds, frame in frames:
-        moment = round((START + seconds) * 10**6)
-        out += struct.pack("<IIII", moment // 10**6, moment % 10**6, len(frame), len(frame)) + frame
-    return out
 
 
 def pieces(ident: int = 7, payload: bytes = LARGE) -> list[bytes]:
@@ -279,7 +270,6 @@ def test_frames_are_numbered_as_wireshark_numbers_them(kind: int, counts: bool) 
 # --- duplicates ---
 
 SYN_ACK = bytes(Chitchat() / ChitchatSynAck(digest=[NodeDigest(node_id="a", heartbeat=3)]))
-ACK = bytes(Chitchat() / ChitchatAck())
 
 
 def packet6(data: bytes) -> Packet:

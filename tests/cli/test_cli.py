@@ -9,8 +9,6 @@ import re
 import signal
 import struct
 import subprocess
-import sys
-import time
 from pathlib import Path
 
 import pytest
@@ -19,33 +17,10 @@ from scapy.packet import Raw
 from scapy.utils import wrpcap
 
 from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, KeyValueOp, NodeDigest, NodeOp
-from tests.support import PCAPS, ROOT
-from tests.support.commands import run
+from tests.support import PCAPS
+from tests.support.captures import FAULTS, THREE
+from tests.support.commands import COMMAND, run
 from tests.support.systems import needs_unix, unix_module
-
-FAULTS = ROOT / "tests" / "capture" / "faults"
-THREE = PCAPS / "v0-three-nodes.pcap"
-COMMAND = [sys.executable, "-c", "from scapy_chitchat.cli import main; main()"]
-
-
-def interrupt(*arguments: object) -> tuple[int, str]:
-    """Exit code and complaints of a command that gets a capture from standard input, and Ctrl-C when it wants more."""
-    process = subprocess.Popen(
-        [*COMMAND, *map(str, arguments)],
-        stdin=subprocess.PIPE,
-        stdout=subprocess.DEVNULL,
-        stderr=subprocess.PIPE,
-        preexec_fn=lambda: signal.signal(signal.SIGINT, signal.default_int_handler),
-    )
-    assert process.stdin is not None
-    process.stdin.write(THREE.read_bytes())
-    process.stdin.flush()
-    while "pipe_read" not in Path(f"/proc/{process.pid}/wchan").read_text("utf-8"):
-        assert process.poll() is None
-        time.sleep(0.05)
-    process.send_signal(signal.SIGINT)
-    _, error = process.communicate(timeout=120)
-    return process.returncode, error.decode()
 
 
 def lines_of(*arguments: object) -> list[str]:

@@ -30,13 +30,12 @@ from scapy_chitchat.cli.declarations import Argument, Option
 from scapy_chitchat.cli.options import shared as options
 from scapy_chitchat.cli.typer_app import application, flattened
 from scapy_chitchat.wire.protocol import ProtocolVersion
-from tests.cli.test_outputs import USES
 from tests.support import PCAPS, ROOT, commands
-from tests.support.commands import Done
+from tests.support.commands import COMMAND, Done
+from tests.support.options import USES
 from tests.support.systems import IS_WINDOWS, unix_module
 
 THREE = str(PCAPS / "v0-three-nodes.pcap")
-PROGRAM = [sys.executable, "-m", "scapy_chitchat"]
 
 TWO_MEANINGS = {
     "--interface": "where to capture; where to send whole packets",
@@ -64,7 +63,7 @@ TWO_MEANINGS = {
 """Options that are declared twice, since they mean two things."""
 
 
-def run(*arguments: str, **environment: str) -> Done:
+def run_80_wide(*arguments: str, **environment: str) -> Done:
     """The command line, in a terminal's width."""
     return commands.run(*arguments, env={**os.environ, "COLUMNS": "80", **environment})
 
@@ -181,13 +180,13 @@ def test_a_former_name_works_and_is_hidden(
     record = wraps(module.COMMAND.run)(lambda **arguments: calls.append(arguments))  # nothing is run or sent
     monkeypatch.setattr(module, "COMMAND", replace(module.COMMAND, run=record))
     for more in ([], [name, value], [former, value]):
-        assert run(*line.split(), *more).returncode == 0
+        assert run_80_wide(*line.split(), *more).returncode == 0
     assert calls[0] != calls[1] == calls[2]
 
 
 def test_replay_takes_the_versions_of_the_protocol_and_no_others(tmp_path: Path) -> None:
     for version in (*ProtocolVersion, max(ProtocolVersion) + 1):
-        done = run("replay", "-w", str(tmp_path / "out.pcapng"), "--protocol", str(int(version)), THREE)
+        done = run_80_wide("replay", "-w", str(tmp_path / "out.pcapng"), "--protocol", str(int(version)), THREE)
         assert done.returncode == (0 if isinstance(version, ProtocolVersion) else 2)
 
 
@@ -205,7 +204,7 @@ def test_every_option_has_a_type_that_can_be_made_of_a_word() -> None:
 @pytest.mark.parametrize("given", [["Ack", "Syn"], ["ack,SYN"], ["ack, syn,"], ["Ack,Ack,syn"]])
 def test_types_are_taken_in_any_case_and_as_a_list(given: list[str]) -> None:
     words = [word for value in given for word in ("--type", value)]
-    lines = run("read", "--fields", "type", *words, THREE).stdout.splitlines()
+    lines = run_80_wide("read", "--fields", "type", *words, THREE).stdout.splitlines()
     assert Counter(lines) == {"Ack": 188, "Syn": 188}
 
 
@@ -220,12 +219,12 @@ def test_types_are_taken_in_any_case_and_as_a_list(given: list[str]) -> None:
     ],
 )
 def test_a_wrong_value_gets_one_sentence(line: str, said: str) -> None:
-    done = run(*line.split())
+    done = run_80_wide(*line.split())
     assert (done.returncode, done.stderr.count("\n"), said in done.stderr) == (2, 1, True)
 
 
 def test_an_unknown_type_is_told_the_known_ones() -> None:
-    done = run("read", "--type", "Ack,Sin", THREE)
+    done = run_80_wide("read", "--type", "Ack,Sin", THREE)
     assert (done.returncode, done.stdout) == (2, "")
     assert "there is no type 'Sin'; there are Syn, SynAck, Ack, BadCluster; see scapy-chitchat read -h" in done.stderr
 
@@ -281,7 +280,7 @@ def test_paragraphs_of_help_are_as_wide_as_the_terminal(width: int) -> None:
     ],
 )
 def test_an_error_names_the_help_of_its_command(arguments: list[str], help_of: str) -> None:
-    done = run(*arguments)
+    done = run_80_wide(*arguments)
     assert (done.returncode, done.stdout) == (2, "")
     assert done.stderr.lower().endswith(f"see {help_of} -h\n")
     assert done.stderr.count("\n") == 1
@@ -295,7 +294,7 @@ def on_terminal(*arguments: str, **environment: str) -> bytes:
     master, slave = unix_module("pty").openpty()
     variables = {**os.environ, "TERM": "xterm-256color", **environment}
     variables = {name: value for name, value in variables.items() if value}
-    process = subprocess.Popen([*PROGRAM, *arguments], stdout=slave, stderr=slave, env=variables)
+    process = subprocess.Popen([*COMMAND, *arguments], stdout=slave, stderr=slave, env=variables)
     os.close(slave)
     seen = b""
     try:
@@ -402,7 +401,7 @@ def test_help_and_completion_of_read_need_no_scapy(
 def test_the_shell_completes(words: str, offered: set[str]) -> None:
     line = f"scapy-chitchat {words}"
     last = str(len(line.split()) - 1)
-    done = run(**COMPLETE, COMP_WORDS=line, COMP_CWORD=last)
+    done = run_80_wide(**COMPLETE, COMP_WORDS=line, COMP_CWORD=last)
     assert set(done.stdout.split()) == offered
 
 

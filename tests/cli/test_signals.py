@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 
 from tests.support import PCAPS
+from tests.support.commands import COMMAND, PROGRAM
 from tests.support.peers import PATIENCE
-from tools.live import PROGRAM
 
 pytestmark = pytest.mark.long
 
@@ -25,7 +25,7 @@ def test_what_was_read_so_far_is_written(command: str, way: str, tmp_path: Path)
     """The signal comes twice, as ``timeout`` and a terminal that closes send it."""
     written = tmp_path / "written"
     with subprocess.Popen(
-        [sys.executable, "-c", PROGRAM, command, "-", "-o", str(written)],
+        [*COMMAND, command, "-", "-o", str(written)],
         stdin=subprocess.PIPE,
         stdout=subprocess.DEVNULL,
         stderr=subprocess.PIPE,

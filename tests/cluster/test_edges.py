@@ -21,8 +21,7 @@ from scapy_chitchat.cluster.traffic.pairs import Pair
 from scapy_chitchat.cluster.traffic.peers import Peer
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
-from tests.cluster.telling import START, A, B, C, Telling, Who, introduced, kv
-from tests.cluster.test_parts import delivered
+from tests.support.scripted_messages import START, A, B, C, Telling, Who, delivered, introduced, kv
 
 
 def answered(pair: Pair, *answers: tuple[int, int]) -> None:

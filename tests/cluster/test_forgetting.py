@@ -10,7 +10,7 @@ import pytest
 
 from scapy_chitchat.cluster import Cluster
 from scapy_chitchat.cluster.traffic.decoding import Sections
-from tests.cluster.telling import A, B, C, Telling, Who, introduced, kv
+from tests.support.scripted_messages import A, B, C, Telling, Who, introduced, kv
 
 HOUR = 3600 * 10**9
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.cluster.telling import A, B, Telling, Who, kv
+from tests.support.scripted_messages import A, B, Telling, Who, kv
 
 FEW, MANY = 100, 400
 

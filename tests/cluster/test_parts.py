@@ -2,24 +2,18 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
 
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.key_history import History
 from scapy_chitchat.cluster.nodes.owners import Owners
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
-from scapy_chitchat.cluster.traffic.inbox import MOST_BYTES, Delivered, Inbox
+from scapy_chitchat.cluster.traffic.inbox import MOST_BYTES, Inbox
 from scapy_chitchat.cluster.traffic.pairs import Pair
 from scapy_chitchat.cluster.traffic.peers import Peer
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
-
-
-def delivered(time: int, kind: str = "Ack", **more: Any) -> Delivered:
-    """A message as it waits at its receiver."""
-    return Delivered(time, time, kind, "127.0.0.1:7280", "127.0.0.2:7280", None, 10_000, arrives=time, **more)
+from tests.support.scripted_messages import delivered
 
 
 @pytest.mark.parametrize("left", [0, 1])

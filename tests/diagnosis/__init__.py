@@ -1,4 +1,0 @@
-from pathlib import Path
-
-CAPTURES = Path(__file__).parent / "captures"
-"""Captures of real nodes with known faults."""

@@ -22,10 +22,10 @@ from scapy_chitchat.diagnosis.problem import side
 from scapy_chitchat.report.texts import member_rows
 from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.watcher import Snapshot
-from tests.cli.test_cli import run
-from tests.diagnosis import CAPTURES
 from tests.support import PCAPS
-from tools.watch_pictures import watcher_of
+from tests.support.captures import KNOWN_FAULTS
+from tests.support.commands import run
+from tests.support.watching import watcher_of
 
 ITEM = re.compile(r'<li class="(\w+)"><b>\w+</b> (.*?) <a .*?<small>(.*?)</small>\s*<code>(.*?)</code>', re.DOTALL)
 
@@ -55,9 +55,9 @@ def watched(path: Path) -> Snapshot:
 @pytest.mark.parametrize(
     "path",
     [
-        CAPTURES / "split-in-two.pcap.gz",
+        KNOWN_FAULTS / "split-in-two.pcap.gz",
         PCAPS / "v0-bad-cluster.pcap",
-        pytest.param(CAPTURES / "one-dead-and-a-split.pcap.xz", marks=pytest.mark.long),
+        pytest.param(KNOWN_FAULTS / "one-dead-and-a-split.pcap.xz", marks=pytest.mark.long),
         pytest.param(PCAPS / "story.pcap.gz", marks=pytest.mark.long),
         pytest.param(PCAPS / "v1-five-nodes.pcap", marks=pytest.mark.long),
     ],
@@ -102,7 +102,7 @@ def check(path: Path) -> None:
 def test_all_commands_say_the_same_of_each_node() -> None:
     """How many observers consider it alive, versions behind, phi, and its keys without the deleted ones."""
     cluster = Cluster()
-    for _ in cluster.events(read_messages(CAPTURES / "unsteady.pcap.xz")):
+    for _ in cluster.events(read_messages(KNOWN_FAULTS / "unsteady.pcap.xz")):
         pass
     (state,) = cluster.at()
     tables = StateTables(state, state, None, StateOptions(), Clock("start", 0))
@@ -119,7 +119,7 @@ def test_all_commands_say_the_same_of_each_node() -> None:
 
 
 def test_timeline_and_diagnose_name_the_sides_of_a_split_alike() -> None:
-    path = CAPTURES / "split-in-two.pcap.gz"
+    path = KNOWN_FAULTS / "split-in-two.pcap.gz"
     (problem,) = [each for each in diagnosed(path) if each["kind"] == "split"]
     sides = [side(each) for each in problem["sides"]]
     said = run("timeline", "--kind", "split", path).stdout

@@ -18,17 +18,18 @@ from scapy_chitchat import read_messages
 from scapy_chitchat.cli.application import run as run_here
 from scapy_chitchat.cli.options.shared import FileOptions
 from scapy_chitchat.cli.printing.problems import capture_words
-from tests.capture.sniffing.sniffed import SYN, needs_root, send
-from tests.cli.test_cli import COMMAND, THREE, interrupt, run
-from tests.diagnosis import CAPTURES
 from tests.support import PCAPS
+from tests.support.captures import KNOWN_FAULTS, THREE
+from tests.support.commands import COMMAND, run
 from tests.support.peers import free_port
+from tests.support.processes import interrupt
+from tests.support.sniffing import SYN, needs_root, send
 from tests.support.systems import needs_linux
+from tests.support.watching import text_in
 from tools.diagnose_picture import PICTURE
-from tools.watch_pictures import text_in
 
 STORY = PCAPS / "story.pcap.gz"
-SPLIT = CAPTURES / "one-dead-and-a-split.pcap.xz"
+SPLIT = KNOWN_FAULTS / "one-dead-and-a-split.pcap.xz"
 
 
 def test_the_answer_is_short_and_the_worst_stands_first() -> None:
@@ -85,7 +86,7 @@ def test_without_a_problem_the_exit_code_is_0() -> None:
         (["-i", "lo", THREE], 2, "name files, or an interface with -i"),
         (["-w", "x.pcapng", THREE], 2, "cannot be used with files"),
         ([__file__], 1, "no pcap or pcapng capture"),
-        ([CAPTURES / "without-times.pcap.gz"], 1, "the packets have no times"),
+        ([KNOWN_FAULTS / "without-times.pcap.gz"], 1, "the packets have no times"),
         (["--port", "9", THREE], 1, "nothing from or to port 9"),
     ],
 )

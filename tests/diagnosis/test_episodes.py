@@ -18,18 +18,18 @@ from scapy_chitchat import Cluster, encode, read_messages
 from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.capture.files.rotated import within
 from scapy_chitchat.capture.writing import CaptureWriter
+from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.diagnosis.caveats import unknown_readiness
 from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.records.classes import Syn
-from tests.cluster.telling import A, B, C
-from tests.diagnosis import CAPTURES
-from tests.diagnosis.test_diagnosis import SECOND, diagnosed
-from tests.diagnosis.test_quickwit import METASTORE, Gossip
 from tests.support import PCAPS
+from tests.support.captures import KNOWN_FAULTS
 from tests.support.commands import run
+from tests.support.diagnosing import METASTORE, Gossip, diagnosed
+from tests.support.scripted_messages import A, B, C
 
-EPISODES = CAPTURES / "episodes"
+EPISODES = KNOWN_FAULTS / "episodes"
 
 OVER = {
     "quickwit-metastore-away": ("restarted", "quickwit-metastore-0", 29, 154, "Without it, 3 nodes turned NOT_READY"),
@@ -76,7 +76,7 @@ def test_a_calm_rollout_is_a_note_with_its_downtime():
     assert (problem.severity, problem.text.endswith("with a downtime of up to 16.8 s.")) == ("note", True)
 
 
-ALL = sorted(path for folder in (CAPTURES, PCAPS) for path in folder.rglob("*.pcap*"))
+ALL = sorted(path for folder in (KNOWN_FAULTS, PCAPS) for path in folder.rglob("*.pcap*"))
 
 
 @pytest.mark.long

@@ -10,10 +10,10 @@ import json
 
 import pytest
 
-from tests.cli.test_cli import run
-from tests.diagnosis import CAPTURES
+from tests.support.captures import KNOWN_FAULTS
+from tests.support.commands import run
 
-FAULTS = CAPTURES / "faults"
+FAULTS = KNOWN_FAULTS / "faults"
 
 SAID = {
     # healthy

@@ -15,8 +15,8 @@ from scapy_chitchat.cluster.results.reachability import Link
 from scapy_chitchat.cluster.traffic.pairs import Outcome
 from scapy_chitchat.diagnosis import Diagnosis, Problem
 from scapy_chitchat.diagnosis.links import failing_links
-from tests.diagnosis import CAPTURES
-from tests.diagnosis.test_outages import facts
+from tests.support.captures import KNOWN_FAULTS
+from tests.support.diagnosing import facts
 
 
 def problems_in(path: Path) -> list[Problem]:
@@ -36,13 +36,13 @@ def problems_in(path: Path) -> list[Problem]:
     ],
 )
 def test_one_host_shows_the_fault(name: str, node: str, words: str) -> None:
-    (problem,) = problems_in(CAPTURES / f"{name}.pcap.xz")
+    (problem,) = problems_in(KNOWN_FAULTS / f"{name}.pcap.xz")
     assert problem.nodes == [node]
     assert words in problem.text
 
 
 def test_an_answer_that_the_snap_length_has_cut_is_no_loss() -> None:
-    assert problems_in(CAPTURES / "snap-length-1400.pcapng.xz") == []
+    assert problems_in(KNOWN_FAULTS / "snap-length-1400.pcapng.xz") == []
 
 
 def link(ends: str, milliseconds: Iterable[float | None], large_above: float = 9999, *, is_v1: bool = False) -> Link:

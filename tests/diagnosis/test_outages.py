@@ -14,17 +14,12 @@ from scapy_chitchat.cluster.results.member_history import Lifetime, Past
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.diagnosis.episode import goes_on
-from scapy_chitchat.diagnosis.facts import ClusterFacts, KeptEvents
 from scapy_chitchat.diagnosis.finders import behind
-from tests.cluster.telling import A, B, Telling
+from tests.support.diagnosing import facts
+from tests.support.scripted_messages import A, B, Telling
 
 END = 1000
 _GENERATIONS = count(1)
-
-
-def facts(**reach):
-    """The facts of a cluster with rounds of one second, 100 s after its first message."""
-    return ClusterFacts(100 * SECOND, KeptEvents(), Reach("c", SECOND, 1.0, silence=10 * SECOND, **reach))
 
 
 def node(name, since=0, until=None, away=(), announced=0, **more):

@@ -3,59 +3,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-
 import pytest
 
-from scapy_chitchat.cluster import Settings
 from scapy_chitchat.cluster.base.units import SECOND
-from scapy_chitchat.diagnosis import Diagnosis, Problem
-from tests.cli.test_cli import run
-from tests.cluster.telling import START, A, B, C, Telling, Who, kv
-from tests.diagnosis import CAPTURES
-from tests.diagnosis.test_diagnosis import diagnosed
 from tests.support import PCAPS
-
-METASTORE = Who(4, name="metastore-0")
-
-
-class Gossip(Telling):
-    """Nodes that send each other a Syn and get a SynAck once a second."""
-
-    def __init__(self, *nodes: Who, others: dict[Who, int] | None = None) -> None:
-        super().__init__(Settings(interval=1.0))
-        self.live = list(nodes)
-        self.heartbeats = {**dict.fromkeys(nodes, 1), **(others or {})}
-        self.versions = dict.fromkeys(self.heartbeats, 0)
-
-    def digest(self):
-        return {who: (heartbeat, 0, self.versions[who]) for who, heartbeat in self.heartbeats.items()}
-
-    def run(self, seconds: int, each_round: Callable[[], None] = lambda: None) -> None:
-        for _ in range(seconds):
-            self.wait(1000)
-            for who, peer in zip(self.live, self.live[1:] + self.live[:1], strict=True):
-                self.heartbeats[who] += 1
-                self.syn(who, peer, self.digest())
-                self.heartbeats[peer] += 1
-                self.syn_ack(peer, who, self.digest())
-                self.ack(who, peer)
-            each_round()
-
-    def set(self, who: Who, key: str, value: str) -> None:
-        self.versions[who] += 1
-        version = self.versions[who]
-        peer = next(each for each in self.live if each != who)
-        self.ack(who, peer, (who, 0, version - 1, [kv(key, version, value)]))
-
-    def problems(self) -> list[Problem]:
-        diagnosis = Diagnosis(self.cluster)
-        for event in self.events:
-            diagnosis.see(event)
-        return diagnosis.problems()
-
-    def found(self) -> list[tuple[str, str, Sequence[str]]]:
-        return [(each.severity, each.kind, each.nodes) for each in self.problems()]
+from tests.support.captures import KNOWN_FAULTS
+from tests.support.commands import run
+from tests.support.diagnosing import METASTORE, Gossip, diagnosed
+from tests.support.scripted_messages import START, A, B, C, Who, kv
 
 
 @pytest.mark.parametrize(
@@ -181,7 +136,7 @@ def test_real_quickwit_gets_a_short_answer(name: str, code: int) -> None:
     ],
 )
 def test_real_faults_are_problems_with_true_words(capture: str, node: str, words: str) -> None:
-    _, (problem, *others) = diagnosed(CAPTURES / f"{capture}.pcap.xz")
+    _, (problem, *others) = diagnosed(KNOWN_FAULTS / f"{capture}.pcap.xz")
     assert (problem.severity, problem.nodes, problem.until) == ("problem", [node], None)
     assert words in problem.text
     assert {each.kind for each in others} <= {"unreachable"}

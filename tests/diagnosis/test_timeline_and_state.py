@@ -8,11 +8,11 @@ import re
 
 import pytest
 
-from tests.cli.test_cli import run
-from tests.diagnosis import CAPTURES
 from tests.support import PCAPS
+from tests.support.captures import KNOWN_FAULTS
+from tests.support.commands import run
 
-CHANGING = CAPTURES / "one-dead-and-a-split.pcap.xz"
+CHANGING = KNOWN_FAULTS / "one-dead-and-a-split.pcap.xz"
 STORY = PCAPS / "story.pcap.gz"
 
 

@@ -16,10 +16,11 @@ import pytest
 from scapy_chitchat import read_messages
 from scapy_chitchat.export.exporting import export
 from scapy_chitchat.export.schema import TABLES, VERSION
-from tests.cli.test_cli import COMMAND, THREE, interrupt, run
-from tests.diagnosis import CAPTURES
-from tests.export.rows import parsed, rows_of
-from tests.report.hostile import write_hostile
+from tests.support.captures import KNOWN_FAULTS, THREE
+from tests.support.commands import COMMAND, run
+from tests.support.exports import parsed, rows_of
+from tests.support.hostile_strings import write_hostile
+from tests.support.processes import interrupt
 from tests.support.systems import unix_module
 
 
@@ -110,7 +111,7 @@ def _in_nanoseconds(row: dict[str, object]) -> dict[str, object]:
 
 
 def test_a_split_has_its_sides_and_times(tmp_path: Path) -> None:
-    capture = CAPTURES / "one-dead-and-a-split.pcap.xz"
+    capture = KNOWN_FAULTS / "one-dead-and-a-split.pcap.xz"
     export(read_messages(capture), str(tmp_path / "parquet"), tables=["events"])
     found = [row for row in rows_of(tmp_path / "parquet", "events") if row["event"] == "split"]
     assert found == list(map(parsed, run("timeline", "--kind", "split", "--json", capture).stdout.splitlines()))

@@ -9,15 +9,15 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks.gossip import START, write_capture
 from scapy_chitchat import CaptureError, Cluster, read_messages
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.export.exporting import export
-from tests.capture.test_faults import FOLDER as FAULTS
-from tests.export.rows import lists_of, message_row, operation_rows, parsed, rows_of
-from tests.report.hostile import write_hostile
 from tests.support import PCAPS
-from tools.mutations import Mutator
+from tests.support.captures import FAULTS as FAULTS
+from tests.support.exports import lists_of, message_row, operation_rows, parsed, rows_of
+from tests.support.hostile_strings import write_hostile
+from tests.support.mutator import Mutator
+from tests.support.synthetic_cluster import START, write_capture
 
 
 def check(capture: Path, folder: Path) -> tuple[int, int]:

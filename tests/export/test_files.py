@@ -15,8 +15,8 @@ from scapy_chitchat.export.exporting import TableExporter
 from scapy_chitchat.export.formats import FORMATS
 from scapy_chitchat.export.writer import _File
 from scapy_chitchat.records.classes import Ack
-from tests.cluster.telling import A, B, Telling, delta, kv
-from tests.sightings.gossip import Gossip
+from tests.support.scripted_gossip import Gossip
+from tests.support.scripted_messages import A, B, Telling, delta, kv
 
 
 def test_a_file_without_rows_is_never_there(tmp_path: Path) -> None:

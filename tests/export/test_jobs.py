@@ -13,9 +13,9 @@ import pytest
 
 from scapy_chitchat.export import parallel
 from scapy_chitchat.export.formats import FORMATS
-from tests.cli.commands.test_read_filters import run
-from tests.export.distributed.test_plan import tables_in
 from tests.support import PCAPS
+from tests.support.commands import run
+from tests.support.exports import tables_in
 
 MIXED = PCAPS / "v0-v1-mixed-fragmented.pcap.gz"
 

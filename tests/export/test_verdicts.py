@@ -9,7 +9,7 @@ from typing import Any
 from scapy_chitchat import DecodeError, decode
 from scapy_chitchat.capture import CapturedMessage, Datagram
 from scapy_chitchat.export.exporting import export
-from tests.export.rows import rows_of
+from tests.support.exports import rows_of
 
 
 def test_a_message_has_an_error_if_a_node_refuses_it(verdicts: list[dict[str, Any]], tmp_path: Path) -> None:

@@ -19,7 +19,7 @@ from scapy_chitchat.export import folders, writer
 from scapy_chitchat.export.exporting import export
 from scapy_chitchat.records.classes import Ack, KeyValueOp, Message, NodeOp, Syn, SynAck
 from scapy_chitchat.records.codec import encode
-from tests.export.rows import rows_of
+from tests.support.exports import rows_of
 
 NOON = 1_795_608_000
 """Seconds since the epoch: 2026-11-25T12:00."""

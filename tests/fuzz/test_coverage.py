@@ -23,7 +23,8 @@ from scapy_chitchat.fuzz.strategies.pause import Pause
 from scapy_chitchat.fuzz.strategies.registry import CaseMessages
 from scapy_chitchat.fuzz.strategies.variation import readdress
 from scapy_chitchat.records.identity import ChitchatId
-from tests.fuzz.commands import CONTEXT, run
+from tests.support.commands import run
+from tests.support.fuzzing import CONTEXT
 from tests.support.peers import free_port
 from tests.support.systems import needs_linux, needs_spawn
 from tests.support.tools import want
@@ -152,14 +153,14 @@ def test_a_campaign_keeps_what_reaches_new_code(program: Path, port: int, tmp_pa
     target = ("--to", f"127.0.0.1:{port}", "--spawn", f"{program} 127.0.0.1:{port}")
     folder = tmp_path / "corpus"
     more = ("--coverage", "--corpus", folder, "--findings", tmp_path, "--strategy", "truncation", "--strategy", "order")
-    done = run("run", *target, *more, "-n", "300")
+    done = run("fuzz", "run", *target, *more, "-n", "300")
     assert done.returncode == 0, done.stderr
     assert f"{FILE}  " in done.stdout
     kept = read_corpus(folder)
     assert any(len(messages[0]) < 4 for messages in kept), "ordinary messages are longer"
     assert f"{len(kept)} cases that reached new code" in done.stdout or len(kept) == 1
     write_case(folder, (b"ab", b"cd"), "the same in two messages")
-    small = run("corpus", folder, *target)
+    small = run("fuzz", "corpus", folder, *target)
     assert small.returncode == 0, small.stderr
     assert [len(messages) for messages in read_corpus(folder)] == [1] * len(kept)
 
@@ -174,7 +175,7 @@ def test_a_program_without_counters_is_told_of(tmp_path: Path, port: int) -> Non
         "while True: s.sendto(*s.recvfrom(65536))\n"
     )
     target = ("--to", f"127.0.0.1:{port}", "--spawn", f"python3 {echo}")
-    done = run("run", *target, "--coverage", "--findings", tmp_path, "-n", "3")
+    done = run("fuzz", "run", *target, "--coverage", "--findings", tmp_path, "-n", "3")
     assert done.returncode == 3
     assert "does not write its coverage: build it with -C instrument-coverage" in done.stderr
 
@@ -202,7 +203,7 @@ def test_a_corpus_is_made_small() -> None:
 
 def test_no_file_of_a_corpus_is_lost_in_silence(tmp_path: Path) -> None:
     (tmp_path / "x.pcapng").write_bytes(b"no capture")
-    done = run("run", "--to", "127.0.0.1:9", "--corpus", tmp_path)
+    done = run("fuzz", "run", "--to", "127.0.0.1:9", "--corpus", tmp_path)
     assert done.returncode == 2
     assert "x.pcapng" in done.stderr
 

@@ -3,13 +3,11 @@
 
 from __future__ import annotations
 
-import os
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
+from tests.support.processes import run_python
 from tests.support.wheels import install_wheel
 
 LOADED = """
@@ -17,20 +15,6 @@ from scapy.all import *
 conf.exts.load("scapy-chitchat")
 load_contrib("chitchat")
 """
-
-
-def run(text: str, folder: Path, **environment: str) -> str:
-    """What Python prints when it runs this in a folder that is not ours."""
-    done = subprocess.run(
-        [sys.executable, "-c", text],
-        cwd=folder,
-        env={**os.environ, **environment},
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert (done.returncode, done.stderr) == (0, "")
-    return done.stdout
 
 
 CHECKS = {
@@ -79,12 +63,12 @@ def test_loaded_as_an_extension(tmp_path: Path) -> None:
     text = LOADED
     for name, lines in CHECKS.items():
         text += f"print({name!r})\n" + "\n".join(line.strip() for line in lines.splitlines()) + "\n"
-    assert run(text, tmp_path).splitlines() == list(CHECKS)
+    assert run_python(text, tmp_path).splitlines() == list(CHECKS)
 
 
 @pytest.mark.long
 def test_explore_and_ls_list_the_layers(tmp_path: Path) -> None:
-    shown = run(LOADED + 'explore("chitchat")\nls("KeyValue")\nls(ChitchatSyn)', tmp_path)
+    shown = run_python(LOADED + 'explore("chitchat")\nls("KeyValue")\nls(ChitchatSyn)', tmp_path)
     assert "Packets contained in scapy.contrib.chitchat" in shown
     for layer in ("Chitchat", "ChitchatSyn", "ChitchatBadCluster", "NodeDigest", "KeyValueOp", "Block"):
         assert sum(line.split("|")[0].strip() == layer for line in shown.splitlines()) == 1
@@ -96,14 +80,14 @@ def test_explore_and_ls_list_the_layers(tmp_path: Path) -> None:
 @pytest.mark.parametrize("start", [LOADED, "from scapy.all import *\nfrom scapy_chitchat import *\n"])
 @pytest.mark.long
 def test_the_list_behind_the_graphical_explore_is_not_broken(start: str, tmp_path: Path) -> None:
-    shown = run(start + "print([name for name, _ in conf.layers.layers()])", tmp_path)
+    shown = run_python(start + "print([name for name, _ in conf.layers.layers()])", tmp_path)
     assert "scapy.layers.inet" in shown
     assert ("scapy.contrib.chitchat" in shown) == (start is LOADED)
 
 
 @pytest.mark.long
 def test_it_works_from_an_installed_wheel(tmp_path: Path) -> None:
-    where = run(
+    where = run_python(
         LOADED + "import scapy_chitchat, sys\nexplore('chitchat')\nprint(scapy_chitchat.__file__)",
         tmp_path,
         **install_wheel(tmp_path),
@@ -113,7 +97,7 @@ def test_it_works_from_an_installed_wheel(tmp_path: Path) -> None:
 
 
 def test_explore_finds_the_layers_without_the_extension(tmp_path: Path) -> None:
-    shown = run("from scapy.all import *\nfrom scapy_chitchat import *\nexplore('chitchat')", tmp_path)
+    shown = run_python("from scapy.all import *\nfrom scapy_chitchat import *\nexplore('chitchat')", tmp_path)
     assert "Packets contained in scapy.contrib.chitchat" in shown
     assert "KeyValueOp" in shown
 
@@ -127,4 +111,4 @@ assert conf.l2types.num2layer == before
 ChitchatSession()
 print(len(conf.l2types.num2layer) > len(before))
 """
-    assert run(lines, tmp_path) == "True\n"
+    assert run_python(lines, tmp_path) == "True\n"

@@ -7,8 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.test_extension import run
-from tests.testing.test_plugin import run_pytest
+from tests.support.processes import run_pytest, run_python
 
 OURS, SCAPY = "import scapy_chitchat\n", "import scapy.layers.dns, scapy.layers.ntp, scapy.layers.vxlan\n"
 DATAGRAMS = """
@@ -29,7 +28,7 @@ print(UDP(bytes(UDP(sport=7280, dport=7280) / bytes.fromhex("53b00003"))).lastla
 
 @pytest.mark.parametrize("imports", [OURS + SCAPY, SCAPY + OURS], ids=["ours first", "Scapy first"])
 def test_other_protocols_on_our_ports_stay_what_they_are(imports: str, tmp_path: Path) -> None:
-    layers = run(imports + DATAGRAMS, tmp_path).split()
+    layers = run_python(imports + DATAGRAMS, tmp_path).split()
     assert layers == ["DNS", "DNS", "VXLAN", "NTPControl", "Mine", "ChitchatBadCluster"]
 
 
@@ -68,4 +67,6 @@ def test_the_finder_keeps_the_contract_of_importlib(case: str, tmp_path: Path) -
     count = (
         "from scapy.layers.inet import UDP\nprint([each.__name__ for _, each in UDP.payload_guess].count('Chitchat'))"
     )
-    assert run(f"import sys\n{FINDERS[case]}{count}", tmp_path) == "7\n"  # two for each port, and one for building
+    assert (
+        run_python(f"import sys\n{FINDERS[case]}{count}", tmp_path) == "7\n"
+    )  # two for each port, and one for building

@@ -11,6 +11,7 @@ import pytest
 
 from tests.manual.reader import blocks, commands, lacking
 from tests.support import PCAPS, ROOT
+from tests.support.commands import COMMAND
 from tests.support.namespaces import namespace
 from tests.support.tools import needs
 
@@ -83,7 +84,7 @@ def test_the_commands_for_other_questions_run():
     found = re.findall(r"(?m)^\| [^|]+\? \| `([^`]+)` \|", page)
     assert len(found) == 7
     for words in found:
-        command = [sys.executable, "-m", "scapy_chitchat", *shlex.split(words), PCAPS / "story.pcap.gz"]
+        command = [*COMMAND, *shlex.split(words), PCAPS / "story.pcap.gz"]
         done = subprocess.run(command, capture_output=True, text=True)
         assert done.returncode == 0, (words, done.stderr)
 

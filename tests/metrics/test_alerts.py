@@ -12,30 +12,30 @@ from scapy_chitchat.capture import CapturedMessage, Counters
 from scapy_chitchat.diagnosis import KINDS
 from scapy_chitchat.metrics.families import families
 from scapy_chitchat.metrics.tally import Tally
-from tests.cluster.telling import A, B, Telling, Who
-from tests.diagnosis import CAPTURES
-from tests.metrics.alerts import BETWEEN_SCRAPES, firing, needs_promtool, rules, scrapes, series
 from tests.support import PCAPS
-from tests.trust.recorded import kept, write
-from tests.trust.ways import WAYS, losing
+from tests.support.alerts import BETWEEN_SCRAPES, firing, needs_promtool, rules, scrapes, series
+from tests.support.captures import KNOWN_FAULTS
+from tests.support.scripted_messages import A, B, Telling, Who
+from tests.support.trust.recorded import kept, write
+from tests.support.trust.ways import WAYS, losing
 
 HERE = Path(__file__).parent
 DEAD = {"ChitchatMemberDead", "ChitchatMemberStaysDead"}
 """The warning and the page about a node that no scale-down removes."""
 
 FAULTS = {
-    CAPTURES / "one-name-two-living.pcap.gz": {"ChitchatSameName"},
-    CAPTURES / "far-node.pcapng.gz": {"ChitchatSlow"},
+    KNOWN_FAULTS / "one-name-two-living.pcap.gz": {"ChitchatSameName"},
+    KNOWN_FAULTS / "far-node.pcapng.gz": {"ChitchatSlow"},
     HERE / "losing.pcap.xz": {"ChitchatNotRead"},
-    CAPTURES / "old-node-asked-in-v1.pcap.gz": {"ChitchatIgnored"},
-    CAPTURES / "faults" / "alone.pcap.xz": {"ChitchatAlone"},
-    CAPTURES / "faults" / "seed-leads-back.pcap.xz": {"ChitchatAlone"},
-    CAPTURES / "faults" / "two-clusters-of-one-name.pcap.xz": {"ChitchatApart"},
-    CAPTURES / "faults" / "cut-off-from-two.pcap.xz": {"ChitchatNotRead"},
-    CAPTURES / "faults" / "large-answers-lost.pcap.xz": {"ChitchatNotRead"},
-    CAPTURES / "faults" / "one-way-and-a-death.pcap.xz": {"ChitchatNotRead", *DEAD},
-    CAPTURES / "faults" / "gone-before-the-capture.pcap.xz": {"ChitchatMemberDead"},
-    CAPTURES / "faults" / "stands-still-again.pcap.xz": {"ChitchatSlow"},
+    KNOWN_FAULTS / "old-node-asked-in-v1.pcap.gz": {"ChitchatIgnored"},
+    KNOWN_FAULTS / "faults" / "alone.pcap.xz": {"ChitchatAlone"},
+    KNOWN_FAULTS / "faults" / "seed-leads-back.pcap.xz": {"ChitchatAlone"},
+    KNOWN_FAULTS / "faults" / "two-clusters-of-one-name.pcap.xz": {"ChitchatApart"},
+    KNOWN_FAULTS / "faults" / "cut-off-from-two.pcap.xz": {"ChitchatNotRead"},
+    KNOWN_FAULTS / "faults" / "large-answers-lost.pcap.xz": {"ChitchatNotRead"},
+    KNOWN_FAULTS / "faults" / "one-way-and-a-death.pcap.xz": {"ChitchatNotRead", *DEAD},
+    KNOWN_FAULTS / "faults" / "gone-before-the-capture.pcap.xz": {"ChitchatMemberDead"},
+    KNOWN_FAULTS / "faults" / "stands-still-again.pcap.xz": {"ChitchatSlow"},
     HERE / "two-of-four-killed.pcap.xz": {"ChitchatMembersLost", *DEAD},
 }
 """Captures of real nodes with faults that last, and the alerts that these deserve."""
@@ -78,7 +78,7 @@ def test_no_alert_fires_for_a_healthy_cluster(fired, way):
 @needs_promtool
 @pytest.mark.parametrize("name", ["rollout-of-a-deployment", "after-a-rollout", "decommissioned"])
 def test_no_alert_fires_during_a_rollout_or_after_it(fired, name):
-    assert fired(CAPTURES / "faults" / f"{name}.pcap.xz") == set()
+    assert fired(KNOWN_FAULTS / "faults" / f"{name}.pcap.xz") == set()
 
 
 @needs_promtool
@@ -126,7 +126,7 @@ def test_alerts_of_faults_that_are_over_end(tmp_path):
 @needs_time
 def test_the_alert_of_a_series_ends_when_the_series_does(tmp_path):
     """One node stalls three times in the first half of the capture, and another keeps restarting in the second."""
-    ever, at_the_end = ever_and_at_the_end(tmp_path, CAPTURES / "unsteady.pcap.xz")
+    ever, at_the_end = ever_and_at_the_end(tmp_path, KNOWN_FAULTS / "unsteady.pcap.xz")
     assert (ever, at_the_end) == ({"ChitchatFlapping", "ChitchatRestarting"}, {"ChitchatRestarting"})
 
 

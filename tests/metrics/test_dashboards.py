@@ -18,8 +18,8 @@ from scapy_chitchat.capture import Counters
 from scapy_chitchat.metrics.definitions import TABLE
 from scapy_chitchat.metrics.families import families, written
 from scapy_chitchat.metrics.tally import Tally
-from tests.metrics.alerts import ALERTS, PROMTOOL, needs_promtool, rules
 from tests.support import PCAPS, ROOT
+from tests.support.alerts import ALERTS, PROMTOOL, needs_promtool, rules
 
 DASHBOARD: dict[str, Any] = json.loads((ROOT / "dashboards" / "chitchat.json").read_text("utf-8"))
 PAGE = (ROOT / "docs" / "monitoring.md").read_text("utf-8")

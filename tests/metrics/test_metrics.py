@@ -20,10 +20,10 @@ from scapy_chitchat.metrics import tally as tallied
 from scapy_chitchat.metrics.definitions import TABLE, TROUBLES
 from scapy_chitchat.metrics.families import families, state_of, written
 from scapy_chitchat.metrics.tally import MOST_CLUSTERS, OTHER, ClusterLabels, Tally, label
-from tests import diagnosis
-from tests.cluster.telling import A, B, C, Said, Telling, Who
-from tests.metrics.alerts import scrapes
 from tests.support import PCAPS
+from tests.support.alerts import scrapes
+from tests.support.captures import KNOWN_FAULTS
+from tests.support.scripted_messages import A, B, C, Said, Telling, Who
 
 STORY = PCAPS / "story.pcap.gz"
 CAPTURES = sorted(PCAPS.glob("*.pcap*"))
@@ -345,7 +345,7 @@ def test_an_event_that_counts_several_messages_adds_them_all() -> None:
 
 
 def test_running_nodes_of_a_partition_are_not_dead() -> None:
-    *_, last = scrapes(read_messages(diagnosis.CAPTURES / "split-in-two.pcap.gz"))
+    *_, last = scrapes(read_messages(KNOWN_FAULTS / "split-in-two.pcap.gz"))
     found = {(each.name, *each.labels.values()): each.value for family in last for each in family.samples}
     ((_, cluster),) = (key for key in found if key[0] == "chitchat_observers")
     assert found["chitchat_problems", cluster, "split", "problem"] == 1

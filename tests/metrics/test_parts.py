@@ -10,7 +10,7 @@ import pytest
 from scapy_chitchat.cluster import Event
 from scapy_chitchat.metrics import tally
 from scapy_chitchat.metrics.server import Server
-from tests.sightings.gossip import Gossip
+from tests.support.scripted_gossip import Gossip
 
 
 def test_a_mistake_of_ours_is_shown(capsys: pytest.CaptureFixture[str]) -> None:

@@ -24,9 +24,8 @@ from scapy_chitchat import Chitchat, ChitchatSyn, ChitchatSynAck, KeyValueOp, No
 from scapy_chitchat.net.udp import udp_socket
 from scapy_chitchat.node.answering_machine import ChitchatNode_am, GossipSocket
 from scapy_chitchat.records import classes
-from tests.node.test_peer import needs_peer, needs_root
 from tests.support.peers import PATIENCE, eventually, free_port, running
-from tests.support.systems import IS_WINE
+from tests.support.systems import IS_WINE, needs_root
 from tests.support.typed import of_type
 
 
@@ -67,7 +66,7 @@ def lists_the_ghosts(address: str, **node: Any) -> None:
         assert known["ghost-1"]["generation_id"] == 7
 
 
-@needs_peer
+@pytest.mark.usefixtures("peer")
 @pytest.mark.parametrize(
     ("version", "protocol", "host"),
     [("0.13", 1, "127.0.0.1"), ("0.13", 0, "127.0.0.1"), ("0.10", 0, "127.0.0.1"), ("0.13", 1, "[::1]")],
@@ -81,7 +80,7 @@ def test_a_real_node_lists_made_up_members_without_root(version: str, protocol: 
             lists_the_ghosts(address, version=version, protocol=protocol)
 
 
-@needs_peer
+@pytest.mark.usefixtures("peer")
 @needs_root
 @pytest.mark.parametrize("host", ["127.0.0.1", "[::1]"])
 def test_a_real_node_lists_made_up_members_past_the_kernel(host: str) -> None:

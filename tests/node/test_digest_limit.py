@@ -7,13 +7,9 @@ import pytest
 
 from benchmarks.digest_limit import Question, outcome
 from scapy_chitchat.wire.protocol import DIGEST_NEAR_LIMIT
-from tests.support.peers import why_no_peer
-
-NO_PEER = why_no_peer()
-needs_peer = pytest.mark.skipif(bool(NO_PEER), reason=NO_PEER)
 
 
-@needs_peer
+@pytest.mark.usefixtures("peer")
 @pytest.mark.parametrize(
     ("question", "expected"),
     [

@@ -30,14 +30,9 @@ from scapy_chitchat.node.members import KeyValue, Member, Membership
 from scapy_chitchat.node.probe import BadClusterError, NoAnswerError, NotChitchatError, ProbeError, probe
 from scapy_chitchat.records import classes
 from tests.support.commands import run as command
-from tests.support.peers import PATIENCE, RunningNodes, eventually, free_port, running, why_no_peer
-from tests.support.systems import IS_ROOT, IS_WINE
+from tests.support.peers import PATIENCE, RunningNodes, eventually, free_port, running
+from tests.support.systems import IS_WINE
 from tests.support.typed import decoded
-
-NO_PEER = why_no_peer()
-needs_peer = pytest.mark.skipif(bool(NO_PEER), reason=NO_PEER)
-needs_root = pytest.mark.skipif(not IS_ROOT, reason="packets past the kernel's UDP need root")
-
 
 # --- probe ---
 
@@ -54,7 +49,7 @@ def nodes() -> Iterator[RunningNodes]:
         yield started
 
 
-@needs_peer
+@pytest.mark.usefixtures("peer")
 @pytest.mark.parametrize("host", ["127.0.0.1", "[::1]"])
 @pytest.mark.parametrize(
     ("version", "protocol", "answered_in"),
@@ -76,7 +71,7 @@ def test_a_probe_tells_members_and_keys(
 
 
 @pytest.mark.long
-@needs_peer
+@pytest.mark.usefixtures("peer")
 def test_a_probe_leaves_a_cluster_as_it_was() -> None:
     keys = {"a": "1", "b": "2"}
     with running(
@@ -110,13 +105,13 @@ def views(nodes: RunningNodes) -> list[dict[str, Any]]:
     return states
 
 
-@needs_peer
+@pytest.mark.usefixtures("peer")
 def test_a_wrong_cluster_is_explained(nodes: RunningNodes) -> None:
     with pytest.raises(BadClusterError, match="is not in cluster 'other'"):
         probe(nodes.address["0.13 127.0.0.1"], "other")
 
 
-@needs_peer
+@pytest.mark.usefixtures("peer")
 def test_a_version_that_a_node_does_not_know_gets_no_answer(nodes: RunningNodes) -> None:
     with pytest.raises(NoAnswerError, match="only V0"):
         probe(nodes.address["0.11 127.0.0.1"], "test", version=1, timeout=0.1, tries=2)
@@ -266,7 +261,7 @@ def test_a_name_without_an_address_is_said() -> None:
 
 
 @pytest.mark.long
-@needs_peer
+@pytest.mark.usefixtures("peer")
 def test_the_command_prints_tables_and_json(nodes: RunningNodes) -> None:
     target = nodes.address["0.10 127.0.0.1"]
     shown = command("probe", target, "--cluster", "test", "--protocol", "0")
@@ -285,7 +280,7 @@ def test_the_command_prints_tables_and_json(nodes: RunningNodes) -> None:
 
 
 @pytest.mark.long
-@needs_peer
+@pytest.mark.usefixtures("peer")
 @pytest.mark.parametrize(
     ("arguments", "code", "says"),
     [
@@ -307,7 +302,7 @@ def test_the_command_fails_with_one_line(nodes: RunningNodes, arguments: list[st
 # --- what we build, taken by real nodes ---
 
 
-@needs_peer
+@pytest.mark.usefixtures("peer")
 @pytest.mark.parametrize(("version", "protocol"), [("0.13", 0), ("0.13", 1), ("0.10.1", 0)])
 def test_a_real_node_holds_the_keys_of_a_syn_ack_and_an_ack_of_ours(version: str, protocol: int) -> None:
     ours: dict[str, Any] = {"node_id": "ours", "generation_id": 3, "ip": "127.0.0.1", "port": free_port()}

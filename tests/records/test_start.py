@@ -33,14 +33,14 @@ print(UDP(bytes.fromhex("1c701c70000c0000" "53b00003")).lastlayer().name)
 """
 
 
-def run(script: str) -> str:
+def printed_by(script: str) -> str:
     """What a program prints."""
     return subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.strip()
 
 
 def test_records_are_read_written_and_refused_without_scapy() -> None:
-    assert run(WITHOUT_SCAPY) == "False"
+    assert printed_by(WITHOUT_SCAPY) == "False"
 
 
 def test_who_uses_the_package_finds_the_layers_bound() -> None:
-    assert run(WITH_SCAPY) == "ChitchatBadCluster"
+    assert printed_by(WITH_SCAPY) == "ChitchatBadCluster"

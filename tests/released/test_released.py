@@ -19,13 +19,10 @@ from scapy_chitchat.fuzz.findings.known import Known
 from scapy_chitchat.node.answering_machine import as_membership
 from scapy_chitchat.node.members import KeyValue, Member, Membership
 from scapy_chitchat.util.file_formats import NewerFormat
-from tests.fuzz.commands import run as fuzz
-from tests.fuzz.workflows.test_end_to_end import FAKE
+from tests.support.commands import run
+from tests.support.fuzzing import FAKE
 from tests.support.peers import free_port
-
-RELEASED = Path(__file__).parent
-
-NEWER = "is a newer format than this version of scapy-chitchat reads .*: update scapy-chitchat"
+from tests.support.released import NEWER, RELEASED
 
 
 def test_a_cluster_file() -> None:
@@ -93,7 +90,7 @@ def test_a_finding_is_reproduced(tmp_path: Path) -> None:
     (tmp_path / "node.py").write_text(FAKE)
     port = free_port()
     spawn = f"{sys.executable} {tmp_path / 'node.py'} {port} exit"
-    done = fuzz("reproduce", RELEASED / "finding", "--to", f"127.0.0.1:{port}", "--spawn", spawn, "-n", "1")
+    done = run("fuzz", "reproduce", RELEASED / "finding", "--to", f"127.0.0.1:{port}", "--spawn", spawn, "-n", "1")
     assert (done.returncode, done.stdout.splitlines()[1:]) == (1, ["  1 of 1: failed", "  failed 1 of 1 time"])
 
 

@@ -3,26 +3,26 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
-from typer.testing import CliRunner
 
 from scapy_chitchat import read_messages
-from scapy_chitchat.cli.common import CommandFailed
-from scapy_chitchat.cli.typer_app import application
 from scapy_chitchat.export.distributed import plan
 from scapy_chitchat.export.distributed.plan import ExportPlan
 from scapy_chitchat.export.distributed.tasks import Work
 from scapy_chitchat.export.exporting import export
 from scapy_chitchat.export.schema import TABLES
 from scapy_chitchat.util.file_formats import Format
-from tests.export.distributed.test_plan import Here, run, tables_in
 from tests.released import unfinished
-from tests.released.test_released import NEWER, RELEASED
+from tests.support.commands import error_of, run
+from tests.support.distributed import Here, run_plan
+from tests.support.exports import tables_in
+from tests.support.released import NEWER, RELEASED
 
 
 @pytest.fixture
@@ -55,9 +55,9 @@ def test_an_unfinished_export_without_a_version_is_started_over(copied: Path) ->
 def test_an_unfinished_export_is_continued(copied: Path) -> None:
     work = unfinished.work("interrupted")
     with pytest.raises(KeyboardInterrupt):
-        run(work, Here(5))
+        run_plan(work, Here(5))
     done = Here()
-    run(work, done)
+    run_plan(work, done)
     assert "walk 0" not in done.done
     assert without_frames(copied / "interrupted") == without_frames(copied / "expected")
 
@@ -76,12 +76,12 @@ def test_an_unfinished_export_of_another_version_is_completed(
 def test_tables_of_messages_survive_an_update(copied: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     work = unfinished.work("by-an-earlier-version")
     with pytest.raises(KeyboardInterrupt):
-        run(work, Here(7))
+        run_plan(work, Here(7))
     monkeypatch.setattr(plan, "source_hash", lambda: "of another version")
     rows = {path: path.stat().st_mtime_ns for path in copied.glob("by-an-earlier-version/messages/*/*/*")}
     assert rows
     done = Here()
-    run(work, done)
+    run_plan(work, done)
     assert {"walk 0", "export_events 0"} < set(done.done)
     assert "export_messages 0" not in done.done
     assert {path: path.stat().st_mtime_ns for path in rows} == rows
@@ -93,15 +93,6 @@ def test_an_unfinished_export_of_other_captures_is_not_started_over(copied: Path
     with pytest.raises(plan.NotOurs, match="of other captures"):
         ExportPlan(work)
     assert list((copied / "unfinished" / "events").rglob("*.parquet"))
-
-
-def exported(*options: str) -> str:
-    """What the command says on standard error. What it raises is raised here."""
-    arguments = ["export", "--scheduler", "local", *map(str, unfinished.CAPTURES), "-o", "../unfinished", *options]
-    result = CliRunner().invoke(application(), arguments)
-    if result.exception and not isinstance(result.exception, SystemExit):
-        raise result.exception
-    return result.stderr
 
 
 def test_the_command_says_that_an_export_is_started_over_or_refused(
@@ -116,12 +107,12 @@ def test_the_command_says_that_an_export_is_started_over_or_refused(
     files = [str(Path(each).absolute()) for each in unfinished.CAPTURES]
     before = f"0.1.0 Work(captures=Captures(files={tuple(files)!r}, begins=()))"
     notes.write_bytes(f"{Format(plan.FORMAT.name, plan.FORMAT.version + 1)}\n{before}".encode())
-    with pytest.raises(CommandFailed, match=rf"unfinished: {plan.FORMAT.name} .* {NEWER}, choose another folder, or"):
-        exported()
-    assert exported("--force") == ""
+    export = ("export", "--scheduler", "local", *unfinished.CAPTURES, "-o", "../unfinished")
+    assert re.search(rf"unfinished: {plan.FORMAT.name} .* {NEWER}, choose another folder, or", error_of(*export))
+    assert run(*export, "--force").stderr == ""
     shutil.rmtree(copied / "unfinished")
     shutil.copytree(RELEASED / "unfinished", copied / "unfinished")
     notes.write_text(before)
-    assert exported() == (
+    assert run(*export).stderr == (
         "scapy-chitchat: ../unfinished: an earlier version of scapy-chitchat began this export; it is started over\n"
     )

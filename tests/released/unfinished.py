@@ -13,7 +13,7 @@ from pathlib import Path
 
 from scapy_chitchat.export.distributed.plan import FORMAT
 from scapy_chitchat.export.distributed.tasks import Work
-from tests.export.distributed.test_plan import Here, run, work_of
+from tests.support.distributed import Here, run_plan, work_of
 
 RELEASED = Path(__file__).parent
 CAPTURES = [Path(f"ring-{number}.pcapng") for number in range(3)]
@@ -29,4 +29,4 @@ if __name__ == "__main__":
     shutil.rmtree(RELEASED / NAME, ignore_errors=True)
     os.chdir(RELEASED / "ring")
     with suppress(KeyboardInterrupt):
-        run(work(NAME), Here(7))
+        run_plan(work(NAME), Here(7))

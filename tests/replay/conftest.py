@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.replay.targets import Node, Sink
+from tests.support.replaying import Node, Sink
 
 
 @pytest.fixture

@@ -18,17 +18,18 @@ from scapy_chitchat.net.packets import Endpoints, ip_packets
 from scapy_chitchat.node import cluster_guard
 from scapy_chitchat.node.requests import syn
 from scapy_chitchat.records.classes import KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
-from tests.replay.targets import HERE, REPLAY, THREE, Node, mock_node, run
 from tests.support import PCAPS
+from tests.support.commands import run
 from tests.support.namespaces import VETH, linked, namespace
 from tests.support.peers import eventually, running
+from tests.support.replaying import HERE, REPLAY, THREE, Node, mock_node
 
 QUICKWIT = PCAPS / "quickwit-healthy.pcap.gz"
 HOME = ["--cluster-id", "laptop", "--to-loopback", "--asap", "--until", "+2"]
 
 
 def test_every_process_sends_what_the_file_shows(tmp_path: Path) -> None:
-    assert run("-w", tmp_path / "out", *HOME, QUICKWIT).returncode == 0
+    assert run("replay", "-w", tmp_path / "out", *HOME, QUICKWIT).returncode == 0
     written = [message.data for message in read_messages(tmp_path / "out")]
     for seed in "12":
         with mock_node("laptop") as (address, taken):
@@ -37,7 +38,7 @@ def test_every_process_sends_what_the_file_shows(tmp_path: Path) -> None:
 
 
 def test_a_file_for_a_node_lacks_what_the_node_would_not_get(tmp_path: Path) -> None:
-    done = run("--to", "127.0.0.1:7280", "-w", tmp_path / "out", "--type", "Syn", QUICKWIT)
+    done = run("replay", "--to", "127.0.0.1:7280", "-w", tmp_path / "out", "--type", "Syn", QUICKWIT)
     assert "all messages were skipped" in done.stderr
 
 
@@ -53,17 +54,17 @@ def exchange(out: CaptureWriter, cluster: str, name: str, address: str, after: i
 def test_ignored_deltas_are_reported_unless_the_node_has_the_versions(node: Node, options, tmp_path: Path) -> None:
     with CaptureWriter(late := tmp_path / "late.pcapng") as out:
         exchange(out, "laptop", "old", node.address, after=5)
-    done = run("--to", node.address, *options, late)
+    done = run("replay", "--to", node.address, *options, late)
     assert "the node ignored key updates of 1 member (old)" in done.stderr
     assert "--fill-gaps" in done.stderr
     assert node.held() == {("old", node.address): {}}
-    assert run("--to", node.address, *options, "--fill-gaps", late).stderr == ""
-    assert run("--to", node.address, *options, late).stderr == ""
+    assert run("replay", "--to", node.address, *options, "--fill-gaps", late).stderr == ""
+    assert run("replay", "--to", node.address, *options, late).stderr == ""
 
 
 def test_a_capture_from_the_start_has_no_gaps() -> None:
     with mock_node("laptop") as (address, _):
-        assert run("--to", address, "--cluster-id", "laptop", "--asap", THREE).stderr == ""
+        assert run("replay", "--to", address, "--cluster-id", "laptop", "--asap", THREE).stderr == ""
 
 
 def test_a_node_too_large_to_answer_gets_only_its_own_cluster(peer: Path, tmp_path: Path, monkeypatch) -> None:
@@ -78,7 +79,7 @@ def test_a_node_too_large_to_answer_gets_only_its_own_cluster(peer: Path, tmp_pa
         with CaptureWriter(path := tmp_path / "two.pcapng") as out:
             exchange(out, "own", "friend", here)
             exchange(out, "foreign", "stranger", here)
-        assert run("--to", address, "--asap", path).returncode == 1
+        assert run("replay", "--to", address, "--asap", path).returncode == 1
         assert eventually(lambda: "friend" in nodes.known("large"))
         assert "stranger" not in nodes.known("large")
 

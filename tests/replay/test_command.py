@@ -9,7 +9,6 @@ import shlex
 import signal
 import socket
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -17,9 +16,10 @@ import pytest
 from scapy_chitchat import Chitchat, ChitchatSyn, read_messages
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints, ip_packets
-from tests.replay.targets import CLUSTER, HERE, REPLAY, THREE, Sink, run
+from tests.support.commands import COMMAND, run
 from tests.support.namespaces import NoNamespaces, check_namespaces
 from tests.support.peers import PATIENCE
+from tests.support.replaying import CLUSTER, HERE, REPLAY, THREE, Sink
 from tests.support.systems import IS_ROOT, needs_unix
 
 # --- into a file, and onto an interface ---
@@ -27,7 +27,7 @@ from tests.support.systems import IS_ROOT, needs_unix
 
 def test_a_written_capture_is_read_back(tmp_path: Path) -> None:
     path = tmp_path / "out.pcapng"
-    done = run("-w", path, "--cluster-id", "c", "--map-addr", "127.0.0.1=10.0.0.1", "--speed", "2", THREE)
+    done = run("replay", "-w", path, "--cluster-id", "c", "--map-addr", "127.0.0.1=10.0.0.1", "--speed", "2", THREE)
     assert done.returncode == 0, done.stderr
     before, after = list(read_messages(THREE)), list(read_messages(path))
     assert len(before) == len(after)
@@ -41,7 +41,7 @@ def test_a_file_is_written_without_pauses(tmp_path: Path) -> None:
     with CaptureWriter(capture) as out:
         for moment in (0, 3600 * 10**9):
             out.datagram(HERE, bytes(Chitchat() / ChitchatSyn()), moment)
-    done = run("-w", tmp_path / "out.pcapng", "--cluster-id", "c", capture)
+    done = run("replay", "-w", tmp_path / "out.pcapng", "--cluster-id", "c", capture)
     assert done.returncode == 0
     assert "due" not in done.stderr
 
@@ -56,7 +56,7 @@ def test_a_file_is_written_without_pauses(tmp_path: Path) -> None:
     ],
 )
 def test_an_unknown_name_is_answered_with_names(option: tuple[str, str], ending: str, tmp_path: Path) -> None:
-    assert run("-w", tmp_path / "out.pcapng", *option, THREE).stderr.strip().endswith(ending)
+    assert run("replay", "-w", tmp_path / "out.pcapng", *option, THREE).stderr.strip().endswith(ending)
 
 
 def test_packets_and_their_fragments_carry_right_checksums() -> None:
@@ -94,7 +94,7 @@ def test_whole_packets_reach_who_listens() -> None:
         except OSError:
             pytest.skip("something else listens at 127.0.0.3:7280")
         listening.settimeout(PATIENCE)
-        done = run("--as-captured", "-i", "lo", "--speed", "50", "--cluster-id", CLUSTER, THREE)
+        done = run("replay", "--as-captured", "-i", "lo", "--speed", "50", "--cluster-id", CLUSTER, THREE)
         assert done.returncode == 0, done.stderr
         assert listening.recv(65536)[:2] == b"\x53\xb0"
 
@@ -125,7 +125,7 @@ def test_an_interface_is_looked_for_where_we_are() -> None:
 
 
 def test_targets_off_this_machine_are_refused() -> None:
-    done = run("--to", "192.0.2.1:7280", THREE)
+    done = run("replay", "--to", "192.0.2.1:7280", THREE)
     assert done.returncode == 2
     assert "--allow-remote" in done.stderr
 
@@ -146,7 +146,7 @@ def test_targets_off_this_machine_are_refused() -> None:
     ],
 )
 def test_wrong_usage_is_one_line(options: list[str], sentence: str) -> None:
-    done = run(*options, THREE)
+    done = run("replay", *options, THREE)
     assert done.returncode == 2
     assert sentence in done.stderr
     assert done.stderr.count("\n") == 1
@@ -155,7 +155,7 @@ def test_wrong_usage_is_one_line(options: list[str], sentence: str) -> None:
 @pytest.mark.long
 def test_nobody_there_is_said(sink: Sink) -> None:
     sink.socket.close()
-    done = run("--to", sink.text, "--asap", THREE)
+    done = run("replay", "--to", sink.text, "--asap", THREE)
     assert done.returncode == 1
     assert "no program listens" in done.stderr
 
@@ -163,7 +163,7 @@ def test_nobody_there_is_said(sink: Sink) -> None:
 @pytest.mark.parametrize("stop", [signal.SIGINT, signal.SIGTERM])
 @needs_unix("SIGINT for one process; tests/windows/walk.py presses Ctrl-C")
 def test_a_stopped_replay_says_what_it_sent(sink: Sink, stop: signal.Signals) -> None:
-    command = [sys.executable, "-c", "from scapy_chitchat.cli import main; main()", "replay"]
+    command = [*COMMAND, "replay"]
     options = ["--to", sink.text, "--type", "Syn", "--loop", "0", "--rate", "500", str(THREE)]
     process = subprocess.Popen([*command, *options], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
     try:
@@ -187,7 +187,7 @@ def test_a_capture_of_all_times_is_replayed(tmp_path: Path, sink: Sink) -> None:
             out.datagram(Endpoints("127.0.0.1", 7280, "127.0.0.1", 7280), messages[0].data, moment)
             out.datagram(Endpoints("127.0.0.1", 7280, "127.0.0.1", 7280), messages[1].data, 2**64 - 1)
     written = tmp_path / "out.pcapng"
-    done = run("-w", written, first, last)
+    done = run("replay", "-w", written, first, last)
     assert done.returncode == 0, done.stderr
     assert [message.data for message in read_messages(written)] == [messages[n].data for n in (0, 1, 0, 1)]
     process = subprocess.Popen(

@@ -11,10 +11,11 @@ from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.replay import Choice, Rewriting, names_elsewhere
 from scapy_chitchat.replay.guards import NAMES_ELSEWHERE, UNREAD_BLOCK
 from scapy_chitchat.wire.stream import compress_block
-from tests.replay.targets import HERE, THREE, mock_node, run
 from tests.replay.trials import DAY
 from tests.support import PCAPS
+from tests.support.commands import run
 from tests.support.peers import running
+from tests.support.replaying import HERE, THREE, mock_node
 
 ROLLOUT = PCAPS / "quickwit-rolling-restart.pcap.gz"
 
@@ -57,8 +58,8 @@ def test_remote_values_are_reported_once_and_before_they_are_sent(fill_gaps):
             2,
             *["--fill-gaps"] * fill_gaps,
         ]
-        assert run(*words, ROLLOUT).stderr.count("values still hold") == 1
-        assert "values still hold" not in run(*words, THREE).stderr
+        assert run("replay", *words, ROLLOUT).stderr.count("values still hold") == 1
+        assert "values still hold" not in run("replay", *words, THREE).stderr
 
 
 ENTRIES = bytes(NodeDigest(ip="192.0.2.7")) * 390
@@ -80,7 +81,7 @@ def test_a_block_that_only_a_node_may_read_is_not_sent(tmp_path, sink, blocks, m
     with CaptureWriter(tmp_path / "a.pcapng") as writer:
         for data in (syn, ack, no_zstd):
             writer.datagram(HERE, data, 1)
-    done = run("--to", sink.text, "--stream-limit", 1, *more, tmp_path / "a.pcapng")
+    done = run("replay", "--to", sink.text, "--stream-limit", 1, *more, tmp_path / "a.pcapng")
     assert f"2 messages {UNREAD_BLOCK}" in done.stderr
     assert sink.taken() == [no_zstd]
     assert names_elsewhere(syn), "the fuzzer's guard"

@@ -13,9 +13,9 @@ from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeDigest, NodeOp, 
 from scapy_chitchat.records.sections import sections
 from scapy_chitchat.replay import Messages, Rewriting
 from scapy_chitchat.replay.gaps import GapFiller, find_late_keys
-from tests.replay.targets import HERE
 from tests.replay.trials import NONE, piped, replayed, trial
 from tests.support import PCAPS
+from tests.support.replaying import HERE
 
 MEMBER = "a", 1, "127.0.0.9:7280"
 

@@ -18,10 +18,10 @@ from scapy_chitchat.records.classes import Ack, Syn
 from scapy_chitchat.replay import Messages, Pace, Rewriting, ToFile, ToNode, play
 from scapy_chitchat.replay.rewrite import parse_mapping
 from scapy_chitchat.replay.tally import kind_of
-from tests.replay.targets import CLUSTER, HERE, REPLAY, THREE, Node, Sink, mock_node, run
-from tests.replay.test_replay import at_moments
 from tests.support import commands
+from tests.support.commands import run
 from tests.support.peers import PATIENCE, eventually
+from tests.support.replaying import CLUSTER, HERE, REPLAY, THREE, Node, Sink, at_moments, mock_node
 
 CAPTURED = list(read_messages(THREE))
 
@@ -35,7 +35,7 @@ def part(path: Path, start: int, end: int) -> Path:
 
 @pytest.mark.parametrize("options", [[], ["--cluster-id", "typo"], ["--type", "SynAck,Ack"], ["--since", "+1"]])
 def test_a_real_node_of_another_cluster_learns_nothing(node: Node, options: list[str]) -> None:
-    done = run("--to", node.address, "--asap", *options, THREE)
+    done = run("replay", "--to", node.address, "--asap", *options, THREE)
     assert done.returncode == 1
     assert "SynAck or Ack messages: the node is not in cluster" in done.stderr
     assert "--cluster-id" in done.stderr
@@ -46,9 +46,9 @@ def test_of_two_clusters_the_node_gets_its_own(tmp_path: Path) -> None:
     other = tmp_path / "other.pcapng"
     own = part(tmp_path / "own.pcapng", 0, 30)
     moves = [word for n in "123" for word in ("--map-addr", f"127.0.0.{n}=127.9.0.{n}")]
-    assert run("-w", other, "--cluster-id", "other", *moves, own).returncode == 0
+    assert run("replay", "-w", other, "--cluster-id", "other", *moves, own).returncode == 0
     with mock_node(CLUSTER) as (address, taken):
-        done = run("--to", address, "--asap", other, own)
+        done = run("replay", "--to", address, "--asap", other, own)
     assert [data for data in taken if kind_of(data) != "Syn"] == [
         captured.data for captured in CAPTURED[:30] if captured.message.type != "Syn"
     ]
@@ -59,7 +59,7 @@ def test_of_two_clusters_the_node_gets_its_own(tmp_path: Path) -> None:
 def test_a_capture_that_begins_within_an_exchange_is_sent_whole(tmp_path: Path) -> None:
     first = next(n for n, captured in enumerate(CAPTURED) if captured.message.type == "SynAck")
     with mock_node(CLUSTER) as (address, _):
-        done = run("--to", address, "--asap", part(tmp_path / "late.pcapng", first, first + 30))
+        done = run("replay", "--to", address, "--asap", part(tmp_path / "late.pcapng", first, first + 30))
     assert (done.returncode, done.stderr) == (0, "")
     assert done.stdout.startswith("sent        30 messages")
 
@@ -68,17 +68,17 @@ def test_an_ack_alone_needs_the_name_of_the_cluster(tmp_path: Path) -> None:
     with CaptureWriter(path := tmp_path / "ack.pcapng") as out:
         out.datagram(HERE, encode(Ack()), 10**18)
     with mock_node("c") as (address, taken):
-        done = run("--to", address, path)
+        done = run("replay", "--to", address, path)
         assert (done.returncode, taken) == (1, [])
         assert "do not show that they are of the node's cluster" in done.stderr
-        assert run("--to", address, "--cluster-id", "c", path).returncode == 0
+        assert run("replay", "--to", address, "--cluster-id", "c", path).returncode == 0
     assert encode(Ack()) in taken
 
 
 @pytest.mark.long
 def test_a_stalled_node_gets_only_syns(sink: Sink, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(cluster_guard, "TIMEOUT", 0.01)
-    done = run("--to", sink.text, "--asap", part(tmp_path / "few.pcapng", 0, 9))
+    done = run("replay", "--to", sink.text, "--asap", part(tmp_path / "few.pcapng", 0, 9))
     assert {kind_of(data) for data in sink.taken()} == {"Syn"}
     assert done.returncode == 1
     assert "did not say whether it is in their cluster" in done.stderr
@@ -87,7 +87,7 @@ def test_a_stalled_node_gets_only_syns(sink: Sink, tmp_path: Path, monkeypatch: 
 @pytest.mark.long
 def test_a_program_that_reads_and_never_answers_gets_everything() -> None:
     with mock_node(CLUSTER, answers=0) as (address, taken):
-        done = run("--to", address, "--asap", THREE)
+        done = run("replay", "--to", address, "--asap", THREE)
     assert taken[-500:] == [captured.data for captured in CAPTURED[-500:]]
     assert "nothing at" in done.stderr
 
@@ -96,7 +96,7 @@ def test_a_program_that_reads_and_never_answers_gets_everything() -> None:
 @pytest.mark.parametrize("types", ["Syn,SynAck,Ack", "Ack"])
 def test_a_node_that_stops_answering_is_a_failure(types: str) -> None:
     with mock_node(CLUSTER, answers=20) as (address, _):
-        done = run("--to", address, "--asap", "--type", types, THREE)
+        done = run("replay", "--to", address, "--asap", "--type", types, THREE)
     assert done.returncode == 1
     assert "stopped answering during the replay" in done.stderr
 
@@ -142,7 +142,7 @@ def test_a_pipe_is_looped_or_refused(tmp_path: Path, monkeypatch: pytest.MonkeyP
 
 def test_losses_are_reported_once_however_often_the_capture_is_read(tmp_path: Path) -> None:
     (cut := tmp_path / "cut.pcap").write_bytes(THREE.read_bytes()[:-5])
-    done = run("-w", tmp_path / "out", "--loop", "2", "--heartbeat-offset", "9", "--dedup", cut, cut)
+    done = run("replay", "-w", tmp_path / "out", "--loop", "2", "--heartbeat-offset", "9", "--dedup", cut, cut)
     assert done.stdout.startswith("written     1,126 ")
     assert done.stderr.count("is cut off") == 1
     assert "563 duplicate messages" in done.stderr
@@ -167,10 +167,10 @@ def test_only_the_gap_between_captures_is_left_out(tmp_path: Path, second, as_gi
 
 def test_a_period_selects_as_in_read(tmp_path: Path) -> None:
     period = ["--since", "+1", "--until", "+2s"]
-    assert run("-w", tmp_path / "out", *period, THREE).returncode == 0
+    assert run("replay", "-w", tmp_path / "out", *period, THREE).returncode == 0
     count = commands.run("read", *period, THREE).stdout.count("\n")
     assert 0 < count == len(list(read_messages(tmp_path / "out"))) < 564
-    assert "passes the filters" in run("-w", tmp_path / "out", "--since", "+1h", THREE).stderr
+    assert "passes the filters" in run("replay", "-w", tmp_path / "out", "--since", "+1h", THREE).stderr
 
 
 def test_a_comma_between_two_mappings_is_questioned() -> None:
@@ -190,7 +190,7 @@ def test_whole_packets_give_a_listening_node_nothing_of_another_cluster(node: No
             ends = Endpoints(*sender.getsockname(), "127.0.0.1", int(node.address.rpartition(":")[2]))
             out.datagram(ends, captured.data, captured.nanoseconds)
         out.flush()
-        assert run("--as-captured", "-i", "lo", "--asap", path).returncode == 1
+        assert run("replay", "--as-captured", "-i", "lo", "--asap", path).returncode == 1
         assert node.held() == {}
-        assert run("--as-captured", "-i", "lo", "--asap", "--cluster-id", "laptop", path).returncode == 0
+        assert run("replay", "--as-captured", "-i", "lo", "--asap", "--cluster-id", "laptop", path).returncode == 0
         assert eventually(node.held)

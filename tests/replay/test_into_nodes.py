@@ -23,9 +23,10 @@ from scapy_chitchat.replay import Messages, Outgoing, Pace, Tally, play
 from scapy_chitchat.replay.channels import ToFile, ToNode
 from scapy_chitchat.replay.rewrite import Rewriting, parse_address_mapping
 from scapy_chitchat.replay.verify import RecordingChannel
-from tests.replay.targets import HERE, THREE, Node, carried, run
 from tests.support import PCAPS
+from tests.support.commands import run
 from tests.support.peers import PATIENCE, eventually, unread
+from tests.support.replaying import HERE, THREE, Node, carried
 
 
 class AtTheNodesPace(ToNode):
@@ -91,7 +92,7 @@ def test_a_capture_from_the_middle_is_taken_when_gaps_are_filled(node: Node, tmp
 def test_answers_are_counted_and_shown(peer: Path) -> None:
     node = Node(peer, "0.13")
     try:
-        done = run("--to", node.address, "--json", "--rate", "1000", "--cluster-id", "laptop", THREE)
+        done = run("replay", "--to", node.address, "--json", "--rate", "1000", "--cluster-id", "laptop", THREE)
         answers = [json.loads(line) for line in done.stdout.splitlines()]
         shown = Counter(answer["type"] for answer in answers)
         assert set(shown) == {"SynAck", "Ack"}
@@ -100,7 +101,7 @@ def test_answers_are_counted_and_shown(peer: Path) -> None:
         summary = re.search(r"answered +(\d+) of 376", done.stderr)
         assert summary, done.stderr
         assert int(summary[1]) == shown.total()
-        foreign = run("--to", node.address, "--rate", "1000", "--type", "Syn", THREE)
+        foreign = run("replay", "--to", node.address, "--rate", "1000", "--type", "Syn", THREE)
         assert foreign.returncode == 1
         assert re.search(r"BadCluster +[1-9]", foreign.stdout)
         assert "give its cluster_id with --cluster-id" in foreign.stderr
@@ -113,13 +114,13 @@ def test_what_the_node_does_not_hold_is_told(peer: Path, tmp_path: Path) -> None
     node = Node(peer, "0.13")
     try:
         options = ("--verify", "--to", node.address, "--asap", "--cluster-id", "laptop")
-        done = run(*options, THREE)
+        done = run("replay", *options, THREE)
         assert (done.returncode, done.stderr) == (0, "")
         late = tmp_path / "late.pcapng"
         with CaptureWriter(late) as out:
             for captured in list(read_messages(PCAPS / "v0-ipv6.pcap"))[20:]:
                 out.datagram(HERE, captured.data, captured.datagram.time * 1000)
-        done = run(*options, late)
+        done = run("replay", *options, late)
         assert done.returncode == 1
         assert re.search(r"node-\d \(\[::1\]:\d+, \d+\): key-\d is missing, but version \d+ was sent", done.stderr)
         assert "--fill-gaps" in done.stderr

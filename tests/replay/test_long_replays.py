@@ -14,8 +14,9 @@ from scapy_chitchat.node.cluster_guard import ClusterGuard
 from scapy_chitchat.records.classes import Ack, Syn
 from scapy_chitchat.replay import Messages, Pace, ToNode, play
 from scapy_chitchat.replay.summary import failures_of
-from tests.replay.targets import HERE, REPLAY, Sink, mock_node, run
+from tests.support.commands import run
 from tests.support.peers import PATIENCE, free_port, running
+from tests.support.replaying import HERE, REPLAY, Sink, mock_node
 
 SYN = encode(Syn(cluster_id="test"))
 
@@ -30,7 +31,7 @@ def syns(tmp_path):
 
 def test_an_endless_loop_ends_after_its_seconds(syns):
     with mock_node("test") as (address, taken):
-        done = run("--to", address, "--loop", 0, "--rate", 200, "--seconds", 0.5, syns)
+        done = run("replay", "--to", address, "--loop", 0, "--rate", 200, "--seconds", 0.5, syns)
     assert done.returncode == 0, done.stderr
     assert 0 < taken.count(SYN) <= 105
 

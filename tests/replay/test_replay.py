@@ -29,8 +29,9 @@ from scapy_chitchat.replay import Choice, Messages, Pace, Tally, play
 from scapy_chitchat.replay.channels import ToNode
 from scapy_chitchat.replay.remote_addresses import named_nodes
 from scapy_chitchat.replay.rewrite import LoopbackAddresses, Rewriting
-from tests.replay.targets import CLUSTER, HERE, REPLAY, THREE, Sink, mock_node, run
+from tests.support.commands import run
 from tests.support.peers import PATIENCE, eventually
+from tests.support.replaying import CLUSTER, HERE, REPLAY, THREE, Sink, at_moments, mock_node
 from tests.support.systems import needs_linux
 
 
@@ -57,7 +58,7 @@ def test_the_pace(sink: Sink, pace: Pace) -> None:
 def away(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """THREE, as if its second node were on another machine."""
     path = tmp_path_factory.mktemp("away") / "away.pcapng"
-    assert run("-w", path, "--map-addr", "127.0.0.2=192.0.2.7", THREE).returncode == 0
+    assert run("replay", "-w", path, "--map-addr", "127.0.0.2=192.0.2.7", THREE).returncode == 0
     return path
 
 
@@ -71,13 +72,13 @@ def test_messages_that_name_other_machines_are_kept_back(away: Path) -> None:
     whole = [captured.data for captured in read_messages(away)]
     at_home = [data for data in whole if "192.0.2.7:7280" not in addresses_of([data])]
     with mock_node(CLUSTER) as (address, taken):
-        done = run("--to", address, "--asap", away)
+        done = run("replay", "--to", address, "--asap", away)
     assert without_requests(taken) == at_home
     assert 0 < len(at_home) < len(whole)
     kept_back = len(whole) - len(at_home)
     assert f"skipped {kept_back} messages naming addresses beyond this machine's loopback" in done.stderr
     with mock_node(CLUSTER) as (address, taken):
-        assert run("--to", address, "--asap", "--allow-remote", away).stdout.startswith("sent        564 ")
+        assert run("replay", "--to", address, "--asap", "--allow-remote", away).stdout.startswith("sent        564 ")
     assert without_requests(taken) == whole
 
 
@@ -88,7 +89,9 @@ def without_requests(datas: list[bytes]) -> list[bytes]:
 
 
 def test_when_all_is_kept_back_one_line_says_why(sink: Sink) -> None:
-    done = run("--to", sink.text, "--map-addr", "127.0.0.1=192.0.2.7", "--type", "SynAck", "--map-node", "x=y", THREE)
+    done = run(
+        "replay", "--to", sink.text, "--map-addr", "127.0.0.1=192.0.2.7", "--type", "SynAck", "--map-node", "x=y", THREE
+    )
     assert done.returncode == 1
     assert done.stderr.count("\n") == 1
     assert "--to-loopback" in done.stderr
@@ -98,7 +101,7 @@ def test_when_all_is_kept_back_one_line_says_why(sink: Sink) -> None:
 @pytest.mark.long
 def test_a_whole_capture_is_brought_home(away: Path) -> None:
     with mock_node(CLUSTER) as (address, taken):
-        assert run("--to", address, "--asap", "--to-loopback", away).returncode == 0
+        assert run("replay", "--to", address, "--asap", "--to-loopback", away).returncode == 0
     sent = without_requests(taken)
     assert len(sent) == 564
     assert addresses_of(sent) == {"127.0.0.1:7280", "127.1.0.1:7280", "127.0.0.3:7280"}
@@ -144,13 +147,13 @@ def test_a_slow_node_gets_all_unless_it_is_flooded(
     slow: tuple[Sink, list[bytes], threading.Event],
 ) -> None:
     sink, taken, takes = slow
-    done = run("--to", sink.text, "--asap", "--loop", "3", THREE)
+    done = run("replay", "--to", sink.text, "--asap", "--loop", "3", THREE)
     assert "dropped" not in done.stdout + done.stderr
     assert eventually(lambda: len(without_requests(taken)) == 3 * 564)
     taken.clear()
     takes.clear()
     flood = "--asap", "--no-window", "--loop", "3"
-    done = run("--to", sink.text, *flood, "--type", "Ack", "--cluster-id", CLUSTER, THREE)
+    done = run("replay", "--to", sink.text, *flood, "--type", "Ack", "--cluster-id", CLUSTER, THREE)
     lost = re.search(r"dropped +([\d,]+)\n", done.stdout)
     assert lost, done.stdout
     assert done.returncode == 1
@@ -167,14 +170,6 @@ def test_due_moments_are_those_of_the_capture() -> None:
     first, second = twice[: len(times)], twice[len(times) :]
     assert first == pytest.approx([(time - times[0]) / 2 for time in times], abs=1e-5)
     assert second == pytest.approx([first[-1] + due for due in first], abs=1e-5)
-
-
-def at_moments(path: Path, *seconds: float) -> Path:
-    """A capture of the same message at these moments."""
-    with CaptureWriter(path) as out:
-        for second in seconds:
-            out.datagram(HERE, bytes(Chitchat() / ChitchatSyn(cluster_id="c")), round((10**9 + second) * 10**9))
-    return path
 
 
 def test_a_rate_begins_at_once_and_is_exact(tmp_path: Path) -> None:
@@ -217,7 +212,7 @@ def test_pauses_are_cut_to_the_longest(tmp_path: Path) -> None:
 @pytest.mark.long
 def test_a_long_pause_is_said(tmp_path: Path, sink: Sink) -> None:
     path = at_moments(tmp_path / "long.pcapng", 0, 59, 3719)
-    assert run("--to", sink.text, "--max-gap", "0.1", path).stderr.count("due in") == 0
+    assert run("replay", "--to", sink.text, "--max-gap", "0.1", path).stderr.count("due in") == 0
     process = subprocess.Popen(
         [*REPLAY, "--to", sink.text, "--speed", "59", str(path)], stderr=subprocess.PIPE, text=True
     )
@@ -236,7 +231,7 @@ def test_what_one_node_sent() -> None:
     node_id = next(entry.node_id for entry in syn_ack.digest if entry.gossip_advertise_addr == "127.0.0.2:7280")
     for name in ("127.0.0.2:7280", "127.0.0.2", node_id):
         assert [message.data for message in Messages([THREE], choice=Choice(sender=name))] == expected
-    assert node_id in run("-w", os.devnull, "--from", "nobody", THREE).stderr
+    assert node_id in run("replay", "-w", os.devnull, "--from", "nobody", THREE).stderr
 
 
 def test_types_are_chosen() -> None:

@@ -27,8 +27,8 @@ from scapy_chitchat.replay import Rewriting
 from scapy_chitchat.replay.channels import endpoints
 from tests.support import PCAPS
 from tests.support.peers import running
-from tests.trust.simulation import Simulation, write
-from tests.trust.stories import Story
+from tests.support.trust.simulation import Simulation, write
+from tests.support.trust.stories import Story
 
 DAY = 86_400_000
 MOST_MESSAGES = 2500

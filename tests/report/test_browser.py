@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Literal
 import pytest
 
 from scapy_chitchat.util.text import printable
-from tests.cli.test_cli import run
-from tests.report.browser import chromium, opened, why_no_browser
-from tests.report.hostile import NAMES, write_hostile
+from tests.support.browser import chromium, opened, why_no_browser
+from tests.support.commands import run
+from tests.support.hostile_strings import NAMES, write_hostile
 from tools.report_pictures import story_page
 
 if TYPE_CHECKING:

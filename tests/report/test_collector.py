@@ -15,7 +15,7 @@ from scapy_chitchat.report.bins import FIRST_WIDTH, Bins
 from scapy_chitchat.report.collector import Collector
 from scapy_chitchat.report.liveness import SubjectLiveness
 from scapy_chitchat.sightings import reorder_buffer, sent_messages
-from tests.sightings.gossip import Gossip
+from tests.support.scripted_gossip import Gossip
 
 
 def test_what_is_earlier_than_the_first_message_counts_with_it() -> None:

@@ -24,8 +24,8 @@ from scapy_chitchat.report.collector import Collector
 from scapy_chitchat.report.liveness import Liveness
 from scapy_chitchat.report.texts import count_rows, finding_rows
 from scapy_chitchat.report.traffic import Traffic, figures_of
-from tests.cluster.telling import Telling, delta, kv
-from tests.sightings.gossip import A, B, Gossip
+from tests.support.scripted_gossip import A, B, Gossip
+from tests.support.scripted_messages import Telling, delta, kv
 
 SECOND = 10**9
 CLOCK = Clock("start", 0)

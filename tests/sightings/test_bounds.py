@@ -13,9 +13,8 @@ from scapy_chitchat.records.outlines import outline
 from scapy_chitchat.sightings import Sightings, clocks, reorder_buffer
 from scapy_chitchat.sightings.clocks import _first_after_step
 from scapy_chitchat.sightings.endpoints import Endpoint
-from tests.cluster.telling import MS, Who, digest
-from tests.sightings.gossip import A, B, Gossip, contents, end, in_time, seen, through
-from tests.sightings.test_sightings import swapped
+from tests.support.scripted_gossip import A, B, Gossip, contents, end, in_time, seen, swapped, through
+from tests.support.scripted_messages import MS, Who, digest
 
 
 @pytest.mark.parametrize("by", [-3_600_000, 600_000])

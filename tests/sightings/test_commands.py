@@ -9,12 +9,12 @@ import pytest
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints
-from tests.cli.commands.test_read_filters import run
-from tests.export.distributed.test_plan import Here, tables_in, work_of
-from tests.export.distributed.test_plan import run as run_in_parts
-from tests.sightings.gossip import A, Gossip
-from tests.sightings.test_sightings import TROUBLES, at_hosts
+from tests.support.commands import run
+from tests.support.distributed import Here, work_of
+from tests.support.distributed import run_plan as run_in_parts
+from tests.support.exports import tables_in
 from tests.support.rotated import rotated
+from tests.support.scripted_gossip import TROUBLES, A, Gossip, at_hosts
 
 AHEAD = {5: "5.0 ms", 40: "40.0 ms", 1500: "1.5 s"}
 

@@ -12,11 +12,22 @@ from scapy_chitchat import Cluster, read_messages, sent_messages
 from scapy_chitchat.sightings import Sightings
 from scapy_chitchat.sightings.copies import Copies
 from scapy_chitchat.sightings.endpoints import NodeEndpoints
-from tests.cluster.telling import MS, START, Who
-from tests.sightings.gossip import A, B, C, Gossip, contents, end, in_time, seen, through
 from tests.support import PCAPS
-
-TROUBLES = {"unanswered", "not-read", "contradiction", "silent", "dead", "not-captured", "restarted", "odd-address"}
+from tests.support.scripted_gossip import (
+    TROUBLES,
+    A,
+    B,
+    C,
+    Gossip,
+    at_hosts,
+    contents,
+    end,
+    in_time,
+    seen,
+    swapped,
+    through,
+)
+from tests.support.scripted_messages import MS, START, Who
 
 
 def troubles(messages):
@@ -33,18 +44,6 @@ def test_a_whole_capture_in_order_stays_as_it_is(name):
 
 
 # --- order ---
-
-
-def swapped(messages, first):
-    """The message at this place has the time of the one behind it, and the other way round."""
-    one, other = messages[first : first + 2]
-    times = one.datagram.time, other.datagram.time
-    messages = list(messages)
-    messages[first : first + 2] = [
-        seen(other, time=times[0]),
-        seen(one, time=times[1]),
-    ]
-    return messages
 
 
 @pytest.mark.parametrize("first", [1, 2, 4, 5])
@@ -214,18 +213,6 @@ def test_what_was_expected_and_never_came_hides_nothing_later():
 
 
 # --- clocks ---
-
-
-def at_hosts(sent, here, ahead):
-    """The captures of two hosts, one of which is ``here``. What arrives is seen 0.05 ms after it was sent."""
-    one, other = [], []
-    for each in sent:
-        for capture, (seen_there, is_here) in enumerate(((one, True), (other, False))):
-            sends, receives = ((end in here) == is_here for end in (each.source, each.destination))
-            if sends or receives:
-                late = (0 if sends else 0.05) + (ahead(each) if capture else 0)
-                seen_there.append(seen(each, later=late, capture=capture))
-    return one, other
 
 
 @pytest.mark.parametrize("ahead", [2, 40, 1500, 8000, -700])

@@ -37,3 +37,14 @@ def is_quick(capture: Path) -> bool:
 def name_of(capture: Path) -> str:
     """How tests call it."""
     return f"{capture.parent.name}/{capture.name}"
+
+
+FAULTS = ROOT / "tests" / "capture" / "faults"
+THREE = PCAPS / "v0-three-nodes.pcap"
+
+KNOWN_FAULTS = ROOT / "tests" / "diagnosis" / "captures"
+"""Captures of real nodes with known faults."""
+
+FIVE = ROOT / "pcaps" / "v1-five-nodes.pcap"
+
+STORY = ROOT / "pcaps" / "story.pcap.gz"

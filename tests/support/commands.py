@@ -1,9 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The command line in this process: starting one takes longer than most tests."""
+"""Runs the command line for tests.
+
+Use ``run``. It stays in this process, because starting another takes longer than most tests. A test of signals, pipes,
+terminals or namespaces needs a process, and starts ``COMMAND``.
+"""
 
 from __future__ import annotations
 
 import gc
+import json
 import logging
 import os
 import signal
@@ -15,11 +20,15 @@ from multiprocessing import get_context
 from multiprocessing.context import BaseContext
 from pathlib import Path
 from tempfile import TemporaryFile
-from typing import IO, NamedTuple
+from typing import IO, Any, NamedTuple
 from unittest.mock import patch
 
 from scapy_chitchat.cli import main
 from scapy_chitchat.util import workers
+
+PROGRAM = "from scapy_chitchat.cli import main; main()"
+"""The command line as a script, for a test that puts code in front of it."""
+COMMAND = [sys.executable, "-c", PROGRAM]
 
 ENDING = [getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP", "SIGBREAK") if hasattr(signal, name)]
 
@@ -71,6 +80,20 @@ def run(
         return Done(code, *map(_written, files[1:]))
 
 
+def output_of(*arguments: object) -> str:
+    """Run a command that must succeed, and return what it prints on both streams."""
+    done = run(*arguments)
+    assert done.returncode == 0, done.stderr
+    return done.stdout + done.stderr
+
+
+def error_of(*arguments: object) -> str:
+    """Run a command that must fail, and return its message without the program's name."""
+    done = run(*arguments)
+    assert done.returncode != 0, done.stdout
+    return done.stderr.removeprefix("scapy-chitchat: ").strip()
+
+
 @cache
 def _ready_workers() -> BaseContext:
     """Return what starts workers as copies of a process that has imported what they need."""
@@ -100,3 +123,9 @@ def _process_as_before() -> Iterator[None]:
         gc.set_threshold(*thresholds)
         sys.setswitchinterval(interval)
         logging.getLogger("scapy").setLevel(level)
+
+
+def objects(*arguments: object) -> list[dict[str, Any]]:
+    done = run(*arguments, "--json")
+    assert (done.returncode, done.stderr) == (0, "")
+    return [json.loads(line) for line in done.stdout.splitlines()]

@@ -133,3 +133,24 @@ def as_a_node_keeps_it(message: Mapping[str, Any]) -> dict[str, Any]:
     if "delta" in message:
         kept["delta"] = _delta_kept(message["delta"])
     return kept
+
+
+REASONS = {
+    r"buffer too small to store": {"too-short"},
+    r"invalid chitchat magic number": {"bad-magic"},
+    r"invalid protocol version": {"bad-version"},
+    r"invalid message type": {"bad-type"},
+    r"failed to deserialize string": {"string-short"},
+    r"(invalid|incomplete) utf-8": {"bad-utf8"},
+    r"Invalid IP version byte": {"bad-ip-version"},
+    r"Buffer too short": {"field-short"},
+    r"invalid block type": {"bad-block-type"},
+    r"failed to download compressed stream": {"block-short"},
+    r"failed to decompress block": {"bad-zstd"},
+    r"Unknown tag": {"bad-tag"},
+    r"Invalid deletion status code": {"bad-status"},
+    r"received a key-value op without a node op": {"no-node"},
+    r"Condition failed: `!self.existing_nodes.contains": {"duplicate-node"},
+    r"kv version should be striclty increasing": {"version-order"},
+}
+"""What the crate says, and which codes mean the same."""

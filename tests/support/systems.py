@@ -43,3 +43,6 @@ def make_link(link: Path, target: Path | str) -> bool:
     with suppress(OSError if IS_WINDOWS else ()):
         link.symlink_to(target)
     return link.is_symlink()
+
+
+needs_root = pytest.mark.skipif(not IS_ROOT, reason="packets past the kernel's UDP need root")

@@ -285,3 +285,5 @@ def links() -> list[Wrapped]:
 
 
 _OF_LINKS = {"MPLS": ("mpls 100",), "PPPoE": ("pppoe 7",), "TZSP": ("tzsp",), "TZSP, 802.11": ("tzsp",)}
+
+FRAMED = [tunnel for tunnel in tunnels() if tunnel.linktype == 1]

@@ -8,10 +8,10 @@ import pkgutil
 import pytest
 
 import scapy_chitchat
-from tests.surface.collect import promised, surface
-from tests.surface.declared import NAMES
-from tests.surface.python_names import imported_by_pages, python_names
-from tests.surface.released import broken, load
+from tools.surface.collect import promised, surface
+from tools.surface.declared import NAMES
+from tools.surface.python_names import imported_by_pages, python_names
+from tools.surface.released import broken, load
 
 
 def test_everything_released_is_still_there() -> None:
@@ -72,7 +72,7 @@ def test_all_that_is_exported_or_that_the_manual_imports_is_declared() -> None:
     declared = [each.thing for each in NAMES]
     for name in (*(f"scapy_chitchat.{name}" for name in scapy_chitchat.__all__), *imported_by_pages()):
         assert pkgutil.resolve_name(name) in declared, name
-        assert f"python {name}" in load(), "add it to declared.py, and regenerate"
+        assert f"python {name}" in load(), "add it to surface/declared.py, and regenerate"
 
 
 def test_a_new_method_is_not_frozen_by_accident(monkeypatch) -> None:

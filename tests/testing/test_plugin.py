@@ -4,22 +4,14 @@
 from __future__ import annotations
 
 import re
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
 from tests.support import ROOT
+from tests.support.processes import run_pytest
 
 EXAMPLE = ROOT / "examples" / "test_my_node.py"
-
-
-def run_pytest(folder: Path, *arguments: str | Path) -> tuple[int, str]:
-    """Exit code and output of pytest in an empty folder."""
-    command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "--rootdir", folder, *arguments]
-    done = subprocess.run(command, capture_output=True, text=True, check=False, cwd=folder, timeout=300)
-    return done.returncode, done.stdout + done.stderr
 
 
 def command(peer: Path) -> str:

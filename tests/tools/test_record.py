@@ -9,7 +9,7 @@ import pytest
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import Counters
-from tests.judging.traffic import time_of
+from tests.support.judging.traffic import time_of
 from tests.support.peers import why_no_peer
 from tests.support.tools import needs
 from tests.support.truth import Truth, read_truth

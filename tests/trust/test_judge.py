@@ -5,10 +5,10 @@ from __future__ import annotations
 
 import pytest
 
-from tests.trust.claims import claims_of_events, claims_of_problems
-from tests.trust.frames import datagram, destination, seconds, source
-from tests.trust.recorded import compare, kept
-from tests.trust.ways import WAYS
+from tests.support.trust.claims import claims_of_events, claims_of_problems
+from tests.support.trust.frames import datagram, destination, seconds, source
+from tests.support.trust.recorded import compare, kept
+from tests.support.trust.ways import WAYS
 
 
 def verdict_of(cluster, after, event, node, **more):

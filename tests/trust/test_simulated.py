@@ -13,8 +13,8 @@ from tempfile import gettempdir
 import pytest
 
 from scapy_chitchat.diagnosis import entries, links, outages, roles
-from tests.trust.stories import FAULTS, Story
-from tests.trust.trial import try_seed
+from tests.support.trust.stories import FAULTS, Story
+from tests.support.trust.trial import try_seed
 
 pytestmark = [
     pytest.mark.long,

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.trust.recorded import judge, kept
-from tests.trust.ways import WAYS
+from tests.support.trust.recorded import judge, kept
+from tests.support.trust.ways import WAYS
 
 pytestmark = pytest.mark.long
 

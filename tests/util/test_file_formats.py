@@ -11,7 +11,7 @@ from scapy_chitchat.cli.commands.fuzz.run import ResultOptions
 from scapy_chitchat.fuzz.findings.finding import read_finding
 from scapy_chitchat.node.answering_machine import as_membership
 from scapy_chitchat.util.file_formats import Format, text_of
-from tests.released.test_released import RELEASED
+from tests.support.released import RELEASED
 
 TEXT = "a € Zürich\r\nb\n"
 

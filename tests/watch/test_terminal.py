@@ -10,9 +10,9 @@ import sys
 import pytest
 
 from tests.support import PCAPS
+from tests.support.commands import COMMAND
 from tests.support.peers import PATIENCE, eventually
 from tests.support.systems import unix_module
-from tools.live import PROGRAM
 
 SETS = (b"\x1b[?1049", b"\x1b[?1000", b"\x1b[?1003")
 """The alternate screen, and the modes of the mouse: on with h behind it, off with l."""
@@ -23,7 +23,7 @@ def test_watch_leaves_the_terminal_as_it_was(way: str) -> None:
     process, terminal = unix_module("pty").fork()
     if process == 0:
         os.environ["TERM"] = "xterm"
-        os.execv(sys.executable, [sys.executable, "-c", PROGRAM, "watch", str(PCAPS / "v0-three-nodes.pcap")])
+        os.execv(sys.executable, [*COMMAND, "watch", str(PCAPS / "v0-three-nodes.pcap")])
     shown = bytearray()
 
     def ended() -> bool:

@@ -24,6 +24,7 @@ from scapy_chitchat.capture import CapturedMessage, CaptureFile, Counters, Frame
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.cli.commands.watch import settings_of
 from scapy_chitchat.cluster import Cluster, Event
+from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.diagnosis import Diagnosis, Problem
 from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.records.classes import Ack, KeyValueOp, Message, NodeDigest, NodeOp, Syn, SynAck
@@ -34,21 +35,10 @@ from scapy_chitchat.watch.screens import Help, OneNode, Overview, PeerMessages, 
 from scapy_chitchat.watch.sources import WatchedSource
 from scapy_chitchat.watch.watcher import Watcher
 from tests.support import PCAPS
-from tests.trust.frames import later
-from tools.watch_pictures import (
-    OPTIONS,
-    PICTURES,
-    SECOND,
-    STORY,
-    app_of,
-    screens,
-    stand_at,
-    table,
-    text_in,
-    until,
-    watcher_of,
-    watching,
-)
+from tests.support.captures import STORY
+from tests.support.trust.frames import later
+from tests.support.watching import OPTIONS, app_of, stand_at, table, text_in, until, watcher_of, watching
+from tools.watch_pictures import PICTURES, screens
 
 
 def column(pilot: Pilot[None], name: str, place: int) -> list[str]:

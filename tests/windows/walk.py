@@ -25,7 +25,7 @@ from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.records.classes import NodeDigest, Syn
 from tests.support import PCAPS
 from tests.support.peers import PATIENCE, eventually
-from tools.watch_pictures import stand_at, table, watching
+from tests.support.watching import stand_at, table, watching
 
 NODE = "127.0.0.1:17280"
 

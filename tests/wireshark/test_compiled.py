@@ -6,20 +6,21 @@ That it shows what the one in Lua shows is tested with that one: every test with
 
 from __future__ import annotations
 
+import re
 import subprocess
 from pathlib import Path
 
 import pytest
 
-from scapy_chitchat.cli.common import CommandFailed
 from scapy_chitchat.wireshark import dissector
 from scapy_chitchat.wireshark import install as setup
 from scapy_chitchat.wireshark.c import plugin as compiled
 from scapy_chitchat.wireshark.install import FILE_NAME, PLUGIN_NAME
+from tests.support.captures import FIVE
+from tests.support.commands import error_of, output_of
 from tests.support.systems import IS_ROOT
 from tests.support.tools import want
 from tests.support.tsharks import Tshark, every_compiled
-from tests.wireshark.test_install import PCAP, run
 
 pytestmark = pytest.mark.long  # each test builds the plugin
 
@@ -41,10 +42,10 @@ def dissectors(folder: Path) -> list[str]:
 def test_the_one_in_lua_stays_beside_the_one_in_c_and_both_go(tmp_path: Path, version: str) -> None:
     folder = ("--folder", str(tmp_path))
     plugin = f"{version}/epan/{PLUGIN_NAME}"
-    run("install", "--compiled", *folder)
+    output_of("wireshark", "install", "--compiled", *folder)
     assert sorted(dissectors(tmp_path)) == [plugin, FILE_NAME]
-    assert "written" not in run("install", "--compiled", *folder)
-    run("uninstall", *folder)
+    assert "written" not in output_of("wireshark", "install", "--compiled", *folder)
+    output_of("wireshark", "uninstall", *folder)
     assert dissectors(tmp_path) == []
 
 
@@ -64,7 +65,7 @@ def test_a_plugin_goes_when_the_one_in_lua_has_been_seen_to_load(
         return loaded
 
     monkeypatch.setattr(setup, "is_loaded", is_loaded)
-    said = run("install")
+    said = output_of("wireshark", "install")
     assert without[0], "tshark was asked while the plugin was there"
     assert plugin.exists() == (not loaded)
     assert f"{plugin} {'removed' if loaded else 'stays'}" in said
@@ -76,8 +77,7 @@ def test_a_plugin_of_somebody_else_stays(tmp_path: Path, version: str) -> None:
     plugin.parent.mkdir(parents=True)
     plugin.write_bytes(b"\x7fELF mine")
     for command in (("install", "--compiled"), ("install",), ("uninstall",)):
-        with pytest.raises(CommandFailed, match="--force"):
-            run(*command, "--folder", str(tmp_path))
+        assert "--force" in error_of("wireshark", *command, "--folder", str(tmp_path))
         assert plugin.read_bytes() == b"\x7fELF mine"
         assert dissectors(tmp_path) == [f"{version}/epan/{PLUGIN_NAME}"]
 
@@ -85,13 +85,13 @@ def test_a_plugin_of_somebody_else_stays(tmp_path: Path, version: str) -> None:
 def test_one_in_the_other_folder_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     personal, everyone = tmp_path / "personal", tmp_path / "everyone"
     monkeypatch.setattr(setup, "folders", lambda: setup.WiresharkFolders(personal, everyone, tmp_path, True))
-    assert "loaded as well" not in run("install")
-    assert f"{personal / FILE_NAME} is loaded as well" in run("install", "--global")
+    assert "loaded as well" not in output_of("wireshark", "install")
+    assert f"{personal / FILE_NAME} is loaded as well" in output_of("wireshark", "install", "--global")
 
 
 def test_build_writes_the_plugin_and_its_source(tmp_path: Path, version: str) -> None:
     plugin, source = tmp_path / "plugin.so", tmp_path / "source.c"
-    assert f"for Wireshark {version}" in run("build", "-o", str(plugin), "--source", str(source))
+    assert f"for Wireshark {version}" in output_of("wireshark", "build", "-o", str(plugin), "--source", str(source))
     assert plugin.read_bytes()[:4] == b"\x7fELF"
     assert source.read_text("utf-8") == dissector.c()
 
@@ -100,16 +100,22 @@ def test_what_is_missing_is_one_line(tmp_path: Path, monkeypatch: pytest.MonkeyP
     tools = tmp_path / "tools"
     tools.mkdir()
     monkeypatch.setenv("PATH", str(tools))
-    with pytest.raises(CommandFailed, match=r"^pkg-config is missing: apt-get install pkg-config$"):
-        run("build", "-o", str(tmp_path / "plugin.so"))
+    assert re.search(
+        r"^pkg-config is missing: apt-get install pkg-config$",
+        error_of("wireshark", "build", "-o", str(tmp_path / "plugin.so")),
+    )
     pkg_config = tools / "pkg-config"
     pkg_config.write_text('#!/bin/sh\n[ "$2" = glib-2.0 ]\n')
     pkg_config.chmod(0o755)
-    with pytest.raises(CommandFailed, match=r"missing: apt-get install libwireshark-dev libzstd-dev$"):
-        run("build", "-o", str(tmp_path / "plugin.so"))
+    assert re.search(
+        r"missing: apt-get install libwireshark-dev libzstd-dev$",
+        error_of("wireshark", "build", "-o", str(tmp_path / "plugin.so")),
+    )
     pkg_config.write_text("#!/bin/sh\n")
-    with pytest.raises(CommandFailed, match=r"^there is no C compiler: install one, as in apt-get install gcc$"):
-        run("build", "-o", str(tmp_path / "plugin.so"))
+    assert re.search(
+        r"^there is no C compiler: install one, as in apt-get install gcc$",
+        error_of("wireshark", "build", "-o", str(tmp_path / "plugin.so")),
+    )
     assert not (tmp_path / "plugin.so").exists()
 
 
@@ -119,12 +125,12 @@ def test_root_is_told_why_it_is_not_loaded(tmp_path: Path, version: str, monkeyp
     want("tshark")
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.delenv("XDG_CONFIG_HOME", raising=False)
-    run("install")
-    assert "for root it reads the folder for all users only" in run("install", "--compiled")
-    shown = subprocess.run(["tshark", "-r", str(PCAP), "-c", "1"], capture_output=True, text=True).stdout
+    output_of("wireshark", "install")
+    assert "for root it reads the folder for all users only" in output_of("wireshark", "install", "--compiled")
+    shown = subprocess.run(["tshark", "-r", str(FIVE), "-c", "1"], capture_output=True, text=True).stdout
     assert ("CHITCHAT" in shown) == bool(setup.is_loaded())
 
 
 @every_compiled
 def test_an_ordinary_user_has_it(tshark: Tshark) -> None:
-    assert "Syn V1, cluster prod, 1 node" in tshark.run(PCAP, "-c", "1")
+    assert "Syn V1, cluster prod, 1 node" in tshark.run(FIVE, "-c", "1")

@@ -8,9 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.dissecting import Story, column, flags, info_of
 from tests.support.tsharks import DISSECTOR, Tshark, both_dissectors, every_dissector_with_captures
-from tests.wireshark.test_dissector_behaviour import column, info_of
-from tests.wireshark.test_requests import Story, flags
 
 CONCLUDED = [
     f"chitchat.{name}"

@@ -21,8 +21,8 @@ from scapy_chitchat import (
     NodeOp,
     SetMaxVersionOp,
 )
+from tests.support.mutator import Mutator
 from tests.support.tsharks import DISSECTOR, Tshark, every_tshark, last_tshark, write_capture
-from tools.mutations import Mutator
 
 pytestmark = pytest.mark.long
 

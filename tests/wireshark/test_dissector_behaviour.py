@@ -20,18 +20,10 @@ from scapy_chitchat import (
     NodeOp,
 )
 from tests.support import PCAPS
+from tests.support.dissecting import SYN, column, info_of
 from tests.support.tsharks import Tshark, every_dissector, write_capture
 
 pytestmark = pytest.mark.long
-
-SYN = bytes(Chitchat() / ChitchatSyn(cluster_id="prod", digest=[NodeDigest(node_id="a")]))
-
-
-def column(tshark: Tshark, capture: Path, *fields: str, options: tuple[str, ...] = ()) -> list[tuple[str, ...]]:
-    """The values of some fields, a tuple a frame."""
-    wanted = [word for field in fields for word in ("-e", field)]
-    output = tshark.run(capture, "-T", "fields", "-E", "separator=\x1f", *wanted, *options)
-    return [tuple(line.split("\x1f")) for line in output.split("\n")[:-1]]
 
 
 # --- which datagrams ---
@@ -126,11 +118,6 @@ def test_a_first_fragment_alone_is_cut_and_not_malformed(tshark: Tshark, tmp_pat
 
 
 # --- the packet list ---
-
-
-def info_of(tshark: Tshark) -> str:
-    """The name of the Info column."""
-    return "_ws.col.Info" if tshark.version() < (4, 4) else "_ws.col.info"
 
 
 @every_dissector

@@ -17,8 +17,8 @@ from scapy_chitchat import SetMaxVersionOp as MaxVersion
 from scapy_chitchat.records.sections import delta_of, digest_of
 from scapy_chitchat.wireshark.experts import EXPERTS
 from tests.support import PCAPS
+from tests.support.dissecting import capture_of
 from tests.support.tsharks import Tshark, every_compiled, every_dissector, write_capture
-from tests.wireshark.test_dissector_names import capture_of
 
 pytestmark = pytest.mark.long
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import json
 import shutil
-import struct
 import subprocess
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -16,6 +15,7 @@ from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, ChitchatSynAck, N
 from scapy_chitchat.capture import read_messages
 from scapy_chitchat.cluster import Cluster
 from tests.support import PCAPS
+from tests.support.dissecting import capture_of, syn
 from tests.support.tsharks import DISSECTOR, Tshark, every_dissector, open_folder
 
 pytestmark = pytest.mark.long
@@ -52,30 +52,6 @@ def test_names_are_those_of_the_cluster_engine(tshark: Tshark, name: str) -> Non
             assert one == other or not other, f"frame {frame}"
             count += bool(other)
     assert count > len(told)
-
-
-def capture_of(path: Path, sent: Sequence[tuple[str, str, Chitchat]], at: Sequence[int] = ()) -> Path:
-    """A capture of messages between IPv4 addresses, at these milliseconds, or a second apart."""
-    with path.open("wb") as file:
-        file.write(struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 262144, 101))
-        for when, (source, target, message) in zip(at or range(0, 1000 * len(sent), 1000), sent, strict=True):
-            data = bytes(message)
-            addresses = bytes(map(int, f"{source}.{target}".split(".")))
-            ip = struct.pack(">BBHHHBBH", 0x45, 0, 28 + len(data), 0, 0, 64, 17, 0) + addresses
-            frame = ip + struct.pack(">HHHH", 7280, 7280, 8 + len(data), 0) + data
-            file.write(
-                struct.pack("<IIII", 1800000000 + when // 1000, when % 1000 * 1000, len(frame), len(frame)) + frame
-            )
-    return path
-
-
-def syn(**heartbeats: int) -> Chitchat:
-    """A Syn with an entry for each node, at 9.9.9.1, 9.9.9.2 and so on by the last letter of its name."""
-    entries = [
-        NodeDigest(node_id=name, ip=f"9.9.9.{ord(name[-1]) - 96}", heartbeat=heartbeat)
-        for name, heartbeat in heartbeats.items()
-    ]
-    return Chitchat() / ChitchatSyn(cluster_id="c", digest=entries)
 
 
 @every_dissector

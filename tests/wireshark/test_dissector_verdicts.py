@@ -27,8 +27,8 @@ from scapy_chitchat.records.checks import CODES
 from scapy_chitchat.wireshark.dissector import LIMITS
 from scapy_chitchat.wireshark.experts import EXPERTS, UNSEEN
 from tests.support.legacy import legacy_frame
+from tests.support.mutator import Mutator
 from tests.support.tsharks import EVERY_DATAGRAM, Tshark, both_dissectors, every_dissector, write_capture
-from tools.mutations import Mutator
 
 pytestmark = pytest.mark.long
 

@@ -11,10 +11,9 @@ import pytest
 
 from scapy_chitchat import Chitchat, ChitchatSyn, ChitchatSynAck, NodeDigest
 from tests.support import PCAPS
+from tests.support.dissecting import capture_of, column, info_of, syn
 from tests.support.links import first_alike, judge, links, without_a_tenth
 from tests.support.tsharks import Tshark, every_dissector
-from tests.wireshark.test_dissector_behaviour import column, info_of
-from tests.wireshark.test_dissector_names import capture_of, syn
 
 KILLED = PCAPS / "quickwit-metastore-killed.pcap.gz"
 A, B = "9.9.9.1", "9.9.9.2"

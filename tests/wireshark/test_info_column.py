@@ -15,8 +15,8 @@ from scapy_chitchat import (
     NodeDigest,
     NodeOp,
 )
+from tests.support.dissecting import SYN, column, info_of
 from tests.support.tsharks import EVERY_DATAGRAM, Tshark, every_dissector, write_capture
-from tests.wireshark.test_dissector_behaviour import SYN, column, info_of
 
 
 @every_dissector

@@ -13,13 +13,11 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from typer.testing import CliRunner
 
-from scapy_chitchat.cli.common import CommandFailed
-from scapy_chitchat.cli.typer_app import application
 from scapy_chitchat.util import programs
 from scapy_chitchat.wireshark import install as setup
-from tests.support import ROOT
+from tests.support.captures import FIVE
+from tests.support.commands import error_of, output_of
 from tests.support.systems import IS_ROOT
 from tests.support.tsharks import (
     DISSECTOR,
@@ -33,17 +31,6 @@ from tests.support.tsharks import (
 
 pytestmark = pytest.mark.long
 
-PCAP = ROOT / "pcaps" / "v1-five-nodes.pcap"
-
-
-def run(*arguments: str) -> str:
-    """What a command says; what it raises is raised here."""
-    result = CliRunner().invoke(application(), ["wireshark", *arguments])
-    if result.exception and not isinstance(result.exception, SystemExit):
-        raise result.exception
-    assert result.exit_code == 0, result.output
-    return result.output
-
 
 @pytest.fixture
 def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
@@ -54,53 +41,52 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def test_generate_writes_the_file_of_the_repository(tmp_path: Path) -> None:
-    assert run("generate") == DISSECTOR.read_text("utf-8")
+    assert output_of("wireshark", "generate") == DISSECTOR.read_text("utf-8")
     target = tmp_path / "chitchat.lua"
-    assert "written" in run("generate", "-o", str(target))
-    assert "up to date" in run("generate", "-o", str(target))
+    assert "written" in output_of("wireshark", "generate", "-o", str(target))
+    assert "up to date" in output_of("wireshark", "generate", "-o", str(target))
     assert target.read_text("utf-8") == DISSECTOR.read_text("utf-8")
 
 
 def test_the_last_line_names_the_faster_dissector(home: Path) -> None:
-    assert "install --compiled` adds" in run("install", "--filters").splitlines()[-1]
+    assert "install --compiled` adds" in output_of("wireshark", "install", "--filters").splitlines()[-1]
 
 
 @every_dissector
 def test_a_second_copy_is_silent(tshark: Tshark, tmp_path: Path) -> None:
     copy = tmp_path / "copy.lua"
     copy.write_text(DISSECTOR.read_text("utf-8"))
-    shown = tshark.run(PCAP, "-X", f"lua_script:{tshark.path_of(copy)}", "-c", "1")  # fails on any complaint
+    shown = tshark.run(FIVE, "-X", f"lua_script:{tshark.path_of(copy)}", "-c", "1")  # fails on any complaint
     assert "Syn V1, cluster prod, 1 node" in shown
 
 
 def test_install_and_uninstall(home: Path) -> None:
-    said = run("install", "--colors", "--filters")
+    said = output_of("wireshark", "install", "--colors", "--filters")
     installed = next(home.rglob("chitchat.lua"))
     assert str(installed) in said
     assert installed.read_text("utf-8") == DISSECTOR.read_text("utf-8")
     assert "chitchat.reset" in said
-    assert "(installed)" in run("where")
-    said = run("uninstall")
+    assert "(installed)" in output_of("wireshark", "where")
+    said = output_of("wireshark", "uninstall")
     assert str(installed) in said
     assert not list(home.rglob("chitchat.*"))
-    assert "nothing to remove" in run("uninstall")
+    assert "nothing to remove" in output_of("wireshark", "uninstall")
 
 
 def test_a_file_of_somebody_else_stays(tmp_path: Path) -> None:
     target = tmp_path / "chitchat.lua"
     target.write_text("-- mine")
     for command in ("install", "uninstall"):
-        with pytest.raises(CommandFailed, match="--force"):
-            run(command, "--folder", str(tmp_path))
+        assert "--force" in error_of("wireshark", command, "--folder", str(tmp_path))
         assert target.read_text("utf-8") == "-- mine"
-    run("install", "--folder", str(tmp_path), "--force")
+    output_of("wireshark", "install", "--folder", str(tmp_path), "--force")
     assert target.read_text("utf-8") == DISSECTOR.read_text("utf-8")
 
 
 def test_an_older_version_of_ours_is_replaced(tmp_path: Path) -> None:
     target = tmp_path / "chitchat.lua"
     target.write_text(DISSECTOR.read_text("utf-8") + "-- an old line\n")
-    assert "replaced" in run("install", "--folder", str(tmp_path))
+    assert "replaced" in output_of("wireshark", "install", "--folder", str(tmp_path))
     assert target.read_text("utf-8") == DISSECTOR.read_text("utf-8")
 
 
@@ -110,24 +96,22 @@ def test_of_several_copies_one_is_left(tmp_path: Path) -> None:
     for path in (*copies, others):
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(DISSECTOR.read_text("utf-8") if path in copies else "-- another protocol")
-    said = run("install", "--folder", str(tmp_path))
+    said = output_of("wireshark", "install", "--folder", str(tmp_path))
     assert all(f"{path} removed" in said for path in copies)
     assert sorted(tmp_path.rglob("*.lua")) == sorted([tmp_path / setup.FILE_NAME, others])
 
 
 def test_a_folder_that_cannot_be_written_is_one_line(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
-    with pytest.raises(CommandFailed, match="file"):
-        run("install", "--folder", str(tmp_path / "file"))
+    assert "file" in error_of("wireshark", "install", "--folder", str(tmp_path / "file"))
 
 
 def test_without_tshark_the_rule_of_the_platform_holds(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", str(home))
     assert setup.folders().personal == home / ".local/lib/wireshark/plugins"
-    assert "no tshark found" in run("where")
-    assert "Help, About" in run("install")
-    with pytest.raises(CommandFailed, match="--folder"):
-        run("install", "--global")
+    assert "no tshark found" in output_of("wireshark", "where")
+    assert "Help, About" in output_of("wireshark", "install")
+    assert "--folder" in error_of("wireshark", "install", "--global")
 
 
 PERSONAL = {
@@ -151,7 +135,7 @@ def platform(request: pytest.FixtureRequest, home: Path, monkeypatch: pytest.Mon
 
 
 def test_without_tshark_each_platform_has_its_folders(home: Path, platform: str) -> None:
-    assert str(home / PERSONAL[platform] / setup.FILE_NAME) in run("install", "--profile")
+    assert str(home / PERSONAL[platform] / setup.FILE_NAME) in output_of("wireshark", "install", "--profile")
     assert (home / PERSONAL[platform] / setup.FILE_NAME).read_text("utf-8") == DISSECTOR.read_text("utf-8")
     assert (home / SETTINGS[platform] / "profiles" / "chitchat" / "colorfilters").exists()
 
@@ -172,7 +156,7 @@ def test_without_tshark_older_settings_are_not_hidden(home: Path, monkeypatch: p
     monkeypatch.setenv("PATH", str(home))
     monkeypatch.delenv("WIRESHARK_CONFIG_DIR", raising=False)
     (home / ".wireshark").mkdir()
-    run("install", "--profile")
+    output_of("wireshark", "install", "--profile")
     assert (home / ".wireshark/profiles/chitchat").is_dir()
     assert not (home / ".config").exists()
     (home / ".config/wireshark").mkdir(parents=True)
@@ -183,8 +167,8 @@ def test_without_tshark_older_settings_are_not_hidden(home: Path, monkeypatch: p
 def test_a_copy_in_the_settings_is_found(command: str, home: Path, platform: str) -> None:
     copy = home / SETTINGS[platform] / "plugins" / "gossip.lua"
     setup.write(copy, DISSECTOR.read_text("utf-8"))
-    assert run("where").count(f"{copy} (installed)") == 1
-    assert f"{copy} removed" in run(command)
+    assert output_of("wireshark", "where").count(f"{copy} (installed)") == 1
+    assert f"{copy} removed" in output_of("wireshark", command)
     assert not copy.exists()
 
 
@@ -227,7 +211,7 @@ def test_it_works_for_everybody_from_every_plugin_folder(tshark: Tshark, user: s
     identity = [f"--userspec={NOBODY}:{NOBODY}"] if user == "ordinary" else []
     command = ["chroot", *identity, str(tshark.folder), "env", f"HOME={inside}", "tshark"]
     ran = subprocess.run(
-        [*mounted, *command, "-r", tshark.path_of(PCAP), "-c", "1"], capture_output=True, text=True, check=True
+        [*mounted, *command, "-r", tshark.path_of(FIVE), "-c", "1"], capture_output=True, text=True, check=True
     )
     loaded = "Syn V1, cluster prod, 1 node" in ran.stdout
     # from 4.4 on Wireshark loads no personal plugins for root; install says so and names --global
@@ -255,7 +239,7 @@ def ordinary_home(tshark: Tshark, monkeypatch: pytest.MonkeyPatch) -> Iterator[P
         monkeypatch.delenv(name, raising=False)
     # that user may be unable to read the repository: import and read everything now
     for command in ("install", "uninstall"):
-        run(command, "--help")
+        output_of("wireshark", command, "--help")
     text = DISSECTOR.read_text("utf-8")
     monkeypatch.setattr("scapy_chitchat.cli.commands.wireshark.install.lua", lambda: text)
     os.seteuid(NOBODY)
@@ -267,18 +251,18 @@ def ordinary_home(tshark: Tshark, monkeypatch: pytest.MonkeyPatch) -> Iterator[P
 
 @every_tshark
 def test_an_ordinary_user_installs_and_uninstalls(ordinary_home: Path) -> None:
-    assert "tshark loads it" in run("install", "--profile")
+    assert "tshark loads it" in output_of("wireshark", "install", "--profile")
     installed = ordinary_home / PERSONAL["linux"] / setup.FILE_NAME
     assert installed.stat().st_uid == NOBODY
     assert "@ICMP errors@" in (ordinary_home / SETTINGS["linux"] / "profiles/chitchat/colorfilters").read_text("utf-8")
-    assert f"{installed} removed" in run("uninstall")
+    assert f"{installed} removed" in output_of("wireshark", "uninstall")
     assert not list(ordinary_home.rglob("chitchat*"))
     assert setup.is_loaded() is False
 
 
 @every_tshark
 def test_only_the_copy_that_decodes_counts_as_loaded(ordinary_home: Path) -> None:
-    run("install")
+    output_of("wireshark", "install")
     installed = ordinary_home / PERSONAL["linux"] / setup.FILE_NAME
     text, other = installed.read_text("utf-8"), ordinary_home / SETTINGS["linux"] / "plugins" / "gossip.lua"
     setup.write(other, text)

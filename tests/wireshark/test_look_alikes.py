@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from scapy_chitchat.wireshark import install as setup
-from tests.cli.test_outputs import files
 from tests.support.commands import run
+from tests.support.folders import files
 from tests.support.tsharks import DISSECTOR
 
 

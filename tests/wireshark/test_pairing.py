@@ -18,8 +18,8 @@ from scapy.utils import wrpcap
 from scapy_chitchat import encode
 from scapy_chitchat.records.classes import Ack, BadCluster, NodeDigest, Syn, SynAck
 from scapy_chitchat.wireshark.dissector import LIMITS
+from tests.support.dissecting import column
 from tests.support.tsharks import Tshark, every_dissector
-from tests.wireshark.test_dissector_behaviour import column
 
 UNITS = {"T": LIMITS["TOGETHER"], "C": LIMITS["COPIED_WITHIN"], "L": LIMITS["LATE_AFTER"] / 1000}
 

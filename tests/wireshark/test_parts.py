@@ -19,9 +19,9 @@ from scapy.utils import RawPcapReader, RawPcapWriter
 
 from scapy_chitchat.wireshark.filters import FILTERS
 from tests.support import PCAPS
+from tests.support.trust.simulation import Simulation, write
+from tests.support.trust.stories import EPOCH, WARM_UP, Story
 from tests.support.tsharks import Tshark, both_dissectors
-from tests.trust.simulation import Simulation, write
-from tests.trust.stories import EPOCH, WARM_UP, Story
 
 SECONDS = 40
 """How much of a story is captured."""

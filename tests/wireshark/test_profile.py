@@ -15,13 +15,12 @@ from scapy.packet import Packet
 from scapy.utils import wrpcap
 
 from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, KeyValueOp, NodeOp
-from scapy_chitchat.cli.common import CommandFailed
 from scapy_chitchat.wireshark import profile
 from scapy_chitchat.wireshark.c import plugin
 from scapy_chitchat.wireshark.filters import COLOURS, FILTERS
 from tests.support import PCAPS
+from tests.support.commands import error_of, output_of
 from tests.support.tsharks import DISSECTOR, Tshark, every_compiled, every_tshark, open_folder
-from tests.wireshark.test_install import run
 
 pytestmark = pytest.mark.long
 
@@ -45,55 +44,54 @@ def texts(settings: Path) -> dict[str, str]:
 
 def test_it_comes_and_goes_and_leaves_the_rest_alone(settings: Path) -> None:
     before = texts(settings)
-    said = run("install", "--profile")
+    said = output_of("wireshark", "install", "--profile")
     written = {name: text for name, text in texts(settings).items() if name not in before}
     assert f"{settings / 'profiles' / 'chitchat'} written" in said
     assert set(written) == {f"profiles/chitchat/{name}" for name in [*profile.files(), "recent"]}
-    assert "chitchat is up to date" in run("install", "--profile")
+    assert "chitchat is up to date" in output_of("wireshark", "install", "--profile")
     (settings / "profiles" / "chitchat" / "recent").write_text("# Wireshark writes this whenever the profile was on")
-    assert f"{settings / 'profiles' / 'chitchat'} removed" in run("uninstall")
+    assert f"{settings / 'profiles' / 'chitchat'} removed" in output_of("wireshark", "uninstall")
     assert texts(settings) == before
 
 
 def test_one_of_another_version_is_replaced(settings: Path) -> None:
-    run("install", "--profile")
+    output_of("wireshark", "install", "--profile")
     buttons = settings / "profiles" / "chitchat" / "dfilter_buttons"
     buttons.write_text(profile.marked('"TRUE","Old","chitchat",""\n'))
-    assert "chitchat replaced" in run("install", "--profile")
+    assert "chitchat replaced" in output_of("wireshark", "install", "--profile")
     assert buttons.read_text("utf-8") == profile.files()["dfilter_buttons"]
 
 
 @pytest.mark.parametrize("name", ["preferences", "dfilters", "coloring_rules.jsonc"])
 def test_what_the_user_changed_stays(settings: Path, name: str) -> None:
-    run("install", "--profile")
+    output_of("wireshark", "install", "--profile")
     changed = settings / "profiles" / "chitchat" / name
     changed.write_text("# Configuration file for Wireshark 4.0.17.\n")
     before = texts(settings)
-    with pytest.raises(CommandFailed, match=f"stays as it is: {name} changed since"):
-        run("install", "--profile")
-    assert f"profiles/chitchat stays: {name} changed since" in run("uninstall")
+    assert f"stays as it is: {name} changed since" in error_of("wireshark", "install", "--profile")
+    assert f"profiles/chitchat stays: {name} changed since" in output_of("wireshark", "uninstall")
     assert texts(settings) == before
-    run("uninstall", "--force")
+    output_of("wireshark", "uninstall", "--force")
     assert not changed.exists()
 
 
 def test_a_file_that_is_not_utf_8_is_replaced_where_that_is_wanted(settings: Path) -> None:
-    run("install", "--profile")
+    output_of("wireshark", "install", "--profile")
     buttons = settings / "profiles" / "chitchat" / "dfilter_buttons"
     buttons.write_text('"TRUE","Zürich","chitchat",""', encoding="latin-1")
-    assert "chitchat replaced" in run("install", "--profile", "--force")
+    assert "chitchat replaced" in output_of("wireshark", "install", "--profile", "--force")
     assert buttons.read_text("utf-8") == profile.files()["dfilter_buttons"]
 
 
 def test_force_leaves_nothing_that_needs_it_again(settings: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", str(settings))
-    run("install", "--profile")
+    output_of("wireshark", "install", "--profile")
     before = texts(settings)
     for name in ("disabled_protos", "coloring_rules.jsonc"):  # the second would hide our colours from Wireshark 5
         (settings / "profiles" / "chitchat" / name).write_text("[]")
-    assert "chitchat replaced" in run("install", "--profile", "--force")
+    assert "chitchat replaced" in output_of("wireshark", "install", "--profile", "--force")
     assert texts(settings) == before
-    assert "chitchat is up to date" in run("install", "--profile")
+    assert "chitchat is up to date" in output_of("wireshark", "install", "--profile")
 
 
 def shown_with_profile(tshark: Tshark, capture: Path, *options: str) -> list[str]:

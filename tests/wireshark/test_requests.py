@@ -7,60 +7,15 @@ import re
 from pathlib import Path
 
 import pytest
-from scapy.layers.inet import ICMP, IP, UDP
+from scapy.layers.inet import ICMP, IP
 from scapy.packet import Raw
-from scapy.utils import wrpcap
 
 from scapy_chitchat import encode
-from scapy_chitchat.records.classes import Ack, BadCluster, KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
+from scapy_chitchat.records.classes import Ack, BadCluster, KeyValueOp, NodeDigest, NodeOp, Syn
+from tests.support.dissecting import IPS, Story, column, flags, statistic, tables
 from tests.support.tsharks import both_dissectors, every_tshark, write_capture
-from tests.wireshark.test_dissector_behaviour import column, info_of
-from tests.wireshark.test_statistics import statistic, tables
 
-IPS = {"alice": "10.0.0.1", "bob": "10.0.0.2", "carol": "10.0.0.3"}
 PASSES = ((), ("-2",))
-
-
-class Story:
-    """The frames of three nodes."""
-
-    def __init__(self, known=IPS):
-        self.heartbeats, self.generations, self.frames = dict.fromkeys(known, 10), dict.fromkeys(IPS, 1), []
-
-    def digest(self, **heartbeats):
-        beats = sorted((self.heartbeats | heartbeats).items())
-        return [NodeDigest(name, self.generations[name], f"{IPS[name]}:7280", beat, 0, 0) for name, beat in beats]
-
-    def send(self, time, source, target, message, source_port=7280, port=7280):
-        ip = IP(src=IPS.get(source, source), dst=IPS.get(target, target))
-        self.frames.append(ip / UDP(sport=source_port, dport=port) / Raw(encode(message)))
-        self.frames[-1].time = 1_700_000_000 + time
-
-    def syn(self, time, source, *targets):
-        self.heartbeats[source] = self.heartbeats.get(source, 0) + 1
-        syn = Syn(cluster_id="c", digest=self.digest())
-        for target in targets:
-            self.send(time, source, target, syn)
-        return syn
-
-    def answer(self, time, source, target, port=7280, **heartbeats):
-        self.heartbeats[source] = self.heartbeats.get(source, 0) + 1
-        self.send(time, source, target, SynAck(digest=self.digest(**heartbeats)), port=port)
-        self.send(time + 0.001, target, source, Ack(), source_port=port)
-
-    def exchange(self, time, source, target):
-        self.syn(time, source, target)
-        self.answer(time + 0.001, target, source)
-
-    def written(self, folder: Path) -> Path:
-        wrpcap(str(path := folder / "story.pcap"), sorted(self.frames, key=lambda frame: frame.time))
-        return path
-
-
-def flags(tshark, capture, *options):
-    """The flags at the start of Info, by frame."""
-    infos = column(tshark, capture, info_of(tshark), options=options)
-    return {frame: found[0] for frame, (info,) in enumerate(infos, 1) if (found := re.match(r"\[.*\]", info))}
 
 
 def frozen(folder: Path) -> Path:

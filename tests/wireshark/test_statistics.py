@@ -16,31 +16,10 @@ from scapy_chitchat.analysis.formatting.times import generation_text
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.wireshark.experts import EXPERTS
 from tests.support import PCAPS
+from tests.support.dissecting import capture_of, statistic, syn, tables
 from tests.support.tsharks import DISSECTOR, Tshark, every_tshark
-from tests.wireshark.test_dissector_names import capture_of, syn
 
 pytestmark = pytest.mark.long
-
-Row = dict[str, str]
-
-
-def tables(text: str) -> list[list[Row]]:
-    """Return the rows of each table in a text. A row has its numbers, and its label at each level of the tree."""
-    found = []
-    for table in text.strip().split("\n\n"):
-        rows: list[Row] = []
-        found.append(rows)
-        if table.endswith(": none"):
-            continue
-        _, heading, _, *lines = re.sub(r"\n {9}", " ", table).splitlines()
-        first, *columns = re.split("  +", heading.strip())
-        levels, path = first.split(" / "), list[str]()
-        for line in lines:
-            path[(len(line) - len(line.lstrip())) // 2 :] = [line.strip()]
-            if len(path) == len(levels):
-                cells = [*path[:-1], *path[-1].rsplit(maxsplit=len(columns))]
-                rows.append(dict(zip(levels + columns, cells, strict=True)))
-    return found
 
 
 def as_shown(text: str) -> str:
@@ -55,11 +34,6 @@ def names(capture: Path) -> dict[str, str]:
         for each in read_messages(capture)
         for entry in getattr(each.message, "digest", ())
     }
-
-
-def statistic(tshark: Tshark, capture: Path, name: str, *options: str) -> list[Row]:
-    """The rows of the last table that ``-z chitchat,NAME`` prints."""
-    return tables(tshark.run(capture, "-q", "-z", f"chitchat,{name}", *options))[-1]
 
 
 def key_values(capture: Path) -> Iterator[KeyValueOp]:

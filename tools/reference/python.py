@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The page of the Python API: the names that tests/surface/declared.py lists, with their docstrings."""
+"""The page of the Python API: the names that tools/surface/declared.py lists, with their docstrings."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from scapy.packet import Packet
 
 from scapy_chitchat.records import classes
 from scapy_chitchat.wire import conditions
-from tests.surface.declared import API, Name
-from tests.surface.sources import definitions, member
 from tools.reference.markdown import code, paragraph, table
+from tools.surface.declared import API, Name
+from tools.surface.sources import definitions, member
 
 _CONSTANTS = definitions(classes) | definitions(conditions)
 

@@ -12,7 +12,7 @@ import pytest
 
 from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.capture.files import pcap, pcapng
-from tests.capture.files.test_pcapng import block
+from tests.support.capture_files import block
 
 
 class Pipe:

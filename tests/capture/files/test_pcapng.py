@@ -14,6 +14,7 @@ import pytest
 from scapy_chitchat.capture import CaptureFile, in_time
 from scapy_chitchat.capture.files.frame import RemarkedFrame
 from scapy_chitchat.capture.writing import CaptureWriter
+from tests.support.capture_files import block
 from tests.support.wrapped import FRAME4
 
 MOMENT = 1_700_000_000 * 10**9
@@ -24,12 +25,6 @@ def options(order: str, *given: tuple[int, bytes]) -> bytes:
     """The options of a block, and their end."""
     parts = (struct.pack(order + "HH", code, len(value)) + value + bytes(-len(value) % 4) for code, value in given)
     return b"".join(parts) + bytes(4)
-
-
-def block(order: str, kind: int, body: bytes) -> bytes:
-    body += bytes(-len(body) % 4)
-    size = struct.pack(order + "I", 12 + len(body))
-    return struct.pack(order + "I", kind) + size + body + size
 
 
 def remarked(order: str) -> bytes:

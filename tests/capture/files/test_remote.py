@@ -12,8 +12,8 @@ import pytest
 
 from scapy_chitchat import CaptureError, read_messages
 from scapy_chitchat.capture.files.sources import expand
-from tests.cli.commands.test_read_filters import run
 from tests.support import PCAPS
+from tests.support.commands import run
 
 
 class _Quiet(SimpleHTTPRequestHandler):

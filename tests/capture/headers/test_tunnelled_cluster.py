@@ -15,7 +15,7 @@ from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CapturedMessage, Counters
 from tests.support.namespaces import TUNNEL, NoNamespaces
 from tests.support.peers import PATIENCE, why_no_peer
-from tools.live import sniffing, tcpdump
+from tests.support.sniffing import sniffing, tcpdump
 from tools.record import OUTER, beside, network, record, settled
 from tools.recording.recorder import Recorder
 from tools.recording.scenarios import TUNNELLED

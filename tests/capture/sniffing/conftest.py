@@ -8,7 +8,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from tests.capture.sniffing.lab import Lab
+from tests.support.lab import Lab
 
 
 @pytest.fixture

@@ -21,12 +21,12 @@ from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.cli.declarations import options_of
 from scapy_chitchat.cli.options.live import LiveOptions
 from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeOp
-from tests.capture.sniffing.lab import Lab, syn
-from tests.cli.test_outputs import USES
 from tests.support.hostile import dense_ack
+from tests.support.lab import Lab, syn
+from tests.support.options import USES
 from tests.support.peers import PATIENCE, eventually
+from tests.support.sniffing import SNIFF
 from tests.support.tools import needs
-from tools.live import SNIFF
 
 CAPTURING = [use.command for use in USES if use.option == ["-i"] and use.command != "replay"]  # which sends there
 pytestmark = [pytest.mark.long, pytest.mark.parametrize("command", [*CAPTURING, "sniff --metrics 9117"])]

@@ -13,10 +13,10 @@ from shutil import which
 
 import pytest
 
-from tests.capture.sniffing.lab import Lab
-from tests.metrics.alerts import ALERTS, PROMTOOL, needs_promtool
 from tests.support import PCAPS
+from tests.support.alerts import ALERTS, PROMTOOL, needs_promtool
 from tests.support.commands import run
+from tests.support.lab import Lab
 from tests.support.peers import eventually, running
 
 pytestmark = pytest.mark.long

@@ -13,12 +13,12 @@ from pathlib import Path
 import pytest
 
 from scapy_chitchat.util.programs import find_program
-from tests.capture.sniffing.lab import Lab, syn
-from tests.capture.sniffing.test_sniff_tunnels import FRAMED
 from tests.support import PCAPS
+from tests.support.commands import COMMAND
+from tests.support.lab import Lab, syn
 from tests.support.peers import PATIENCE, eventually
 from tests.support.tools import needs
-from tools.live import PROGRAM
+from tests.support.wrapped import FRAMED
 
 
 def with_each_program(test):
@@ -88,7 +88,7 @@ def test_dumpcap_is_found_where_wireshark_installs_it(system: str, folder: str, 
 
 
 def test_read_prints_when_its_input_pauses() -> None:
-    with subprocess.Popen([sys.executable, "-c", PROGRAM, "read", "-"], stdin=-1, stdout=-1) as process:
+    with subprocess.Popen([*COMMAND, "read", "-"], stdin=-1, stdout=-1) as process:
         process.stdin.write((PCAPS / "v0-three-nodes.pcap").read_bytes()[:600])
         process.stdin.flush()
         assert b"Syn" in process.stdout.readline()

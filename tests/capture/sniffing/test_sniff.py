@@ -27,13 +27,13 @@ from scapy_chitchat import (
     read_messages,
 )
 from scapy_chitchat.capture import CaptureFile
-from tests.capture.sniffing.sniffed import ACK, BEGINS, SYN, lines_of, needs_root, send
+from tests.support.commands import PROGRAM
 from tests.support.hostile import dense_ack
 from tests.support.namespaces import linked, put_on_wire
 from tests.support.peers import PATIENCE, eventually, free_port, why_no_peer
+from tests.support.sniffing import ACK, BEGINS, SNIFF, SYN, lines_of, needs_root, send, sniffing, tcpdump
 from tests.support.tools import needs
 from tools import live
-from tools.live import PROGRAM, SNIFF, sniffing, tcpdump
 
 pytestmark = pytest.mark.long
 

@@ -15,10 +15,9 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from scapy_chitchat import Chitchat, ChitchatSyn, NodeDigest
-from tests.capture.sniffing.sniffed import BEGINS, SYN, needs_root, send
-from tests.support.commands import run
+from tests.support.commands import PROGRAM, run
 from tests.support.peers import PATIENCE, eventually, free_port, running, why_no_peer
-from tools.live import PROGRAM, sniffing
+from tests.support.sniffing import BEGINS, SYN, needs_root, send, sniffing
 
 pytestmark = pytest.mark.long
 

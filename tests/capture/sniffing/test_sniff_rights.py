@@ -23,12 +23,11 @@ from scapy_chitchat import (
 )
 from scapy_chitchat.capture.sniffing import privileges
 from scapy_chitchat.wire.protocol import BlockType
-from tests.capture.sniffing.sniffed import ACK, SYN, lines_of, needs_root, send
 from tests.support.legacy import legacy_frame
 from tests.support.peers import PATIENCE, free_port
+from tests.support.sniffing import ACK, SNIFF, SYN, lines_of, needs_root, send, sniffing
 from tests.support.systems import IS_ROOT, unix_module
 from tests.support.tools import needs
-from tools.live import SNIFF, sniffing
 
 pytestmark = pytest.mark.long
 

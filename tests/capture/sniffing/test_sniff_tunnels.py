@@ -16,12 +16,11 @@ from scapy.packet import Raw
 
 from scapy_chitchat.capture import CaptureFile
 from scapy_chitchat.capture.sniffing.bpf import udp_filter
-from tests.capture.sniffing.sniffed import SYN, lines_of
 from tests.support import ROOT
 from tests.support.namespaces import linked, put_on_wire
 from tests.support.peers import PATIENCE
-from tests.support.wrapped import inner4, mac, tunnels
-from tools.live import sniffing
+from tests.support.sniffing import SYN, lines_of, sniffing
+from tests.support.wrapped import FRAMED, inner4, mac
 
 FAULTS = ROOT / "tests" / "capture" / "faults"
 
@@ -39,7 +38,6 @@ def on_link(*arguments: str) -> Iterator[tuple[list[str], subprocess.Popen[str]]
 PLAIN = bytes(mac() / inner4())
 LAST = bytes(mac() / IP(src="10.9.9.9") / UDP(sport=7280, dport=7280) / Raw(SYN))
 """A message on a usual port from an address that nothing else comes from: behind it nothing more is sent."""
-FRAMED = [tunnel for tunnel in tunnels() if tunnel.linktype == 1]
 
 
 def sniffed(process: subprocess.Popen[str]) -> list[dict[str, Any]]:

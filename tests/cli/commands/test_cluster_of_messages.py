@@ -14,10 +14,10 @@ from scapy_chitchat.cli.printing import parallel
 from scapy_chitchat.records.classes import Ack, BadCluster, Message, Syn, SynAck
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.report.collector import Collector
-from tests.cli.commands.test_clusters import pcap
-from tests.cluster.telling import Who, digest
-from tests.export.rows import rows_of
+from tests.support.capture_files import pcap
 from tests.support.commands import run
+from tests.support.exports import rows_of
+from tests.support.scripted_messages import Who, digest
 
 A, B, C = "10.0.0.1", "10.0.0.2", "10.0.0.3"
 

@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import re
 import signal
@@ -22,19 +21,15 @@ from scapy_chitchat.analysis.formatting.times import parse_moment
 from scapy_chitchat.cli.commands.timeline import KINDS
 from scapy_chitchat.records.classes import BadCluster, NodeDigest, Syn
 from scapy_chitchat.records.codec import encode
-from tests.cli.test_cli import COMMAND, FAULTS, THREE, run
 from tests.support import PCAPS, ROOT
+from tests.support.capture_files import pcap
+from tests.support.captures import FAULTS, THREE
+from tests.support.commands import COMMAND, objects, run
 from tests.support.systems import needs_unix
 
 TWO_CLUSTERS = PCAPS / "v0-bad-cluster.pcap"
 STORY = PCAPS / "story.pcap.gz"
 ALL = [["state"], ["timeline"], ["follow", "*"]]
-
-
-def objects(*arguments: object) -> list[dict[str, Any]]:
-    done = run(*arguments, "--json")
-    assert (done.returncode, done.stderr) == (0, "")
-    return [json.loads(line) for line in done.stdout.splitlines()]
 
 
 # --- JSON ---
@@ -251,19 +246,6 @@ def test_one_line_says_what_is_wrong(arguments: list[object], code: int, says: s
     assert (done.returncode, done.stdout) == (code, "")
     assert says in done.stderr
     assert done.stderr.count("\n") == 1
-
-
-def pcap(path: Path, messages: list[tuple[bytes, str, str]]) -> Path:
-    """A capture of raw IP with these datagrams, 50 ms apart: data, and the last numbers of source and destination."""
-    with path.open("wb") as file:
-        file.write(struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 262144, 101))
-        for number, (data, source, destination) in enumerate(messages):
-            udp = struct.pack(">HHHH", 7280, 7280, 8 + len(data), 0) + data
-            ip = struct.pack(">BBHHHBBH", 0x45, 0, 20 + len(udp), 0, 0, 64, 17, 0)
-            frame = ip + bytes(map(int, source.split("."))) + bytes(map(int, destination.split("."))) + udp
-            second, rest = divmod(50_000 * number, 10**6)
-            file.write(struct.pack("<IIII", 1_800_000_000 + second, rest, len(frame), len(frame)) + frame)
-    return path
 
 
 @pytest.mark.parametrize("command", [*ALL, ["diagnose"]])

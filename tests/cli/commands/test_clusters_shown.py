@@ -5,10 +5,8 @@ from __future__ import annotations
 
 import contextlib
 import io
-import os
 import re
 import struct
-import subprocess
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -25,28 +23,13 @@ from scapy_chitchat.cluster import Coverage
 from scapy_chitchat.records.classes import Ack, KeyValueOp, Message, NodeDigest, NodeOp, Syn, SynAck
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.util.text import printable, short_names
-from tests.cli.commands.test_clusters import objects, pcap
-from tests.cli.test_cli import COMMAND, THREE, run
 from tests.support import PCAPS
-from tests.support.systems import unix_module
+from tests.support.capture_files import pcap
+from tests.support.captures import THREE
+from tests.support.commands import objects, run
+from tests.support.processes import on_terminal
 
 # --- on a terminal ---
-
-
-def on_terminal(columns: int, *arguments: object, **environment: str) -> str:
-    """What a terminal of so many columns shows."""
-    master, slave = unix_module("pty").openpty()
-    command = [*COMMAND, *map(str, arguments)]
-    settled = {"TERM": "xterm", "COLUMNS": str(columns), "PATH": os.environ["PATH"], **environment}
-    process = subprocess.Popen(command, stdout=slave, stderr=slave, env=settled)
-    os.close(slave)
-    seen = b""
-    with contextlib.suppress(OSError):  # the other end is closed
-        while piece := os.read(master, 65536):
-            seen += piece
-    os.close(master)
-    process.wait()
-    return seen.decode()
 
 
 @pytest.mark.parametrize("command", [["state"], ["state", "--observer", "indexer-1"]])

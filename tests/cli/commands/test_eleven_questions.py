@@ -14,8 +14,8 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from tests.cli.test_cli import run
 from tests.support import PCAPS
+from tests.support.commands import run
 from tests.support.truth import Change, Run, Truth, View, read_truth
 from tools import examples as questions
 

@@ -15,9 +15,9 @@ from scapy_chitchat.cli.commands.state import StateOptions, StateTables, narrowe
 from scapy_chitchat.cluster import ClusterState
 from scapy_chitchat.records.classes import Ack, Syn, SynAck
 from scapy_chitchat.records.codec import encode
-from tests.cli.commands.test_clusters import pcap
-from tests.cluster.telling import A, B, C, Who, delta, digest, introduced, kv
+from tests.support.capture_files import pcap
 from tests.support.commands import run
+from tests.support.scripted_messages import A, B, C, Who, delta, digest, introduced, kv
 
 
 def behind() -> ClusterState:

@@ -11,7 +11,7 @@ from scapy_chitchat import encode
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.records.classes import NodeDigest, Syn
-from tests.support.commands import run
+from tests.support.commands import COMMAND, run
 from tests.support.namespaces import namespace
 from tests.support.peers import running
 
@@ -68,6 +68,6 @@ def test_a_probe_gets_more_than_one_datagram_from_a_link_local_node():
     node = {"version": "0.13", "node_id": "a", "listen": "[::]:7280", "advertise": "[fe80::1]:7280", "keys": keys}
     with namespace() as inside, running(node, within=inside) as nodes:
         subprocess.run([*inside, "ip", "addr", "add", "fe80::1/64", "dev", "lo", "nodad"], check=True)
-        command = [*inside, sys.executable, "-m", "scapy_chitchat", "probe", "[fe80::1%lo]:7280", "--cluster", "test"]
+        command = [*inside, *COMMAND, "probe", "[fe80::1%lo]:7280", "--cluster", "test"]
         assert "1 member, 100 keys" in subprocess.check_output(command, text=True)
         assert len(nodes.ask("a", "state")["nodes"]) == 1

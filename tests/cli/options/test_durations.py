@@ -9,8 +9,8 @@ import pytest
 
 from scapy_chitchat.cli.declarations import Option
 from scapy_chitchat.util.text import parse_duration
-from tests.cli.test_outputs import USES, Use
 from tests.support.commands import run
+from tests.support.options import USES, Use
 
 DURATIONS = {"2.5": 2.5, "1e2": 100, "500ms": 0.5, "40s": 40, "10m": 600, "1.5h": 5400}
 

@@ -10,10 +10,10 @@ import pytest
 
 from scapy_chitchat.cli.declarations import is_repeatable
 from scapy_chitchat.cli.options.shared import FILTERS
-from tests.cli.test_outputs import USES, Use
 from tests.support import PCAPS
 from tests.support.commands import run
-from tests.surface.commands import answering
+from tests.support.options import USES, Use
+from tools.surface.commands import answering
 
 THREE = str(PCAPS / "v0-three-nodes.pcap")
 FILTER_USES = [

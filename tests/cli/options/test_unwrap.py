@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from scapy_chitchat.cli.options.unwrap import Unwrapper
-from tests.cli.commands.test_read_filters import run
 from tests.support import PCAPS
+from tests.support.commands import run
 
 CAPTURE = str(PCAPS / "v0-three-nodes.pcap")
 MODULE = """

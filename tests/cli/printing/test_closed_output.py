@@ -6,8 +6,6 @@ from __future__ import annotations
 import io
 import os
 import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -15,7 +13,8 @@ import pytest
 from scapy_chitchat.cli import COMMANDS, main
 from scapy_chitchat.util.output_files import write_whole
 from tests.support import PCAPS
-from tests.support.systems import needs_unix, unix_module
+from tests.support.folders import small_files
+from tests.support.systems import needs_unix
 
 THREE = str(PCAPS / "v0-three-nodes.pcap")
 PRINTING = [
@@ -63,18 +62,6 @@ def test_a_full_disk_is_named(
         monkeypatch.setattr(sys, "stdout", full)
         assert code_of(arguments, monkeypatch) == 1
         assert capfd.readouterr().err.endswith("scapy-chitchat: standard output: No space left on device\n")
-
-
-@contextmanager
-def small_files() -> Iterator[None]:
-    """No file can be larger than 1,000 bytes: of what is written, the first part is taken."""
-    resource = unix_module("resource")
-    limits = resource.getrlimit(resource.RLIMIT_FSIZE)
-    resource.setrlimit(resource.RLIMIT_FSIZE, (1000, limits[1]))
-    try:
-        yield
-    finally:
-        resource.setrlimit(resource.RLIMIT_FSIZE, limits)
 
 
 def test_what_an_unbuffered_output_did_not_take_is_no_success(

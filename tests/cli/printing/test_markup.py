@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks.gossip import START, write_capture
 from scapy_chitchat import encode
 from scapy_chitchat.cli.application import run
 from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
+from tests.support.synthetic_cluster import START, write_capture
 
 MARKUP = "cpu:100:ok [bold]x[/bold] :fire:"
 NODE = {"node_id": f"node {MARKUP}", "generation_id": 1, "gossip_advertise_addr": "127.0.0.1:7280"}

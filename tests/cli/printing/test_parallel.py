@@ -16,8 +16,8 @@ import pytest
 
 from scapy_chitchat.cli.printing import parallel
 from scapy_chitchat.util.workers import Worker, WorkerDied, Workers
-from tests.cli.commands.test_read_filters import run
 from tests.support import PCAPS, ROOT
+from tests.support.commands import COMMAND, run
 from tests.support.rotated import rotated
 
 pytestmark = pytest.mark.long
@@ -94,7 +94,7 @@ def test_a_number_of_jobs_that_makes_no_sense(wrong: str) -> None:
 
 # --- ends of all kinds ---
 
-COMMAND = [sys.executable, "-m", "scapy_chitchat", "read", "--json", "--jobs", "2"]
+READ = [*COMMAND, "read", "--json", "--jobs", "2"]
 
 
 @pytest.fixture
@@ -103,7 +103,7 @@ def reading(tmp_path: Path) -> Iterator[subprocess.Popen[bytes]]:
     large = tmp_path / "large.pcap"
     data = THREE.read_bytes()
     large.write_bytes(data[:24] + data[24:] * 400)
-    with subprocess.Popen([*COMMAND, large], stdout=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0) as process:
+    with subprocess.Popen([*READ, large], stdout=subprocess.PIPE, stderr=subprocess.PIPE, bufsize=0) as process:
         assert process.stdout
         assert process.stdout.read(1000)
         yield process

@@ -6,17 +6,15 @@ from __future__ import annotations
 import io
 import os
 import subprocess
-import sys
 
 import pytest
 
 from scapy_chitchat import read_messages
 from tests.support import PCAPS
+from tests.support.commands import COMMAND
 from tests.support.systems import needs_unix, unix_module
-from tools.live import PROGRAM
 
 THREE = PCAPS / "v0-three-nodes.pcap"
-COMMAND = [sys.executable, "-c", PROGRAM]
 
 
 @pytest.mark.parametrize(

@@ -26,9 +26,9 @@ from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.cli import COMMANDS, COMMANDS_PACKAGE
 from scapy_chitchat.cli.declarations import Option, parameters_of
 from scapy_chitchat.net.packets import Endpoints, ip_packets
-from tests.replay.targets import mock_node
 from tests.support import PCAPS, commands
 from tests.support.peers import eventually
+from tests.support.replaying import mock_node
 
 
 def reading_commands(package=COMMANDS_PACKAGE, names=COMMANDS, before=()) -> Iterator[tuple[str, str]]:
@@ -162,7 +162,7 @@ class Screen:
         assert eventually(lambda: self.watcher.at_end)
 
 
-def run(command: str, given: Given, folder: Path, stack: ExitStack) -> tuple[list[bytes], commands.Done]:
+def messages_taken(command: str, given: Given, folder: Path, stack: ExitStack) -> tuple[list[bytes], commands.Done]:
     """Run a command. Return the messages that it took from its captures, and what it printed."""
     taken: list[bytes] = []
     pick = capture_messages.DatagramReader.read
@@ -196,7 +196,7 @@ def test_the_list_has_the_known_commands() -> None:
 def test_every_command_takes_every_form(command: str, form: str, tmp_path: Path) -> None:
     with ExitStack() as stack:
         given = FORMS[form](tmp_path, stack)
-        taken, done = run(command, given, tmp_path, stack)
+        taken, done = messages_taken(command, given, tmp_path, stack)
     assert taken == given.messages, done.stderr
     assert done.returncode != 2, done.stderr
     assert "Traceback" not in done.stderr
@@ -214,7 +214,7 @@ def test_every_command_refuses_what_is_no_capture_in_one_line(command: str, name
     (tmp_path / "notes.txt").write_text("no capture")
     (tmp_path / "empty").mkdir()
     with ExitStack() as stack:
-        _, done = run(command, Given([tmp_path / name]), tmp_path, stack)
+        _, done = messages_taken(command, Given([tmp_path / name]), tmp_path, stack)
     assert done.returncode == (2 if command.startswith("fuzz") else 1), "1 would say that a fuzzed node has failed"
     assert done.stdout == ""
     assert done.stderr.count("\n") == 1

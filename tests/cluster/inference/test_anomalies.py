@@ -6,8 +6,8 @@ import os
 
 from scapy_chitchat.capture import read_messages
 from scapy_chitchat.cluster import Cluster, Settings
-from tests.cluster.telling import A, B, C, Telling, Who, introduced, kv
 from tests.support import PCAPS
+from tests.support.scripted_messages import A, B, C, Telling, Who, introduced, kv
 
 
 def test_empty_sections_again_and_again_are_stuck() -> None:

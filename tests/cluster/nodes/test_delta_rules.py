@@ -9,7 +9,7 @@ from scapy_chitchat.cluster.nodes.delta_rules import RULES, outcome, shown
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
-from tests.cluster.telling import A, B, KeyValue, introduced, kv
+from tests.support.scripted_messages import A, B, KeyValue, introduced, kv
 
 _ID = ChitchatId("n", 1, "127.0.0.1:7280")
 

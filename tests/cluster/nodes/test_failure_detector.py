@@ -8,7 +8,7 @@ from scapy_chitchat.cluster import Settings
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.timing import roundest
 from scapy_chitchat.cluster.nodes.phi_window import DetectorSettings, Window
-from tests.cluster.telling import A, B, Who, introduced
+from tests.support.scripted_messages import A, B, Who, introduced
 
 _DETECTOR = DetectorSettings.of(Settings())
 

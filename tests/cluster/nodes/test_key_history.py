@@ -6,7 +6,7 @@ from scapy_chitchat.cluster.nodes.key_history import MOST_RANGES, NEVER, Gaps, H
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
-from tests.cluster.telling import A, B, C, KeyValue, Telling, Who, introduced, kv
+from tests.support.scripted_messages import A, B, C, KeyValue, Telling, Who, introduced, kv
 
 
 def history(*told: tuple[int, int, int, list[KeyValue], int]) -> History:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from scapy_chitchat.cluster import Settings
-from tests.cluster.telling import A, B, C, Telling, Who, introduced
+from tests.support.scripted_messages import A, B, C, Telling, Who, introduced
 
 
 def runs(told: Telling) -> dict[tuple[str, int], str]:

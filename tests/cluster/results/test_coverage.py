@@ -6,8 +6,8 @@ import pytest
 
 from scapy_chitchat import read_messages
 from scapy_chitchat.cluster import Cluster
-from tests.cluster.telling import A, B, C, Telling, introduced
 from tests.support import PCAPS
+from tests.support.scripted_messages import A, B, C, Telling, introduced
 
 HOST = "127.0.0.2:7280"
 

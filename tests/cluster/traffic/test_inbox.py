@@ -8,8 +8,8 @@ from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import Cluster, Settings
 from scapy_chitchat.records.classes import Syn
-from tests.cluster.telling import A, B, C, Telling, digest, introduced, kv
 from tests.support import PCAPS
+from tests.support.scripted_messages import A, B, C, Telling, digest, introduced, kv
 
 
 def test_what_was_delivered_is_presumed_until_the_heartbeat_proves_it() -> None:

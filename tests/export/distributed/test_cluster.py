@@ -4,59 +4,14 @@
 from __future__ import annotations
 
 import subprocess
-import sys
-import time
-from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import NamedTuple
 
 import pytest
 
-from tests.export.distributed.test_plan import tables_in
 from tests.support import PCAPS
+from tests.support.distributed import EXPORT, Dask, wait_until
+from tests.support.exports import tables_in
 from tests.support.rotated import rotated
-
-DASK = [sys.executable, "-m", "dask"]
-EXPORT: list[str | Path] = [sys.executable, "-m", "scapy_chitchat", "export"]
-
-
-class Dask(NamedTuple):
-    """A cluster as one would start it by hand, on this machine alone."""
-
-    address: str
-    scheduler: subprocess.Popen[bytes]
-    workers: list[subprocess.Popen[bytes]]
-
-
-def _until(true: Callable[[], object], seconds: float = 60) -> None:
-    end = time.monotonic() + seconds
-    while not true():
-        assert time.monotonic() < end
-        time.sleep(0.02)
-
-
-@pytest.fixture
-def dask(tmp_path: Path) -> Iterator[Dask]:
-    """A scheduler and two workers, whom nobody starts anew."""
-    file = tmp_path / "scheduler.json"
-    log = (tmp_path / "dask.log").open("wb")
-    shared = ["--scheduler-file", str(file), "--host", "127.0.0.1", "--no-dashboard"]
-    started = [subprocess.Popen([*DASK, "scheduler", *shared, "--port", "0"], stdout=log, stderr=log)]
-    try:
-        _until(file.exists)
-        for _ in range(2):
-            command = [*DASK, "worker", *shared, "--nthreads", "1", "--no-nanny"]
-            started.append(subprocess.Popen(command, stdout=log, stderr=log))
-        _until(lambda: (tmp_path / "dask.log").read_text("utf-8").count("Registered to") >= 2)
-        address = next(
-            word for word in (tmp_path / "dask.log").read_text("utf-8").split() if word.startswith("tcp://127.0.0.1")
-        )
-        yield Dask(address, started[0], started[1:])
-    finally:
-        for each in reversed(started):
-            each.kill()
-            each.wait()
-        log.close()
 
 
 @pytest.mark.long
@@ -67,7 +22,7 @@ def test_a_worker_that_is_killed_costs_nothing_but_time(tmp_path: Path, dask: Da
     subprocess.run([*EXPORT, *files, "-o", plain], check=True, capture_output=True)
     command = [*EXPORT, "--scheduler", dask.address, *files, "-o", shared]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as export:
-        _until(lambda: len(list(shared.glob("_parts/rows-*"))) >= 3)
+        wait_until(lambda: len(list(shared.glob("_parts/rows-*"))) >= 3)
         dask.workers[0].kill()
         left = len(list(shared.glob("_parts/rows-*")))
         _, told = export.communicate(timeout=240)
@@ -84,7 +39,7 @@ def test_a_scheduler_that_is_gone_is_told_and_another_one_goes_on(tmp_path: Path
     shared = tmp_path / "shared"
     command = [*EXPORT, *files, "-o", shared, "--scheduler"]
     with subprocess.Popen([*command, dask.address], stdout=subprocess.PIPE, stderr=subprocess.PIPE) as export:
-        _until(lambda: len(list(shared.glob("_parts/rows-*"))) >= 2)
+        wait_until(lambda: len(list(shared.glob("_parts/rows-*"))) >= 2)
         dask.scheduler.kill()
         _, told = export.communicate(timeout=240)
     assert export.returncode == 1

@@ -9,8 +9,8 @@ from typing import Any
 
 import yaml
 
-from tests.cli.commands.test_read_filters import run
 from tests.support import ROOT
+from tests.support.commands import run
 
 DEPLOY = ROOT / "examples" / "deploy"
 

@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from concurrent.futures import Executor, Future
+from concurrent.futures import Future
 from pathlib import Path
 from typing import Any
 
@@ -12,51 +12,16 @@ import fsspec
 import pytest
 
 from scapy_chitchat import read_messages
-from scapy_chitchat.capture.files.reader import first_time
-from scapy_chitchat.cluster import Settings
-from scapy_chitchat.export.distributed.capture_parts import Captures
-from scapy_chitchat.export.distributed.plan import ExportOutcome, ExportPlan, NotOurs
-from scapy_chitchat.export.distributed.tasks import ReadOtherwise, Work
+from scapy_chitchat.export.distributed.plan import ExportPlan, NotOurs
+from scapy_chitchat.export.distributed.tasks import ReadOtherwise
 from scapy_chitchat.export.exporting import export
 from scapy_chitchat.export.schema import TABLES
-from scapy_chitchat.wire.protocol import STREAM_LIMIT
-from tests.export.rows import Row, rows_of
 from tests.support import PCAPS
+from tests.support.distributed import Here, run_plan, work_of
+from tests.support.exports import Row, tables_in
 from tests.support.rotated import rotated
 
 MIXED = PCAPS / "v0-v1-mixed-fragmented.pcap.gz"
-
-
-class Here(Executor):
-    """Does each step at once; the last of so many ends in the middle."""
-
-    def __init__(self, most: int = 10**9) -> None:
-        self.done: list[str] = []
-        self._most = most
-
-    def submit(self, task: Callable[..., Any], /, *given: Any, **named: Any) -> Future[Any]:
-        _, number = given
-        if len(self.done) == self._most:
-            raise KeyboardInterrupt
-        self.done.append(f"{task.__name__} {number}")
-        done: Future[Any] = Future()
-        done.set_result(task(*given, **named))
-        return done
-
-
-def work_of(files: list[Path], folder: Path | str, *tables: str) -> Work:
-    begins = tuple(map(first_time, files))
-    captures = Captures(tuple(map(str, files)), begins, stream_limit=STREAM_LIMIT)
-    return Work(captures, str(folder), "parquet", tables or tuple(TABLES), Settings())
-
-
-def run(work: Work, executor: Executor) -> ExportOutcome:
-    return ExportPlan(work).run(executor, lambda: 2)
-
-
-def tables_in(folder: Path) -> dict[str, list[Row]]:
-    """All rows, in an order that does not hang on files."""
-    return {table: sorted(rows_of(folder, table), key=repr) for table in TABLES}
 
 
 @pytest.fixture(scope="module")
@@ -78,7 +43,7 @@ def _with_frames_of_files(rows: dict[str, list[Row]]) -> dict[str, list[Row]]:
 
 
 def test_the_tables_are_those_of_one_process(tmp_path: Path, plain: dict[str, list[Row]]) -> None:
-    outcome = run(work_of(rotated(MIXED, tmp_path / "ring", 4), tmp_path / "tables"), Here())
+    outcome = run_plan(work_of(rotated(MIXED, tmp_path / "ring", 4), tmp_path / "tables"), Here())
     found = tables_in(tmp_path / "tables")
     assert _with_frames_of_files(found) == _with_frames_of_files(plain)
     assert outcome.rows == {table: len(rows) for table, rows in found.items() if rows}
@@ -90,8 +55,8 @@ def test_broken_off_and_run_again_it_goes_on(tmp_path: Path, plain: dict[str, li
     work = work_of(rotated(MIXED, tmp_path / "ring", 4), tmp_path / "tables")
     first, second = Here(most), Here()
     with pytest.raises(KeyboardInterrupt):
-        run(work, first)
-    run(work, second)
+        run_plan(work, first)
+    run_plan(work, second)
     assert len(first.done) == most
     assert len(set(first.done) | set(second.done)) == 12
     assert not set(first.done) & set(second.done)
@@ -107,7 +72,7 @@ def test_a_step_that_is_done_twice_leaves_nothing_twice(tmp_path: Path, plain: d
                 task(*given)
             return super().submit(task, *given, **named)
 
-    run(work_of([MIXED], tmp_path / "tables"), Twice())
+    run_plan(work_of([MIXED], tmp_path / "tables"), Twice())
     assert tables_in(tmp_path / "tables") == plain
 
 
@@ -115,8 +80,8 @@ def test_tables_in_a_bucket(tmp_path: Path, plain: dict[str, list[Row]]) -> None
     """Where nothing can be renamed, and folders are only names."""
     work = work_of([MIXED], "memory://bucket/tables")
     with pytest.raises(KeyboardInterrupt):
-        run(work, Here(1))
-    run(work, Here())
+        run_plan(work, Here(1))
+    run_plan(work, Here())
     bucket = fsspec.filesystem("memory")
     bucket.get("/bucket/tables", str(tmp_path / "tables"), recursive=True)
     assert tables_in(tmp_path / "tables") == plain
@@ -130,17 +95,17 @@ def test_captures_that_change_meanwhile_are_not_exported_in_silence(tmp_path: Pa
     ring = rotated(MIXED, tmp_path / "ring", 2)
     work = work_of(ring, tmp_path / "tables")
     with pytest.raises(KeyboardInterrupt):
-        run(work, Here(1))
+        run_plan(work, Here(1))
     ring[0].write_bytes(ring[0].read_bytes()[:-1000])
     with pytest.raises(ReadOtherwise, match="the capture is cut off after frame"):
-        run(work, Here())
+        run_plan(work, Here())
     assert not list((tmp_path / "tables").rglob("*.parquet"))
 
 
 def test_other_work_in_a_folder_is_left_alone(tmp_path: Path) -> None:
     folder = tmp_path / "tables"
     with pytest.raises(KeyboardInterrupt):
-        run(work_of([MIXED], folder), Here(1))
+        run_plan(work_of([MIXED], folder), Here(1))
     with pytest.raises(NotOurs, match="of other captures, or with other options"):
         ExportPlan(work_of([MIXED], folder, "messages"))
     (tmp_path / "full").mkdir()

@@ -11,9 +11,9 @@ from contextlib import suppress
 
 import pytest
 
-from tests.export.distributed.test_cluster import EXPORT, _until, dask  # noqa: F401
-from tests.export.distributed.test_plan import tables_in
 from tests.support import PCAPS
+from tests.support.distributed import EXPORT, wait_until
+from tests.support.exports import tables_in
 from tests.support.rotated import rotated
 
 pytestmark = pytest.mark.long
@@ -41,7 +41,7 @@ def s3(monkeypatch):
     command = [sys.executable, "-m", "moto.server", "-H", "127.0.0.1", "-p", str(port)]
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as server:
         try:
-            _until(listens)
+            wait_until(listens)
             files = s3fs.S3FileSystem(endpoint_url=url, use_listings_cache=False, skip_instance_cache=True)
             files.mkdir("captures")
             files.mkdir("tables")
@@ -83,10 +83,10 @@ def parts_done(s3):
     return len(s3.glob("tables/monday/_parts/rows-*"))
 
 
-def test_the_command_of_the_manual_with_a_worker_that_is_killed(s3, expected, dask, tmp_path):  # noqa: F811
+def test_the_command_of_the_manual_with_a_worker_that_is_killed(s3, expected, dask, tmp_path):
     command = [*EXPORT, "--scheduler", dask.address, CAPTURES, "-o", TABLES]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as export:
-        _until(lambda: parts_done(s3) >= 2, 200)
+        wait_until(lambda: parts_done(s3) >= 2, 200)
         dask.workers[0].kill()
         assert export.poll() is None
         _, told = export.communicate(timeout=240)
@@ -97,7 +97,7 @@ def test_the_command_of_the_manual_with_a_worker_that_is_killed(s3, expected, da
 def test_without_a_scheduler_and_continued(s3, expected, tmp_path):
     command = [*EXPORT, CAPTURES, "-o", TABLES]
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True, cwd=tmp_path) as export:
-        _until(lambda: parts_done(s3) >= 1, 200)
+        wait_until(lambda: parts_done(s3) >= 1, 200)
         export.send_signal(signal.SIGINT)
         assert "run the same command again" in export.communicate(timeout=240)[1]
     subprocess.run(command, check=True, capture_output=True, cwd=tmp_path)

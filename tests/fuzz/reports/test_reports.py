@@ -22,8 +22,8 @@ from scapy_chitchat.fuzz.reports.report import Report, ReportedFinding, SourceLi
 from scapy_chitchat.fuzz.reports.sarif import NO_FILE, as_sarif
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.workflows.campaign import Campaign, Plan
-from tests.fuzz.commands import CONTEXT, run
-from tests.fuzz.workflows.test_end_to_end import FAKE
+from tests.support.commands import run
+from tests.support.fuzzing import CONTEXT, FAKE
 from tests.support.peers import free_port
 
 PANIC = "chitchat-0.13.0/src/state.rs:237"
@@ -211,7 +211,7 @@ def test_the_exit_code_tells_new_findings_from_known_ones(tmp_path: Path, known:
     spawn = f"{sys.executable} {fake} {port} exit"
     to = ("--to", f"127.0.0.1:{port}", "--spawn", spawn, "--cluster-id", "c", "-o", tmp_path / "found")
     options = ("--strategy", "order", "--time", "8", "--stop-on-first", "--json", "--known", listed)
-    done = run("run", *to, *options, "--junit", tmp_path / "a.xml", "--sarif", tmp_path / "a.sarif")
+    done = run("fuzz", "run", *to, *options, "--junit", tmp_path / "a.xml", "--sarif", tmp_path / "a.sarif")
     is_known = known.startswith("ended")
     assert done.returncode == (0 if is_known else 1), done.stderr
     (finding,) = json.loads(done.stdout)["findings"]
@@ -226,21 +226,21 @@ def test_a_folder_that_somebody_sent_starts_nothing(tmp_path: Path) -> None:
     met = tmp_path / "met"
     write_finding(a_finding("x", to="127.0.0.1:9", spawn=f"touch {met}"), tmp_path / "sent")
     for command in ("reproduce", "minimize"):
-        done = run(command, tmp_path / "sent")
+        done = run("fuzz", command, tmp_path / "sent")
         assert (done.returncode, done.stderr.count("\n")) == (2, 1)
         assert f"would run this command: touch {met}" in done.stderr
     assert not met.exists()
-    run("reproduce", tmp_path / "sent", "--trust", "--patience", "0.1")
+    run("fuzz", "reproduce", tmp_path / "sent", "--trust", "--patience", "0.1")
     assert met.exists()
 
 
 @pytest.mark.long
 def test_the_exit_code_tells_a_target_that_is_not_there_from_wrong_usage(tmp_path: Path) -> None:
     to = ("run", "--to", f"127.0.0.1:{free_port()}", "-o", tmp_path / "found", "--time", "1", "--patience", "0.2")
-    assert run(*to).returncode == 3
-    assert run(*to, "--spawn", "false").returncode == 3
+    assert run("fuzz", *to).returncode == 3
+    assert run("fuzz", *to, "--spawn", "false").returncode == 3
     for wrong in ("--known", "--capture", "--junit"):
-        done = run(*to, wrong, tmp_path / "no" / "file")
+        done = run("fuzz", *to, wrong, tmp_path / "no" / "file")
         assert (done.returncode, done.stderr.count("\n")) == (2, 1), done.stderr
-    assert run("reproduce", tmp_path).returncode == 2
+    assert run("fuzz", "reproduce", tmp_path).returncode == 2
     assert not list((tmp_path / "found").iterdir()), "a run without findings leaves no folder"

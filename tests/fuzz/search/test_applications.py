@@ -14,7 +14,7 @@ from scapy_chitchat.fuzz.strategies.keys import PLAIN, Deviation
 from scapy_chitchat.fuzz.targets.readiness import Startup, StartupWatch, translator
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.testing.node import NodeUnderTest
-from tests.fuzz.commands import run
+from tests.support.commands import run
 from tests.support.peers import free_port
 
 NODE = ChitchatId("host-2f9c", 7, "127.0.0.1:7280")
@@ -79,9 +79,9 @@ def test_a_random_id_without_a_digit_is_no_late_key():
 
 
 def test_a_random_seed_is_printed_and_repeats_the_cases(tmp_path):
-    first = run("generate", "--seed", "random", "-c", 20, "-w", tmp_path / "a.pcapng")
+    first = run("fuzz", "generate", "--seed", "random", "-c", 20, "-w", tmp_path / "a.pcapng")
     seed = re.search(r"--seed (\d+)", first.stderr)[1]
-    run("generate", "--seed", seed, "-c", 20, "-w", tmp_path / "b.pcapng")
+    run("fuzz", "generate", "--seed", seed, "-c", 20, "-w", tmp_path / "b.pcapng")
     assert (tmp_path / "a.pcapng").read_bytes() == (tmp_path / "b.pcapng").read_bytes()
 
 
@@ -94,7 +94,7 @@ def application(peer, bug, status=""):
 
 def fuzz(command, folder, *options):
     where = ("--to", f"127.0.0.1:{free_port()}", "--spawn", command)
-    return json.loads(run("run", *where, "-o", folder, "--json", "--known", "crate", *options).stdout)
+    return json.loads(run("fuzz", "run", *where, "-o", folder, "--json", "--known", "crate", *options).stdout)
 
 
 @pytest.mark.long
@@ -137,9 +137,9 @@ def test_a_failing_check_is_a_finding_that_runs_only_with_trust(peer, tmp_path):
     options = ("--check", check, "--timeout", 1, "--strategy", "keys", "-c", 300, "--stop-on-first")
     (finding,) = fuzz(command, tmp_path, *options)["findings"]
     assert (finding["kind"], "the node's own node_id" in finding["cause"]) == ("check", True)
-    refused = run("reproduce", finding["folder"], "--spawn", command)
+    refused = run("fuzz", "reproduce", finding["folder"], "--spawn", command)
     assert (refused.returncode, check in refused.stderr) == (2, True)
-    again = run("reproduce", "--trust", "--tries", 1, finding["folder"])
+    again = run("fuzz", "reproduce", "--trust", "--tries", 1, finding["folder"])
     assert (again.returncode, "the check failed" in again.stdout) == (1, True)
 
 
@@ -162,11 +162,14 @@ def test_a_check_that_hangs_once_is_tried_again(peer, tmp_path):
 def test_reproduce_shows_the_log_and_reaches_a_node_that_runs_already(peer, tmp_path):
     command = f"{peer.with_name('job-runner')} --listen {{listen}} --interval 100"
     (finding,) = fuzz(command, tmp_path, "-c", 100, "--stop-on-first")["findings"]
-    assert finding["group"] in run("reproduce", "--trust", "--tries", 1, finding["folder"]).stdout.partition("log:")[2]
+    assert (
+        finding["group"]
+        in run("fuzz", "reproduce", "--trust", "--tries", 1, finding["folder"]).stdout.partition("log:")[2]
+    )
     address = f"127.0.0.1:{free_port()}"
     with subprocess.Popen(command.format(listen=address).split(), stdout=subprocess.PIPE, text=True) as node:
         try:
-            run("reproduce", "--to", address, finding["folder"])
+            run("fuzz", "reproduce", "--to", address, finding["folder"])
         finally:
             node.kill()
         assert finding["group"] in node.stdout.read()

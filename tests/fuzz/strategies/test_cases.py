@@ -22,8 +22,9 @@ from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.replay.remote_addresses import names_elsewhere
 from scapy_chitchat.replay.rewrite import canonical_address
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
-from tests.fuzz.commands import CONTEXT, run
 from tests.support import PCAPS
+from tests.support.commands import run
+from tests.support.fuzzing import CONTEXT
 
 
 def test_the_same_seed_gives_the_same_cases() -> None:
@@ -37,7 +38,9 @@ def test_the_same_seed_gives_the_same_cases() -> None:
 def test_neither_hashing_nor_what_ran_before_changes_a_case() -> None:
     digests = set()
     for hash_seed in ("1", "2"):
-        done = run("generate", "-n", "300", "--seed", "9", "--json", env={**os.environ, "PYTHONHASHSEED": hash_seed})
+        done = run(
+            "fuzz", "generate", "-n", "300", "--seed", "9", "--json", env={**os.environ, "PYTHONHASHSEED": hash_seed}
+        )
         digests.add(hashlib.sha256(done.stdout.encode()).hexdigest())
     assert len(digests) == 1
 
@@ -154,8 +157,10 @@ def test_cases_that_would_make_a_node_gossip_elsewhere_are_known() -> None:
 @pytest.mark.long
 def test_generated_cases_as_a_capture_and_as_json(tmp_path: Path) -> None:
     path = tmp_path / "cases.pcapng"
-    assert run("generate", "--seed", "4", "-n", "40", "-w", path).returncode == 0
-    lines = [json.loads(line) for line in run("generate", "--seed", "4", "-n", "40", "--json").stdout.splitlines()]
+    assert run("fuzz", "generate", "--seed", "4", "-n", "40", "-w", path).returncode == 0
+    lines = [
+        json.loads(line) for line in run("fuzz", "generate", "--seed", "4", "-n", "40", "--json").stdout.splitlines()
+    ]
     assert len(lines) == 40
     wanted = [bytes.fromhex(message) for line in lines for message in line["messages"]]
     assert [message.data for message in read_messages(path, [7280])] == wanted
@@ -163,11 +168,11 @@ def test_generated_cases_as_a_capture_and_as_json(tmp_path: Path) -> None:
     several = len(first["messages"])
     name = f"{first['strategy']} seed=4 case=0" + (f" message=1/{several}" if several > 1 else "")
     assert name.encode() in path.read_bytes()
-    assert "sequences" in run("list").stdout
+    assert "sequences" in run("fuzz", "list").stdout
 
 
 def test_a_seed_keeps_its_released_bytes() -> None:
-    done = run("generate", "--json", "-c", "500", "--seed", "1")
+    done = run("fuzz", "generate", "--json", "-c", "500", "--seed", "1")
     assert hashlib.sha256(done.stdout.encode()).hexdigest()[:16] == "e6e225d267b2ce58"
 
 

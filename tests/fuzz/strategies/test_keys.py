@@ -19,8 +19,8 @@ from scapy_chitchat.net.hosts import has_other_host, to_loopback
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.replay.remote_addresses import names_elsewhere
 from scapy_chitchat.testing.node import NodeUnderTest
-from tests.fuzz.commands import run
 from tests.support import PCAPS
+from tests.support.commands import run
 from tests.support.peers import FOLDER, free_port
 
 
@@ -121,7 +121,7 @@ def fuzz(peer, folder, name, *options):
         "--spawn",
         f"{peer.with_name(name)} --listen {{listen}} --interval 100",
     )
-    return run("run", *where, "-o", folder, "--json", "--known", "crate", *options)
+    return run("fuzz", "run", *where, "-o", folder, "--json", "--known", "crate", *options)
 
 
 @pytest.mark.long
@@ -134,7 +134,7 @@ def test_the_planted_bugs_are_found_with_their_keys(peer, tmp_path, name):
     assert found <= planted(name)
     assert len(found) >= 7
     assert sum("cause" in each for each in findings) >= 6
-    again = run("reproduce", "--trust", "--tries", 1, *(each["folder"] for each in findings[:2]))
+    again = run("fuzz", "reproduce", "--trust", "--tries", 1, *(each["folder"] for each in findings[:2]))
     assert (again.returncode, again.stdout.splitlines()[-1]) == (1, "2 findings: 2 failed, 0 passed")
 
 
@@ -143,7 +143,7 @@ def test_minimize_finds_the_member_of_an_unfinished_finding(peer, tmp_path):
     (first, *_) = json.loads(fuzz(peer, tmp_path, "job-runner", "--seconds", 0.001).stdout)["findings"]
     assert first["unfinished"]
     assert not read_finding(Path(first["folder"])).cause
-    done = run("minimize", "--trust", first["folder"])
+    done = run("fuzz", "minimize", "--trust", first["folder"])
     assert done.returncode == 1
     assert f"cause: {read_finding(Path(first['folder'])).cause}\n" in done.stdout
 

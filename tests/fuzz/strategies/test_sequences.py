@@ -18,7 +18,8 @@ from scapy_chitchat.fuzz.strategies.pause import Pause, pause_seconds, with_paus
 from scapy_chitchat.records.classes import NodeOp
 from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import delta_of, digest_of
-from tests.fuzz.commands import CONTEXT, run
+from tests.support.commands import run
+from tests.support.fuzzing import CONTEXT
 
 
 def test_a_pause_is_the_time_between_two_packets() -> None:
@@ -77,9 +78,10 @@ def test_a_finding_keeps_its_pauses(tmp_path: Path) -> None:
 @pytest.mark.long
 def test_generated_cases_say_when_each_message_is_sent(tmp_path: Path) -> None:
     path = tmp_path / "lives.pcapng"
-    assert run("generate", "--strategy", "lives", "-n", "2", "-w", path).returncode == 0
+    assert run("fuzz", "generate", "--strategy", "lives", "-n", "2", "-w", path).returncode == 0
     lines = [
-        json.loads(line) for line in run("generate", "--strategy", "lives", "-n", "2", "--json").stdout.splitlines()
+        json.loads(line)
+        for line in run("fuzz", "generate", "--strategy", "lives", "-n", "2", "--json").stdout.splitlines()
     ]
     assert sum(len(line["messages"]) for line in lines) == len(list(read_messages(path, [7280])))
     assert all(len(line["messages"]) == len(line["seconds"]) for line in lines)

@@ -18,7 +18,7 @@ from scapy_chitchat.records.classes import Ack, BadCluster, KeyValueOp, Message,
 from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.records.sections import Section, delta_of, digest_of, sections
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
-from tests.fuzz.commands import CONTEXT
+from tests.support.fuzzing import CONTEXT
 
 Has: TypeAlias = Callable[[CaseMessages], bool]
 

@@ -14,12 +14,10 @@ from scapy_chitchat.fuzz.search import batch_sender
 from scapy_chitchat.fuzz.strategies.messages import entry, syn_ack
 from scapy_chitchat.records.classes import Ack
 from scapy_chitchat.records.identity import ChitchatId
-from tests.fuzz.commands import run
-from tests.fuzz.targets.test_starts import linux_only
-from tests.fuzz.workflows.test_campaign import QuietTarget
-from tests.fuzz.workflows.test_end_to_end import some_finding
+from tests.support.commands import run
+from tests.support.fuzzing import QuietTarget, some_finding
 from tests.support.peers import eventually, free_port, running
-from tests.support.systems import needs_spawn
+from tests.support.systems import needs_linux, needs_spawn
 
 
 @pytest.fixture
@@ -39,7 +37,7 @@ def test_a_slow_start_names_its_limit_and_the_log():
             target.start()
 
 
-@linux_only
+@needs_linux("/proc")
 def test_a_wrapper_cleans_up_and_leaves_no_process(command, tmp_path):
     script = f'trap "touch {tmp_path}/clean; exit" TERM\n(setsid sleep 100 & echo $! >{tmp_path}/pid)\n"$@" <&0 &\nwait'
     (tmp_path / "wrapper.sh").write_text(script)
@@ -82,7 +80,7 @@ def test_reproduce_does_not_pass_what_it_cannot_check(command, tmp_path, failure
     write_finding(finding, tmp_path / "one")
     with running({"version": "0.13", "node_id": "n", "cluster_id": "c"}) as nodes:
         where = ("--to", f"127.0.0.1:{free_port()}" if is_spawned else nodes.address["n"])
-        done = run("reproduce", tmp_path / "one", *where, "--spawn", command * is_spawned)
+        done = run("fuzz", "reproduce", tmp_path / "one", *where, "--spawn", command * is_spawned)
     assert (done.returncode, why in done.stderr, "passed" in done.stdout) == (3, True, False)
 
 
@@ -92,7 +90,7 @@ def test_reproduce_takes_a_run_and_learns_another_cluster_id(command, tmp_path):
         finding.group, finding.kind, finding.cluster_id, finding.known = group.group, group.kind, "ci", name == "03"
         finding.reproduced = finding.tries = 1
         write_finding(finding, tmp_path / "run" / name)
-    done = run("reproduce", tmp_path, "--to", f"127.0.0.1:{free_port()}", "--spawn", command, "--tries", 1)
+    done = run("fuzz", "reproduce", tmp_path, "--to", f"127.0.0.1:{free_port()}", "--spawn", command, "--tries", 1)
     assert (done.returncode, done.stdout.splitlines()[-1]) == (1, "2 findings: 1 failed, 1 passed")
     assert "Any sender can add forged members" in done.stdout
     assert "skipped 1 known" in done.stderr

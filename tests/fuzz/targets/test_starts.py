@@ -30,13 +30,10 @@ from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.workflows import campaign
 from scapy_chitchat.fuzz.workflows.campaign import Campaign, Plan
 from scapy_chitchat.testing.node import NodeUnderTest
-from tests.cli.commands.test_read_filters import run
-from tests.fuzz.workflows.test_campaign import QuietTarget
-from tests.fuzz.workflows.test_end_to_end import some_finding
+from tests.support.commands import run
+from tests.support.fuzzing import QuietTarget, some_finding
 from tests.support.peers import free_port
-from tests.support.systems import needs_spawn
-
-linux_only = pytest.mark.skipif(sys.platform != "linux", reason="needs /proc")
+from tests.support.systems import needs_linux, needs_spawn
 
 NODE = """
 import socket, sys
@@ -66,7 +63,7 @@ def listener(host: str, number: int = 0) -> socket.socket:
 # --- other processes at the address ---
 
 
-@linux_only
+@needs_linux("/proc")
 @pytest.mark.parametrize("host", ["127.0.0.1", "0.0.0.0", "::"])
 def test_another_listener_gets_nothing_from_any_command(tmp_path: Path, node: str, host: str) -> None:
     write_finding(some_finding((b"x",)), tmp_path / "one")
@@ -83,7 +80,7 @@ def test_another_listener_gets_nothing_from_any_command(tmp_path: Path, node: st
             other.recv(1)
 
 
-@linux_only
+@needs_linux("/proc")
 def test_a_port_that_is_taken_before_a_restart_is_noticed(node: str, monkeypatch: pytest.MonkeyPatch) -> None:
     with closing(Target(("127.0.0.1", free_port()), f"sh -c '{node}; true'", "c")) as target:
         target.start()
@@ -95,7 +92,7 @@ def test_a_port_that_is_taken_before_a_restart_is_noticed(node: str, monkeypatch
             target.start()
 
 
-@linux_only
+@needs_linux("/proc")
 def test_a_port_that_is_shared_during_a_start_is_noticed(node: str, monkeypatch: pytest.MonkeyPatch) -> None:
     with closing(Target(("127.0.0.1", free_port()), node, "c")) as target, ExitStack() as others:
         first_answer = target.starter._first_answer
@@ -119,7 +116,7 @@ signal.pause()
 """As with ``docker run``, the node is no descendant of this program, which passes SIGTERM on."""
 
 
-@linux_only
+@needs_linux("/proc")
 @pytest.mark.long
 def test_a_wrapper_restarts_a_node_that_is_not_its_child(tmp_path: Path, node: str) -> None:
     (tmp_path / "wrapper.py").write_text(WRAPPER)
@@ -145,7 +142,7 @@ except ChildProcessError:
 """
 
 
-@linux_only
+@needs_linux("/proc")
 def test_the_children_of_a_wrapper_leave_no_zombies(node: str) -> None:
     words = [sys.executable, "-c", REAPER, str(free_port()), f"sh -c '{node}; true'"]
     assert subprocess.check_output(words, text=True) == "no children\n"

@@ -6,45 +6,23 @@ from __future__ import annotations
 import sys
 import threading
 from collections import Counter
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from scapy_chitchat import DecodeError, decode, encode
-from scapy_chitchat.fuzz import STRATEGIES, Context
+from scapy_chitchat.fuzz import STRATEGIES
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.search import batch_sender
 from scapy_chitchat.fuzz.search.batch_sender import LEAST_WEIGHT
 from scapy_chitchat.fuzz.strategies.messages import entry, syn_ack
 from scapy_chitchat.fuzz.strategies.traps import TRAPS
-from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.workflows.campaign import Campaign, Plan
 from scapy_chitchat.records.identity import ChitchatId
+from tests.support.fuzzing import QuietTarget
 
 AWAY = "192.0.2.7:7280"
-
-
-class QuietTarget(Target):
-    """Takes everything; what it gets is told to ``heard``, which says how it fails, if it does."""
-
-    def __init__(self, heard: Callable[[tuple[bytes, ...]], Failure | None]) -> None:
-        super().__init__(("127.0.0.1", 9), cluster_id="c")
-        self.context = Context("c", ChitchatId("own", 7, "127.0.0.1:9"))
-        self._heard = heard
-        self._failure: Failure | None = None
-
-    def start(self) -> None:
-        """It is always there."""
-
-    def send(self, messages: Any, patience: float | None = None) -> None:
-        """Nothing goes out."""
-        self._failure = self._heard(tuple(messages))
-
-    def failure(self, patience: float | None = None) -> Failure | None:
-        """What the last messages did."""
-        return self._failure
 
 
 def far_away(data: bytes) -> bool:

@@ -30,27 +30,12 @@ from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.workflows.campaign import Campaign, Plan
 from scapy_chitchat.records.classes import Ack, BadCluster
 from scapy_chitchat.records.identity import ChitchatId
-from tests.fuzz.commands import COMMAND, CONTEXT, run
+from tests.support.commands import run
+from tests.support.fuzzing import CONTEXT, FAKE, FUZZ, some_finding
 from tests.support.peers import PATIENCE, free_port
 from tests.support.systems import needs_spawn
 
 # --- what is found ---
-
-
-def some_finding(messages: tuple[bytes, ...]) -> CampaignFinding:
-    return CampaignFinding(
-        group="a-1.0/src/b.rs:3",
-        symptom="panicked: \u202e\x1b[31m",
-        strategy="order",
-        seed=1,
-        first_case=2,
-        to="127.0.0.1:7280",
-        spawn="node",
-        cluster_id="c",
-        receiver=CONTEXT.receiver,
-        messages=messages,
-        stderr="text",
-    )
 
 
 @pytest.mark.long
@@ -91,26 +76,6 @@ def test_messages_for_another_target_get_its_ids() -> None:
 
 
 # --- running: against made-up targets ---
-
-FAKE = """
-import os, socket, sys, time
-opened = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-opened.bind(("127.0.0.1", int(sys.argv[1])))
-while True:
-    data, peer = opened.recvfrom(65536)
-    if data[3:4] == b"\\2":
-        if sys.argv[2] == "exit":
-            sys.exit(7)
-        if sys.argv[2] == "panic":
-            print("panicked at /a-1.0/src/b.rs:3:1:\\nbacktraces:", os.environ["RUST_BACKTRACE"], file=sys.stderr)
-            sys.exit(101)
-        if sys.argv[2] == "kill":
-            os.kill(os.getpid(), 40)
-        time.sleep(1000)
-    if data[:4] == b"\\x53\\xb0\\0\\0":
-        opened.sendto(b"\\x53\\xb0\\0\\1\\0\\0\\0", peer)
-"""
-"""Answers Syns, until it gets an Ack."""
 
 
 @pytest.mark.long
@@ -331,11 +296,11 @@ def test_a_cluster_id_may_be_empty(peer: Path) -> None:
 
 
 def test_targets_off_this_machine_are_refused() -> None:
-    done = run("run", "--to", "192.0.2.1:7280", "-n", "1")
+    done = run("fuzz", "run", "--to", "192.0.2.1:7280", "-n", "1")
     assert done.returncode == 2
     assert "--allow-remote" in done.stderr
-    assert run("run", "--to", "127.0.0.1:1", "--strategy", "none").returncode == 2
-    assert run("generate", "-n", "1").returncode == 2
+    assert run("fuzz", "run", "--to", "127.0.0.1:1", "--strategy", "none").returncode == 2
+    assert run("fuzz", "generate", "-n", "1").returncode == 2
 
 
 # --- running: against real nodes ---
@@ -351,7 +316,7 @@ def test_a_real_node_is_stopped_and_the_case_reproduces(peer: Path, tmp_path: Pa
     port = free_port()
     to = f"127.0.0.1:{port}"
     strategies = ["--strategy", "order", "--strategy", "strings"]
-    done = run(
+    done = run("fuzz",
         "run", "--to", to, "--spawn", spawn_command(peer, version, port), *strategies,
         "-n", "4000", "--stop-on-first", "-o", tmp_path / "found",
     )  # fmt: skip
@@ -364,10 +329,10 @@ def test_a_real_node_is_stopped_and_the_case_reproduces(peer: Path, tmp_path: Pa
     assert finding.group.startswith(f"chitchat-{version}")
     assert (finding.cluster_id, finding.reproduced) == ("unguessable", 5)
     assert sum(map(len, finding.messages)) < 400
-    again = run("reproduce", folder, "-n", "2", "--trust")
+    again = run("fuzz", "reproduce", folder, "-n", "2", "--trust")
     assert again.returncode == 1
     assert "failed 2 of 2 times" in again.stdout
-    smaller = run("minimize", folder, "--time", "2", "--trust")
+    smaller = run("fuzz", "minimize", folder, "--time", "2", "--trust")
     assert smaller.returncode == 1, "it still fails"
     assert read_finding(Path(folder)).confirmed
 
@@ -378,7 +343,7 @@ def test_a_run_that_is_stopped_reports_and_leaves_no_process(peer: Path, tmp_pat
     port = free_port()
     command = spawn_command(peer, "0.13", port)
     words = ["run", "--to", f"127.0.0.1:{port}", "--spawn", command, "--strategy", "truncation", "-o", str(tmp_path)]
-    process = subprocess.Popen([*COMMAND, *words], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+    process = subprocess.Popen([*FUZZ, *words], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
     until = time.monotonic() + PATIENCE
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         probe.settimeout(0.1)

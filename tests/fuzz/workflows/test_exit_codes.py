@@ -16,8 +16,8 @@ from scapy_chitchat.fuzz.findings.finding import CampaignFinding, write_finding
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.workflows.campaign import Campaign
 from scapy_chitchat.net.addresses import join_address
-from tests.cli.commands.test_read_filters import run
-from tests.fuzz.commands import CONTEXT
+from tests.support.commands import run
+from tests.support.fuzzing import CONTEXT
 from tests.support.systems import needs_linux
 
 

@@ -26,8 +26,8 @@ from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.replay.remote_addresses import names_elsewhere
-from tests.fuzz.commands import COMMAND, CONTEXT
 from tests.support import PCAPS
+from tests.support.fuzzing import CONTEXT, FUZZ
 from tests.support.namespaces import VETH, add_route, linked
 from tests.support.peers import Oracle, RunningNodes, running
 
@@ -79,7 +79,7 @@ def fuzzed(peer: Path, folder: Path, *options: str) -> tuple[list[str], bool]:
         everything.write_text("*\n")  # nothing is narrowed, so that the time goes into cases
         options = (*options, "--known", str(everything))
         with heard(there, folder / "heard"):
-            command = [*here, *COMMAND, "run", "--to", "127.0.0.1:7280", "--spawn", spawn, "-o", str(folder), *options]
+            command = [*here, *FUZZ, "run", "--to", "127.0.0.1:7280", "--spawn", spawn, "-o", str(folder), *options]
             done = subprocess.run(command, capture_output=True, text=True, timeout=300)
             assert done.returncode == 0, done.stderr
             assert " cases, " in done.stdout

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import random
 import subprocess
-import sys
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -51,8 +50,8 @@ from scapy.packet import Packet, bind_layers
 from scapy_chitchat.wireshark.generic import NoDissectorError, dissector_of, try_in_tshark
 from scapy_chitchat.wireshark.translator.dissector import Ports, StockDissector, bound_ports
 from scapy_chitchat.wireshark.translator.tracing import UnreadableError
-from tests.cli.commands.test_read_filters import run
 from tests.support import ROOT
+from tests.support.commands import COMMAND, run
 from tests.support.readings import differences, forms_of, scapy_readings, shown
 from tests.support.tools import want
 from tests.support.toys import PORT, toy
@@ -60,7 +59,7 @@ from tests.support.tsharks import Tshark, every_tshark, write_capture
 
 pytestmark = pytest.mark.long
 
-GENERATE = [sys.executable, "-m", "scapy_chitchat", "wireshark", "generate"]
+GENERATE = [*COMMAND, "wireshark", "generate"]
 
 
 class Value(Packet):

@@ -1,0 +1,142 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""A host with two links in network namespaces, and commands that capture on it. All traffic goes to our sockets."""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import signal
+import socket
+import subprocess
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory, TemporaryFile
+
+from scapy_chitchat import encode, read_messages
+from scapy_chitchat.records.classes import Syn
+from tests.support.commands import COMMAND
+from tests.support.namespaces import namespace
+from tests.support.peers import PATIENCE, eventually
+from tests.support.systems import unix_module
+
+
+def socket_in(within: Sequence[str], *arguments: int) -> socket.socket:
+    """A socket that belongs to a namespace."""
+
+    def make() -> socket.socket:
+        with open(f"/run/netns/{within[-1]}") as place:
+            assert ctypes.CDLL(None).setns(place.fileno(), 0) == 0
+        return socket.socket(*arguments)
+
+    with ThreadPoolExecutor(1) as thread:  # only that thread changes its namespace
+        return thread.submit(make).result()
+
+
+def syn(cluster_id: str) -> bytes:
+    return encode(Syn(cluster_id=cluster_id))
+
+
+class Command:
+    """A command that runs in the lab."""
+
+    def __init__(self, process: subprocess.Popen[bytes], output) -> None:
+        self.process, self._output = process, output
+
+    @property
+    def said(self) -> str:
+        """Standard output and standard error so far. For ``watch``, all that it has drawn."""
+        return os.pread(self._output.fileno(), 1 << 26, 0).decode(errors="replace")
+
+    def says(self, text: str) -> bool:
+        return bool(eventually(lambda: text in self.said or self.process.poll() is not None)) and text in self.said
+
+    def end(self, way: signal.Signals = signal.SIGTERM) -> int:
+        self.process.send_signal(way)
+        code = self.process.wait(PATIENCE)
+        assert "Traceback" not in self.said, self.said[-3000:]
+        return code
+
+    @contextmanager
+    def suspended(self) -> Iterator[None]:
+        self.process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WNOWAIT)
+        yield
+        self.process.send_signal(signal.SIGCONT)
+
+
+class Lab:
+    """The host has 10.9.1.1 on e1 and 10.9.2.1 on e2. Another namespace has the other ends, with .2."""
+
+    def __init__(self, stack: ExitStack) -> None:
+        self._stack = stack
+        self.host, self.far = (stack.enter_context(namespace(label)) for label in ("host", "far"))
+        self.folder = Path(stack.enter_context(TemporaryDirectory()))  # those of pytest are root's alone
+        self.folder.chmod(0o777)
+        self.file = self.folder / "saved.pcapng"
+        self._pairs: dict[tuple[int, int, int], tuple[socket.socket, socket.socket]] = {}
+        for link in (1, 2):
+            self.ip(f"link add e{link} type veth peer name e{link} netns {self.far[-1]}")
+            for within, end in ((self.host, 1), (self.far, 2)):
+                self.ip(f"addr add 10.9.{link}.{end}/24 dev e{link}", within)
+                self.ip(f"addr add fd09:{link}::{end}/64 dev e{link} nodad", within)
+                self.ip(f"link set e{link} up", within)
+
+    def ip(self, line: str, within: Sequence[str] = ()) -> None:
+        subprocess.run(["ip", "-n", (within or self.host)[-1], *line.split()], check=True)
+
+    def send(self, *messages: bytes, link: int = 1, port: int = 7280, version: int = 4, out: bool = False) -> None:
+        """Send datagrams over a link to the host, or ``out`` from it, and wait for each to arrive."""
+        if (link, port, version) not in self._pairs:
+            family = socket.AF_INET if version == 4 else socket.AF_INET6
+            pair = [socket_in(within, family, socket.SOCK_DGRAM) for within in (self.host, self.far)]
+            for end, made in enumerate(pair, 1):
+                self._stack.enter_context(made).settimeout(PATIENCE)
+                made.bind((f"10.9.{link}.{end}" if version == 4 else f"fd09:{link}::{end}", port))
+            self._pairs[link, port, version] = pair[0], pair[1]
+        sender, receiver = self._pairs[link, port, version][:: 1 if out else -1]
+        for message in messages:
+            sender.sendto(message, receiver.getsockname())
+            assert receiver.recv(65535) == message
+
+    def put_on_wire(self, *frames: object) -> None:
+        """Send whole frames to the host's e1."""
+        with socket_in(self.far, socket.AF_PACKET, socket.SOCK_RAW) as raw:
+            for frame in frames:
+                raw.sendto(bytes(frame), ("e1", 0))
+
+    def start(self, command: str, options: str, *, before: Sequence[object] = (), wait: bool = True, **how) -> Command:
+        """Start a command that saves to ``file``, and wait until it captures."""
+        output = self._stack.enter_context(TemporaryFile("a+b"))  # noqa: SIM115
+        streams = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output}
+        if command == "watch":  # it wants a terminal, and draws on standard error
+            terminal = unix_module("pty").openpty()
+            self._stack.callback(lambda: [*map(os.close, terminal)])
+            streams["stdin"] = streams["stdout"] = terminal[1]
+        words = [*command.split(), "-w", self.file, *options.split()]
+        env = {**os.environ, "COLUMNS": "300", "LINES": "30", "SUDO_UID": "", **how.pop("env", {})}
+        process = subprocess.Popen(
+            [*self.host, *before, *COMMAND, *words],
+            env=env,
+            **{**streams, **how},
+        )
+        self._stack.callback(lambda: (process.kill(), process.wait()))
+        started = Command(process, output)
+        if wait:
+            assert started.says("? for help" if command == "watch" else "listening on"), started.said
+        return started
+
+    def processes(self) -> list[int]:
+        """The processes that run on the host."""
+        return [*map(int, subprocess.check_output(["ip", "netns", "pids", self.host[-1]]).split())]
+
+    def saved(self, *files: object) -> list[str]:
+        """The cluster_ids of the messages in the saved files."""
+        return [each.message.cluster_id for each in read_messages([*files] or [self.file])]
+
+    def fields(self, *names: str) -> list[list[str]]:
+        """Fields of the saved frames, as tshark reads them."""
+        command = ["tshark", "-r", self.file, "-T", "fields", *(word for name in names for word in ("-e", name))]
+        lines = subprocess.run(command, capture_output=True, text=True, check=True).stdout.splitlines()
+        return [line.split("\t") for line in lines]

@@ -1,0 +1,45 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Lists the options of all commands, for rules that each of them must follow."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from importlib import import_module
+from typing import NamedTuple
+
+from scapy_chitchat import cli
+from scapy_chitchat.cli.declarations import Option, Parameter, parameters_of
+
+
+class Use(NamedTuple):
+    """An option or argument of a command."""
+
+    command: str
+    parameter: Parameter
+
+    @property
+    def option(self) -> list[str]:
+        declared = self.parameter.declared
+        return declared.names[:1] if isinstance(declared, Option) else []
+
+    @property
+    def role(self) -> str | None:
+        return self.parameter.declared.role
+
+    def __str__(self) -> str:
+        return " ".join([self.command, *(self.option or [str(self.parameter.declared.metavar)])])
+
+
+def uses(
+    package: str = cli.COMMANDS_PACKAGE, commands: Collection[str] = cli.COMMANDS, before: str = ""
+) -> Iterator[Use]:
+    """Yield all options and arguments of all commands."""
+    for name in commands:
+        module = import_module(f"{package}.{name}")
+        if hasattr(module, "GROUP"):
+            yield from uses(module.__name__, module.GROUP.commands, f"{name} ")
+        else:
+            yield from (Use(before + name, each) for each in parameters_of(module.COMMAND.run)[1])
+
+
+USES = list(uses())

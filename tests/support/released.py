@@ -1,0 +1,9 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The files that earlier releases wrote, and the error about a newer format."""
+
+from __future__ import annotations
+
+from tests.support import ROOT
+
+RELEASED = ROOT / "tests" / "released"
+NEWER = "is a newer format than this version of scapy-chitchat reads .*: update scapy-chitchat"

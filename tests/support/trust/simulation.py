@@ -1,0 +1,102 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Run a story on real nodes in simulated time, and write what captures of it would have."""
+
+from __future__ import annotations
+
+import json
+import socket
+import struct
+import subprocess
+from collections import defaultdict
+from itertools import groupby
+from typing import NamedTuple
+
+from tests.support.peers import peer_program
+from tests.support.trust.stories import EPOCH, WARM_UP
+
+_HEAD = struct.Struct(">II4s4sI")
+_IP_AND_UDP = struct.Struct(">BBHHHBBH4s4sHHHH")
+_PCAP_OF_IPV4 = struct.pack("<IHHiIII", 0xA1B2C3D4, 2, 4, 0, 0, 65535, 228)
+PORT = 7280
+
+
+class Datagram(NamedTuple):
+    """A datagram that a node has sent. Times are seconds from the start of the simulation."""
+
+    sent: float
+    arrived: float
+    """0 if it was lost."""
+    source: bytes
+    destination: bytes
+    payload: bytes
+
+    @property
+    def machines(self):
+        """The numbers of the machines that send and receive it."""
+        return self.source[2], self.destination[2]
+
+
+class Simulation:
+    """What the nodes of a story have sent, and what they thought of each other."""
+
+    def __init__(self, story):
+        self.story = story
+        program, script = peer_program().with_name("simulate"), json.dumps(story.script()).encode()
+        done = subprocess.run([program], input=script, capture_output=True, check=False)
+        assert not done.returncode, done.stderr[-500:]
+        self.datagrams = list(_datagrams(done.stdout))
+        self.views = defaultdict(list)
+        """By address: ``at`` which time the node's ``live`` peers or its ``readiness`` changed, and to what."""
+        for view in map(json.loads, done.stderr.splitlines()):
+            self.views[view["host"]].append(view)
+
+    def captured(self, machine=None):
+        """The time and the datagram of what one machine sent and received, or else of all that was sent."""
+        seen = []
+        for datagram in self.datagrams:
+            sender, receiver = datagram.machines
+            if machine is None or machine.number == sender:
+                seen.append((datagram.sent, datagram))
+            elif machine.number == receiver and datagram.arrived:
+                seen.append((datagram.arrived - 0.0002, datagram))
+        return sorted((each for each in seen if WARM_UP <= each[0] < self.story.end), key=lambda each: each[0])
+
+    def times_when(self, machine, holds):
+        """Yield the start and the end of each time in which ``holds(view)`` is true of a pod of the machine."""
+        for pod in machine.pods:
+            end = min(pod.until, self.story.end)
+            views = [view for view in self.views[pod.host] if pod.since <= view["at"] <= end]
+            for view, following in zip(views, [*views[1:], {"at": end}], strict=False):
+                if holds(view):
+                    yield view["at"], following["at"]
+
+
+def _datagrams(data):
+    at = 0
+    while at < len(data):
+        sent, arrived, source, destination, size = _HEAD.unpack_from(data, at)
+        at += _HEAD.size + size
+        yield Datagram(sent / 1000, arrived / 1000, source, destination, data[at - size : at])
+
+
+def address_of(packed):
+    """The address of a ``Datagram`` as text."""
+    return socket.inet_ntoa(packed)
+
+
+def write(path, captured, clock=0.0):
+    """Write times and datagrams as a capture whose clock is so many seconds ahead. Return the path."""
+    with open(path, "wb") as file:
+        file.write(_PCAP_OF_IPV4)
+        for time, (_, _, source, destination, payload) in captured:
+            size = _IP_AND_UDP.size + len(payload)
+            file.write(struct.pack("<IIII", *divmod(round((EPOCH + time + clock) * 1e6), 10**6), size, size))
+            file.write(_IP_AND_UDP.pack(0x45, 0, size, 0, 0, 64, 17, 0, source, destination, PORT, PORT, size - 20, 0))
+            file.write(payload)
+    return path
+
+
+def write_rotated(path, captured, seconds, clock=0.0):
+    """Write a new file every so many seconds, named as ``tcpdump -C`` does. Return the paths."""
+    by_file = groupby(captured, lambda each: int((each[0] - WARM_UP) // seconds))
+    return [write(path.with_name(f"{path.name}{number}"), some, clock) for number, some in by_file]
