@@ -7,7 +7,6 @@ python -m tools.cpu_time COMMIT [--times 10] [COMMAND ...]
 from __future__ import annotations
 
 import argparse
-import os
 import subprocess
 import sys
 from pathlib import Path
@@ -34,6 +33,14 @@ else:
         bytes(packet)
 """
 
+MEASURE = """
+import resource, subprocess, sys
+code = subprocess.call(sys.argv[1:], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+print(code, usage.ru_utime + usage.ru_stime, usage.ru_maxrss)
+"""
+"""A small parent for the command, because a process inherits its parent's memory as its first peak."""
+
 
 def cost(product: Path, words: list[str]) -> tuple[float, float]:
     """Return the CPU seconds and the peak megabytes of a command."""
@@ -42,13 +49,11 @@ def cost(product: Path, words: list[str]) -> tuple[float, float]:
         *(("-c", LAYERS) if words[0] in ("dissect", "build") else ("-m", "scapy_chitchat")),
         *words,
     ]
-    quiet = subprocess.DEVNULL
-    process = subprocess.Popen(command, cwd=product, env=environment(product), stdout=quiet, stderr=quiet)
-    _, status, usage = os.wait4(process.pid, 0)
-    process.returncode = os.waitstatus_to_exitcode(status)
-    if process.returncode not in (0, 3):
-        sys.exit(f"{' '.join(words)}: exit code {process.returncode} in {product}")
-    return usage.ru_utime + usage.ru_stime, usage.ru_maxrss / 1024
+    measured = subprocess.check_output([sys.executable, "-c", MEASURE, *command], cwd=product, env=environment(product))
+    code, seconds, kilobytes = measured.split()
+    if int(code) not in (0, 3):
+        sys.exit(f"{' '.join(words)}: exit code {int(code)} in {product}")
+    return float(seconds), int(kilobytes) / 1024
 
 
 def main() -> None:
