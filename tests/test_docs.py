@@ -150,7 +150,12 @@ def test_public_constants_are_explained(package: str) -> None:
 
 
 def test_the_page_for_contributors_names_every_package() -> None:
-    table = (ROOT / "docs" / "contributing.md").read_text("utf-8").partition("| imports from |")[2].partition("\n\n")[0]
+    table = (
+        (ROOT / "docs" / "contributing.md")
+        .read_text("utf-8")
+        .partition("| package | contents |")[2]
+        .partition("\n\n")[0]
+    )
     assert sorted(re.findall(r"^\| `(\w+)` \|", table, re.MULTILINE)) == PACKAGES
 
 

@@ -96,12 +96,14 @@ def test_it_works_from_an_installed_wheel(tmp_path: Path) -> None:
     assert "ChitchatSyn" in where
 
 
+@pytest.mark.long
 def test_explore_finds_the_layers_without_the_extension(tmp_path: Path) -> None:
     shown = run_python("from scapy.all import *\nfrom scapy_chitchat import *\nexplore('chitchat')", tmp_path)
     assert "Packets contained in scapy.contrib.chitchat" in shown
     assert "KeyValueOp" in shown
 
 
+@pytest.mark.long
 def test_the_import_registers_no_link_types(tmp_path: Path) -> None:
     lines = """
 from scapy.all import *

@@ -133,6 +133,7 @@ print(packet[0], len(packet))
 """
 
 
+@pytest.mark.long
 def test_a_tunnel_gets_plain_ip_and_nothing_while_it_is_down(namespaces: None, tmp_path: Path) -> None:
     words = ["--as-captured", "--allow-remote", "-i", "t0", one_message(tmp_path / "in", "loopback")]
     with namespace() as within:

@@ -87,6 +87,7 @@ def test_fragments_are_put_together_again(tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(not IS_ROOT or not hasattr(socket, "AF_PACKET"), reason="whole packets need root on Linux")
+@pytest.mark.long
 def test_whole_packets_reach_who_listens() -> None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as listening:
         try:

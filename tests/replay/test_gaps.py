@@ -98,6 +98,7 @@ def test_a_capture_without_gaps_keeps_its_bytes(name):
     assert [each.data for each in filled] == [each.data for each in read_messages(PCAPS / name)]
 
 
+@pytest.mark.long
 def test_memory_does_not_grow_with_the_number_of_messages():
     def swapped(count):
         for version in range(2, count, 2):

@@ -192,6 +192,7 @@ def keys(count: int) -> bytes:
 
 
 @both_dissectors
+@pytest.mark.long
 def test_a_limit_of_the_tree_is_reported_in_each_pass_and_filters_go_further(tshark, tmp_path):
     capture = write_capture(tmp_path / "keys.pcap", [keys(50), keys(200), keys(400)])
     low = ("-o", "chitchat.tree_items:1000")
