@@ -10,7 +10,7 @@ import msgspec
 
 from scapy_chitchat.cluster import Event
 from scapy_chitchat.cluster.results.reachability import Reach
-from scapy_chitchat.cluster.traffic.pairs import RECENT
+from scapy_chitchat.cluster.traffic.requests import RECENT
 
 Generation = tuple[str, int]
 """A node_id and a generation_id."""

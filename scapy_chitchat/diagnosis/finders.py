@@ -17,7 +17,7 @@ import scapy_chitchat.diagnosis.wording as wording
 from scapy_chitchat.cluster import Event
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.reachability import Isolated
-from scapy_chitchat.cluster.traffic.pairs import RECENT
+from scapy_chitchat.cluster.traffic.requests import RECENT
 from scapy_chitchat.diagnosis.episode import OFTEN, Episode
 from scapy_chitchat.diagnosis.facts import ClusterFacts, EventSeries
 from scapy_chitchat.diagnosis.links import failing_links

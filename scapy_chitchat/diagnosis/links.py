@@ -17,7 +17,7 @@ from typing import NamedTuple
 import scapy_chitchat.diagnosis.wording as wording
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.reachability import Link, Reach
-from scapy_chitchat.cluster.traffic.pairs import LATE_AFTER, SLOW, Outcome
+from scapy_chitchat.cluster.traffic.requests import LATE_AFTER, SLOW, Outcome
 from scapy_chitchat.diagnosis.episode import Episode, Words
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.problem import ProblemKind

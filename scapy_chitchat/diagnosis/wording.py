@@ -13,7 +13,7 @@ from scapy_chitchat.cluster import Event
 from scapy_chitchat.cluster.base.units import MILLISECOND, SECOND
 from scapy_chitchat.cluster.inference.partitions import Split
 from scapy_chitchat.cluster.results.reachability import Isolated, Misaddressed
-from scapy_chitchat.cluster.traffic.pairs import LATE_AFTER
+from scapy_chitchat.cluster.traffic.requests import LATE_AFTER
 from scapy_chitchat.diagnosis.entries import OUTAGES, Incident
 from scapy_chitchat.diagnosis.episode import Episode, Words, length_of
 from scapy_chitchat.diagnosis.problem import ProblemKind, duration, listed, names, short, side

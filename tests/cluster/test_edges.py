@@ -17,8 +17,8 @@ from scapy_chitchat.cluster.nodes.phi_window import DetectorSettings, Window
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.cluster.traffic.digests import Replicas
 from scapy_chitchat.cluster.traffic.inbox import MOST_BYTES, Inbox
-from scapy_chitchat.cluster.traffic.pairs import Pair
 from scapy_chitchat.cluster.traffic.peers import Peer
+from scapy_chitchat.cluster.traffic.requests import Pair
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
 from tests.support.scripted_messages import START, A, B, C, Telling, Who, delivered, introduced, kv

@@ -9,8 +9,8 @@ from scapy_chitchat.cluster.nodes.key_history import History
 from scapy_chitchat.cluster.nodes.owners import Owners
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.cluster.traffic.inbox import MOST_BYTES, Inbox
-from scapy_chitchat.cluster.traffic.pairs import Pair
 from scapy_chitchat.cluster.traffic.peers import Peer
+from scapy_chitchat.cluster.traffic.requests import Pair
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
 from tests.support.scripted_messages import delivered

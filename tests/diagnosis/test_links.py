@@ -12,7 +12,7 @@ import pytest
 from scapy_chitchat import Cluster, read_messages
 from scapy_chitchat.cluster.base.units import MILLISECOND, SECOND
 from scapy_chitchat.cluster.results.reachability import Link
-from scapy_chitchat.cluster.traffic.pairs import Outcome
+from scapy_chitchat.cluster.traffic.requests import Outcome
 from scapy_chitchat.diagnosis import Diagnosis, Problem
 from scapy_chitchat.diagnosis.links import failing_links
 from tests.support.captures import KNOWN_FAULTS

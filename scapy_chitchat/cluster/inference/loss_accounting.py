@@ -38,8 +38,8 @@ from scapy_chitchat.cluster.nodes.liveness_rules import ROUNDS_UNTIL_SILENT
 from scapy_chitchat.cluster.nodes.observer import Observer
 from scapy_chitchat.cluster.traffic.digests import Digest
 from scapy_chitchat.cluster.traffic.inbox import Delivered, Inbox, InboxResult
-from scapy_chitchat.cluster.traffic.pairs import Pair
 from scapy_chitchat.cluster.traffic.peers import Peers
+from scapy_chitchat.cluster.traffic.requests import Pair
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 
 TRAFFIC_SHARE = 0.8

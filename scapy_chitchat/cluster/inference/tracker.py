@@ -27,8 +27,8 @@ from scapy_chitchat.cluster.nodes.owners import Owners
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.cluster.traffic.digests import EMPTY_DIGEST, Digest, Numbers
 from scapy_chitchat.cluster.traffic.inbox import Delivered
-from scapy_chitchat.cluster.traffic.pairs import Pair
 from scapy_chitchat.cluster.traffic.peers import Peer, Peers, RecentPairs
+from scapy_chitchat.cluster.traffic.requests import Pair
 from scapy_chitchat.records.identity import ChitchatId
 
 

@@ -15,7 +15,7 @@ from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import ROUNDS_UNTIL_SILENT, longest_pause, longest_silence
 from scapy_chitchat.cluster.traffic.digests import Numbers
 from scapy_chitchat.cluster.traffic.inbox import Inbox
-from scapy_chitchat.cluster.traffic.pairs import LATEST
+from scapy_chitchat.cluster.traffic.requests import LATEST
 
 _LEAST_PAUSE = 3 * SECOND
 """The shortest pause of a node that is remembered, if its heartbeat proves that it stalled."""

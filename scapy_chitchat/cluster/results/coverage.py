@@ -14,8 +14,8 @@ from scapy_chitchat.util.text import printable
 
 if TYPE_CHECKING:
     from scapy_chitchat.cluster.inference.tracker import Tracker
-    from scapy_chitchat.cluster.traffic.pairs import Pair
     from scapy_chitchat.cluster.traffic.peers import Peers
+    from scapy_chitchat.cluster.traffic.requests import Pair
     from scapy_chitchat.records.identity import ChitchatId
 
 GenerationPair: TypeAlias = "tuple[int, int | None, Pair]"

@@ -23,8 +23,8 @@ from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause, longest_s
 from scapy_chitchat.cluster.results.coverage import GenerationPair
 from scapy_chitchat.cluster.results.member_history import Past, has_start_as_id, key_of, past
 from scapy_chitchat.cluster.results.summaries import generations_named_by, node_figures, still_speaking
-from scapy_chitchat.cluster.traffic.pairs import RECENT, Outcome
 from scapy_chitchat.cluster.traffic.peers import Peers
+from scapy_chitchat.cluster.traffic.requests import RECENT, Outcome
 
 if TYPE_CHECKING:
     from scapy_chitchat.cluster.inference.tracker import Tracker

@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections import deque
 
 from scapy_chitchat.cluster.base.units import SECOND
-from scapy_chitchat.cluster.traffic.pairs import Pair
+from scapy_chitchat.cluster.traffic.requests import Pair
 
 _MOST_COPIED = 100_000
 """The number of messages of which a copy may come."""

@@ -3,7 +3,7 @@
 
 A node reads its socket in order. Its own heartbeat rises by one for each message that it reads and for each round. So
 the difference between two of its statements, without the rounds, is the number of messages that it has read in between.
-An answer proves that the answered message was read (pairs.py). A message that later ones have overtaken may still
+An answer proves that the answered message was read (requests.py). A message that later ones have overtaken may still
 be on its way. If it is not read within a second, it is lost.
 """
 

@@ -19,7 +19,7 @@ from scapy_chitchat.cluster.traffic.addresses import is_loopback
 from scapy_chitchat.cluster.traffic.decoding import MessageContents, Roster
 from scapy_chitchat.cluster.traffic.digests import Digest
 from scapy_chitchat.cluster.traffic.inbox import Inbox
-from scapy_chitchat.cluster.traffic.pairs import RECENT, Pair
+from scapy_chitchat.cluster.traffic.requests import RECENT, Pair
 from scapy_chitchat.net.addresses import join_address
 
 _MOST_PAIRS = 100_000
