@@ -2,7 +2,7 @@
 """The names of the tables, their columns, and what the columns mean.
 
 The names are those of ``read --json`` and ``timeline --json``. A column is never renamed, and never changes its type or
-meaning, while VERSION stays the same; new ones may come.
+meaning, while VERSION stays the same; new ones may come. columns.py calculates the values of a new column.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes fuzzing.md: what fails a run, what a seed fixes, and the findings of the state checks."""
+"""Writes fuzzing.md: what fails a run, what a seed fixes, and the ways in which a node fails."""
 
 from __future__ import annotations
 
@@ -12,8 +12,6 @@ from scapy_chitchat.fuzz.failures import catalogue
 from scapy_chitchat.fuzz.failures.crate_bugs import PANICS
 from scapy_chitchat.fuzz.failures.failure import Failure
 from tools.reference.markdown import paragraph, table
-
-_NOT_OF_CHECKS = (catalogue.SILENCE, catalogue.PANICKED, catalogue.PANICKED_BUT_ANSWERS, catalogue.CHECK_FAILS)
 
 OUTCOMES = (
     (
@@ -62,12 +60,12 @@ BLIND_SPOTS = (
 )
 
 
-def _state_checks() -> Iterator[tuple[str, str, str]]:
+def _failures() -> Iterator[tuple[str, str, str]]:
     """Yield the kind, the title and the meaning of each failure in the catalogue. Its docstring is the meaning."""
     statements = ast.parse(inspect.getsource(catalogue)).body
     for statement, docstring in pairwise(statements):
         failure = getattr(catalogue, statement.targets[0].id) if isinstance(statement, ast.Assign) else None
-        if isinstance(failure, Failure) and failure not in _NOT_OF_CHECKS:
+        if isinstance(failure, Failure):
             entry = catalogue.ENTRIES[failure.group]
             kind = failure.kind + ", by design" * failure.by_design + ", crate" * entry.of_crate
             yield kind, entry.title, ast.literal_eval(docstring.value).replace("\n", " ")
@@ -114,12 +112,12 @@ def page() -> Iterator[str]:
         `cargo vendor` or Git, keep its `Cargo.toml` on this machine, because the fuzzer reads the release from that
         file."""
     )
-    yield "## Findings of the state checks"
+    yield "## Ways in which a node fails"
     yield paragraph(
         """In the first column, "by design" marks what the protocol allows, and "crate" marks what `--known crate`
         accepts. To accept another finding, copy its title into the `--known` file. The last seven can occur only with
         `--nodes`."""
     )
-    yield table(("Kind", "Title", "Meaning"), _state_checks())
-    yield "The checks have these blind spots:"
+    yield table(("Kind", "Title", "Meaning"), _failures())
+    yield "The state checks have these blind spots:"
     yield "\n".join(f"- {spot}" for spot in BLIND_SPOTS)

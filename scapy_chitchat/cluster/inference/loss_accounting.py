@@ -98,7 +98,7 @@ class LossAccounting:
     # --- how complete the capture is ---
 
     def has_traffic_of(self, generation: int) -> bool:
-        """Return whether the capture has most messages that a generation has read (rule 1).
+        """Return whether the capture has most messages that were read at a generation's address (rule 1).
 
         A generation that has read no message in several rounds counts, too: there was nothing to capture.
         """
@@ -141,7 +141,7 @@ class LossAccounting:
             unexplained %= HANDSHAKE_MESSAGES
         if unexplained:
             inbox.heartbeat_rose_unexplained(unexplained)
-        for message in result.lost:
+        for message in result.skipped:
             self._count_not_read(observer, message)
         for message in result.read:
             if message.kind == "Syn" and not message.read_at:

@@ -201,8 +201,8 @@ class Tracker:
         self.losses.inbox_settled(observer, result, begins_round, self.timing.interval, self.anomalies.loopback)
         for message in result.read:
             message.settle_as_read()
-        for message in result.lost:
-            message.settle_as_lost()
+        for message in result.skipped:
+            message.settle_as_skipped()
 
     def _apply_messages(self, observer: Observer, messages: list[Delivered]) -> None:
         """Predict the replicas of an observer after it has read these messages. Report sections that do not fit."""

@@ -43,5 +43,5 @@ def _why(tracker: Tracker, generation: int, subject: int) -> Why:
     if tracker.anomalies.is_stuck(subject):
         return "stuck"
     if any(subject == other for message in observer.inbox.waiting for other, _ in message.sections):
-        return "not-read"
+        return "not-read"  # not yet; the event of this name means never
     return "gap" if subject in observer.model.blocked else "no-round"

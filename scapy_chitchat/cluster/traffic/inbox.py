@@ -94,7 +94,7 @@ class Delivered(msgspec.Struct, gc=False, eq=False):
         if self.read_at or not self.wants_answer:
             self.digest, self.sections = None, ()
 
-    def settle_as_lost(self) -> None:
+    def settle_as_skipped(self) -> None:
         """Record that the receiver will never read the message, and free its contents."""
         self.settled = True
         self.digest, self.sections = None, ()
@@ -110,18 +110,22 @@ class Delivered(msgspec.Struct, gc=False, eq=False):
 
 
 class InboxResult(NamedTuple):
-    """The fate of the messages to a node between two of its digests: read, lost, or read but not captured."""
+    """The fate of the messages to a node between two of its digests: read, skipped, or read but not captured."""
 
     read: list[Delivered]
     """The messages that it has read, in this order."""
-    lost: list[Delivered]
+    skipped: list[Delivered]
     """The messages that it will never read."""
     read_uncaptured: int
     """The number of other messages that it has read, which the capture lacks."""
 
 
 class Inbox:
-    """The messages that wait at one node until it reads them, and how many it has read."""
+    """The messages that wait at one address until its node reads them, and how many were read there.
+
+    The counts describe how well the address is captured, so they go on when a node restarts there. What belongs to one
+    generation is in its ``Observer``.
+    """
 
     def __init__(self) -> None:
         self.waiting: deque[Delivered] = deque()
@@ -200,7 +204,7 @@ class Inbox:
         chosen = set(map(id, _likeliest(unproven, others_read)))
         read: list[Delivered] = []
         waiting: list[Delivered] = []
-        lost: list[Delivered] = []
+        skipped: list[Delivered] = []
         longest_delay = _SEVERAL * max(message.arrives - message.time for message in messages)
         for place, message in enumerate(messages):
             if message.read_at or id(message) in chosen:
@@ -212,10 +216,10 @@ class Inbox:
                 if message.time + _OVERTAKEN >= now:
                     waiting.append(message)
                 elif not message.may_be_ignored:
-                    lost.append(message)
+                    skipped.append(message)
         self.waiting = deque(waiting)
         self._bytes = sum(message.length for message in waiting)
-        return InboxResult(read, lost, read_uncaptured + max(0, others_read - len(chosen)))
+        return InboxResult(read, skipped, read_uncaptured + max(0, others_read - len(chosen)))
 
     def flush(self, everything: bool) -> list[Delivered]:
         """Remove and return the messages up to the last that was certainly read, or all if ``everything`` is true."""

@@ -5,7 +5,9 @@ To add one, define it here, and report it where it shows: an oracle yields it if
 targets/classifier.py returns it if not. Then run ``python -m tools.regenerate``: it lists the failure in
 docs/reference/fuzzing.md, with the string below its definition as the meaning.
 
-A panic with a place in the source code and an exit have no entry, because the place or the exit code names them.
+A panic with a place in the source code and an exit have no entry, because the place or the exit code names them. Nor
+has a new reason for a crash: add its words to ``_CRASHES`` in fuzz/log.py. Users who accept a group with ``--known``
+also accept its new reasons, but not a new entry.
 """
 
 from __future__ import annotations

@@ -42,7 +42,7 @@ MessageFails: TypeAlias = Callable[[Message], bool]
 """Replaces the message that is being changed by this one, if a fresh target still fails. Returns True then."""
 
 
-class Narrower:
+class Reducer:
     """Reduces a case as long as the target still fails. ``steps`` has the case after each stage, the smallest last."""
 
     def __init__(
@@ -59,7 +59,7 @@ class Narrower:
         self._go_on = go_on
         self._writes = writes
 
-    def narrow(self) -> CaseMessages:
+    def reduce(self) -> CaseMessages:
         """Return the smallest case that still makes the target fail."""
         self._drop_messages()
         self._drop_repetitions()

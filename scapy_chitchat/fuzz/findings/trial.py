@@ -16,7 +16,7 @@ from scapy_chitchat.fuzz.failures.failure import COST_KINDS, FATAL_KINDS, Failur
 from scapy_chitchat.fuzz.failures.titles import without_reason
 from scapy_chitchat.fuzz.findings.amplifiers import smaller_amplifiers
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
-from scapy_chitchat.fuzz.findings.reducer import Narrower, grows
+from scapy_chitchat.fuzz.findings.reducer import Reducer, grows
 from scapy_chitchat.fuzz.oracles.delayed_failures import CostWatch, await_failure, longer, with_longer_pauses
 from scapy_chitchat.fuzz.oracles.witness import NODE_ID as WITNESS
 from scapy_chitchat.fuzz.process import TargetDownError
@@ -115,12 +115,12 @@ def _narrow(trial: Trial, history: CaseMessages, seconds: float, tell: Callable[
     if start is not None and finding.kind == "amplification":  # the smallest known messages show the same
         steps = [*smaller_amplifiers(fails), start]
     elif start is not None:
-        narrower = Narrower(start, fails, has_time, writes=finding.kind not in FATAL_KINDS)
+        reducer = Reducer(start, fails, has_time, writes=finding.kind not in FATAL_KINDS)
         try:
-            narrower.narrow()
+            reducer.reduce()
         finally:
-            finding.messages = narrower.messages
-        steps = list(dict.fromkeys(reversed(narrower.steps)))
+            finding.messages = reducer.messages
+        steps = list(dict.fromkeys(reversed(reducer.steps)))
     _confirm(trial, steps, max(seconds, CONFIRM_SECONDS), tell)
 
 

@@ -11,7 +11,7 @@ from msgspec import structs
 
 from scapy_chitchat import DecodeError, decode, encode
 from scapy_chitchat.fuzz.findings import reducer
-from scapy_chitchat.fuzz.findings.reducer import Narrower, fewest
+from scapy_chitchat.fuzz.findings.reducer import Reducer, fewest
 from scapy_chitchat.fuzz.strategies.draw import FAKE_NODES
 from scapy_chitchat.fuzz.strategies.messages import ack, entry, section, syn_ack
 from scapy_chitchat.records.classes import KeyValueOp, SetMaxVersionOp
@@ -44,8 +44,8 @@ def test_a_case_is_narrowed_to_messages_operations_and_values() -> None:
     who = FAKE_NODES[3]._replace(node_id="somebody")
     delta = [*section(FAKE_NODES[0], ops), *section(who, [*ops, SetMaxVersionOp(7), *ops[4:]], 4, 5)]
     bad = encode(syn_ack([entry(node) for node in (*FAKE_NODES, who)], delta, 1))
-    narrower = Narrower((*noise, bad, *noise), lowers, lambda: True)
-    (data,) = narrower.narrow()
+    reducer = Reducer((*noise, bad, *noise), lowers, lambda: True)
+    (data,) = reducer.reduce()
     smallest: Any = decode(data)
     assert lowers((data,))
     assert [type(op).__name__ for op in smallest.delta] == ["NodeOp", "KeyValueOp", "SetMaxVersionOp"]
@@ -61,7 +61,7 @@ def test_the_values_of_the_first_entry_become_simple_too() -> None:
         return len(digest_of(decode(messages[0]))) == 2
 
     two = [entry(node, 9, 2, 3) for node in FAKE_NODES[:2]]
-    (data,) = Narrower((encode(syn_ack(two, ())),), fails, lambda: True).narrow()
+    (data,) = Reducer((encode(syn_ack(two, ())),), fails, lambda: True).reduce()
     for smallest in digest_of(decode(data)):
         assert (smallest.node_id, smallest.heartbeat, smallest.last_gc_version, smallest.max_version) == ("", 0, 0, 0)
 
@@ -76,7 +76,7 @@ def test_what_fits_no_datagram_is_not_tried() -> None:
         tried.append(max(map(len, messages)))
         return False
 
-    assert Narrower((wide,), fails, lambda: True).narrow() == (wide,)
+    assert Reducer((wide,), fails, lambda: True).reduce() == (wide,)
     assert tried
     assert max(tried) <= MAX_DATAGRAM
 
@@ -91,7 +91,7 @@ def test_when_time_is_up_nothing_is_even_written(monkeypatch: pytest.MonkeyPatch
         return encode(message)
 
     monkeypatch.setattr(reducer, "encode", counted)
-    Narrower((case_of_many,), lambda messages: False, lambda: next(left, None) is not None).narrow()
+    Reducer((case_of_many,), lambda messages: False, lambda: next(left, None) is not None).reduce()
     assert 5 < len(written) < 30
 
 
@@ -101,7 +101,7 @@ def test_a_case_is_compressed_where_that_makes_it_short() -> None:
     def fails(messages: tuple[bytes, ...]) -> bool:
         return any(len(node.node_id) > 50_000 for node in getattr(decode(messages[0]), "digest", ()))
 
-    (data,) = Narrower((long,), fails, lambda: True).narrow()
+    (data,) = Reducer((long,), fails, lambda: True).reduce()
     assert data[3] == decode(data).version == 1
     assert len(data) < 200
 
@@ -128,7 +128,7 @@ def tries_until_narrowed(culprits: set[int], count: int) -> int:
         tries += 1
         return needed <= set(tried)
 
-    assert set(Narrower(messages, fails, lambda: True).narrow()) == needed
+    assert set(Reducer(messages, fails, lambda: True).reduce()) == needed
     return tries
 
 

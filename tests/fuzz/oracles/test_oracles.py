@@ -104,8 +104,7 @@ def test_each_poisoning_of_a_real_node_is_seen(peer: Path, version: str) -> None
 def test_each_failure_is_explained() -> None:
     """With its kind, and whether the protocol allows it."""
     text = (ROOT / "docs" / "reference" / "fuzzing.md").read_text("utf-8")
-    of_classifier = (catalogue.SILENCE, catalogue.PANICKED, catalogue.PANICKED_BUT_ANSWERS, catalogue.CHECK_FAILS)
-    known = [each.failure for each in catalogue.ENTRIES.values() if each.failure not in of_classifier]
+    known = [each.failure for each in catalogue.ENTRIES.values()]
     assert len(known) > 20
     kinds = {one: one.kind + ", by design" * one.by_design + ", crate" * Known("crate").has(one.group) for one in known}
     rows = {f"| {kinds[one]} | {TITLES[one.group]} |" for one in known}
