@@ -1,15 +1,20 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What Wireshark displays changes no link, name or mark."""
+"""What Wireshark displays changes no link, name or mark, and the dissector leaves other protocols alone."""
 
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from scapy.layers.dns import DNS
+from scapy.layers.inet import ICMP, IP, TCP, UDP, fragment
+from scapy.utils import wrpcap
 
+from tests.support.captures import THREE
 from tests.support.dissecting import Story, column, flags, info_of
-from tests.support.tsharks import DISSECTOR, Tshark, both_dissectors, every_dissector_with_captures
+from tests.support.tsharks import DISSECTOR, Tshark, both_dissectors, every_dissector, every_dissector_with_captures
 
 CONCLUDED = [
     f"chitchat.{name}"
@@ -42,3 +47,27 @@ def test_the_time_after_which_an_answer_is_late_is_a_preference(tshark, tmp_path
 
 def test_the_dissector_leaves_alone_what_all_plugins_share() -> None:
     assert not re.findall(r"collectgarbage|os\.exit|Field\.new\(", DISSECTOR.read_text("utf-8"))
+
+
+@pytest.mark.long
+@every_dissector
+def test_a_filter_does_not_change_info(tshark):
+    plain = tshark.run(THREE)
+    every_field = " || ".join(row[2] for row in tshark.glossary("fields"))
+    for condition in ("chitchat.src && chitchat.dst", every_field):
+        assert tshark.run(THREE, "-Y", condition) == plain
+
+
+@pytest.mark.long
+@every_dissector
+@pytest.mark.parametrize("form", ["-V", "-Tjson", "-Tjsonraw", "-Tek", "-Tpdml", "-Tpsml", "-zio,phs"])
+def test_a_capture_of_other_protocols_prints_the_same_without_the_dissector(tshark, form, tmp_path):
+    ip = IP(src="10.0.0.1", dst="10.0.0.2")
+    frames = [ip / UDP() / DNS(), ip / TCP(), *fragment(ip / ICMP() / bytes(2000))]
+    if tshark.in_c:  # Wireshark adds _ws.lua.fake to a datagram that it offers to Lua
+        frames += [ip / UDP(sport=40001, dport=port) / b"unknown" for port in (7280, 40002)]
+    wrpcap(str(capture := tmp_path / "other.pcap"), frames)
+    (nothing := tmp_path / "nothing.lua").touch()
+    outputs = tshark.run(capture, form), replace(tshark, in_c=False).run(capture, form, script=nothing)
+    ours, plain = (re.sub("<pdml .*", "", output) for output in outputs)  # that line has the time and the path
+    assert ours == plain

@@ -77,7 +77,7 @@ def test_an_address_that_several_nodes_share_has_no_name(tshark: Tshark, tmp_pat
 @every_dissector
 def test_two_nodes_that_advertise_one_address_give_it_no_name(tshark: Tshark, tmp_path: Path) -> None:
     def sent(old: int, new: int) -> tuple[str, str, Chitchat]:
-        entries = [("new", 2, new), ("old", 1, old)]
+        entries = [("new", 1_800_000_002, new), ("old", 1_800_000_001, old)]
         digest = [
             NodeDigest(node_id=name, generation_id=born, ip="9.9.9.1", heartbeat=at) for name, born, at in entries
         ]

@@ -74,3 +74,18 @@ def test_a_heartbeat_that_falls_from_the_highest_numbers_does_not_name_the_sende
 
     capture = write_capture(tmp_path / "high.pcap", [syn(5, 2**63), syn(6, 7)])
     assert column(tshark, capture, "chitchat.src_node")[1] == ("a",)
+
+
+@every_dissector
+def test_shortened_keys_differ_or_are_counted(tshark, tmp_path):
+    def ack(*ends, status="Set"):
+        keys = [KeyValueOp(key=prefix + end, version=at, status=status) for at, end in enumerate(ends, 1)]
+        return bytes(Chitchat() / ChitchatAck(delta=[NodeOp(node_id="a"), *keys]))
+
+    prefix, same = "indexer.shard_positions:", "é" * 40
+    messages = [ack(same + "1", same + "2"), ack("1" + same, "2" + same), ack(same + "1", status="Delete")]
+    assert column(tshark, write_capture(tmp_path / "keys.pcap", messages), info_of(tshark)) == [
+        (f"Ack V0, {prefix}...ééééé1=, {prefix}...ééééé2= of a",),
+        (f"Ack V0, 2 keys of a ({prefix}...éééééé, ...)",),
+        (f"[Deleted: a, {prefix}...ééééé1] Ack V0, 1 key of a",),
+    ]

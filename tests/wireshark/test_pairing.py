@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The rules at the top of exchanges.lua, as stories for the dissectors in Lua and in C.
+"""The rules at the top of pairing.lua, as stories for the dissectors in Lua and in C.
 
 A line is a frame: its time, its ends, the message, and after the bar what two passes must say of it. Times are in units
 of the limits: T (TOGETHER), C (COPIED_WITHIN) and L (LATE_AFTER). ``b2`` is an address of b that b does not advertise.
@@ -113,6 +113,29 @@ STORIES = {
     "3: a node with two addresses sends one Syn to two peers": """
         0        a b Syn 1     | no-response
         0.1C     a2 c again 1  | no-response""",
+    "3: a merge repeats a whole exchange": """
+        0        a b Syn 1
+        0.01C    b a SynAck 1  | to 1
+        0.02C    a b Ack       | to 2
+        0.2C     a b again 1   | copy of 1
+        0.21C    b a again 2   | to 1, copy of 2
+        0.22C    a b again 3   | to 2, copy of 3""",
+    "3: only the Syn is too late for a copy, and its sender is unknown": """
+        0        a2 b Syn 1
+        0.2C     b a2 SynAck 1 | to 1
+        0.3C     a2 b Ack      | to 2
+        1.05C    a2 b again 1
+        1.1C     b a2 again 2  | to 1, copy of 2""",
+    "3: a merge repeats an exchange with a far node within the next one": """
+        0        a b Syn 1
+        0.2L     b a SynAck 1  | to 1
+        0.2L     a b Ack       | to 2
+        1L       a b Syn 3
+        1.1L     a b again 1
+        1.2L     b a SynAck 3  | to 4
+        1.2L     a b Ack       | to 6
+        1.3L     b a again 2
+        1.3L     a b Ack       | to 8""",
     "4: an answer from another address, before and after that has a name": """
         0        a b Syn 1
         0.1T     b2 a SynAck 1
@@ -126,7 +149,7 @@ STORIES = {
         4.2T     a b2 Ack      | to 9""",
     "4: a Syn that comes back to its sender": """
         0        a a Syn 1""",
-    "5, 6: an Ack proves its SynAck, and that the capture lacks others": """
+    "5, 7: an Ack proves its SynAck, and that the capture lacks others": """
         0        a b Syn 1     | response-not-captured
         0.9L     a b Syn 2     | response-not-captured
         0.9L     a b Ack""",
@@ -135,10 +158,37 @@ STORIES = {
         0.1T     b a SynAck 1  | to 1
         2L       a b Syn 2     | response-not-captured
         2L       a b Ack""",
-    "6: a capture without Syns has no late Ack": """
+    "7: a capture without Syns has no late Ack": """
         0        b a SynAck 1
         2L       a b Ack
         4L       b a SynAck 3  | response-not-captured""",
+    "6, 7: a gap excuses a node's silence only briefly": """
+        0        a b Syn 1     | response-not-captured
+        0.1T     a b Ack
+        2L       a b Syn 2     | response-not-captured
+        4L       a b Syn 3     | no-response
+        6L       a b Syn 4     | no-response""",
+    "6, 7: a gap at another node excuses no silence": """
+        0        a c Syn 1     | response-not-captured
+        0.1T     a c Ack
+        1L       a b Syn 2     | no-response
+        2L       a b Syn 3     | no-response
+        3L       a b Syn 4     | no-response""",
+    "7: a gap excuses single losses for a minute": """
+        0        a c Syn 1     | response-not-captured
+        0.1T     a c Ack
+        59L      a b Syn 2     | response-not-captured
+        61L      a c Syn 3     | no-response""",
+    "7: an answer too many proves a gap": """
+        0        a c Syn 1     | response-not-captured
+        2L       a b Syn 2
+        2L       b a SynAck 2  | response-not-captured
+        2L       b a SynAck 2  | response-not-captured""",
+    "7: a capture of only Syns, in which a has read messages": """
+        0        a b Syn 1     | no-response
+        0.5L     b a Syn 1     | response-not-captured
+        1L       a b Syn 3     | no-response
+        1.5L     b a Syn 3     | response-not-captured""",
     "5: only the first fragment of an answer": """
         0        a b Syn 1
         0.1T     b a SynAck 1  | to 1, response-not-captured

@@ -11,7 +11,7 @@ from scapy.layers.inet import ICMP, IP
 from scapy.packet import Raw
 
 from scapy_chitchat import encode
-from scapy_chitchat.records.classes import Ack, BadCluster, KeyValueOp, NodeDigest, NodeOp, Syn
+from scapy_chitchat.records.classes import Ack, BadCluster, KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
 from tests.support.dissecting import IPS, Story, column, flags, statistic, tables
 from tests.support.tsharks import both_dissectors, every_tshark, write_capture
 
@@ -209,3 +209,39 @@ def test_a_limit_of_the_tree_is_reported_in_each_pass_and_filters_go_further(tsh
 def test_as_many_keys_as_a_real_node_sends_are_all_shown(tshark, tmp_path):
     capture = write_capture(tmp_path / "keys.pcap", [keys(21_831)])
     assert column(tshark, capture, "chitchat.key_value_op.key")[0][0].endswith(",k21831")
+
+
+def taken_over(folder):
+    """Bob leaves three Syns unanswered, a stranger at his address refuses one, and then dave answers there."""
+    story = Story(known=["alice", "bob"])
+    story.exchange(0, "alice", "bob")
+    for second in range(1, 6):
+        syn = story.syn(second, "alice", "bob")
+    story.send(4.001, "bob", "alice", BadCluster())
+    story.send(5.001, "bob", "alice", SynAck(digest=[*syn.digest, NodeDigest("dave", 1, "10.0.0.2:7280", 1, 0, 0)]))
+    return story.written(folder)
+
+
+@pytest.mark.long
+@both_dissectors
+def test_each_frame_names_the_owner_of_its_time_or_nobody(tshark, tmp_path):
+    capture = taken_over(tmp_path)
+    asked = column(tshark, capture, "chitchat.dst_node", options=("-2", "-Y", "chitchat.type == 0"))
+    assert [name for (name,) in asked] == ["bob"] * 4 + ["", "dave"]
+    assert flags(tshark, capture, "-2")[8] == "[Refused: alice, cluster c, by 10.0.0.2:7280]"
+
+
+@pytest.mark.long
+@every_tshark
+def test_tables_name_the_owner_of_each_frames_time(tshark, tmp_path):
+    capture = taken_over(tmp_path)
+    requests, _ = tables(tshark.run(capture, "-q", "-z", "chitchat,answers"))
+    counts = {row["Request"]: (row["Sent"], row["Unanswered"]) for row in requests if row["Source"] == "alice"}
+    assert counts == {"Syn to bob": ("4", "3"), "Syn to 10.0.0.2:7280": ("1", "0"), "Syn to dave": ("1", "0")}
+    assert {row["Node"]: row["Count"] for row in statistic(tshark, capture, "findings")} == {"alice": "1", "bob": "3"}
+    assert {row["Source"] for row in statistic(tshark, capture, "messages")} == {
+        "alice",
+        "bob",
+        "10.0.0.2:7280",
+        "dave",
+    }

@@ -65,20 +65,22 @@ def test_messages_and_bytes_by_type_and_pair(tshark: Tshark) -> None:
 @every_tshark
 def test_answers(tshark: Tshark) -> None:
     capture = PCAPS / "v0-bad-cluster.pcap"
-    (rows, times), node_at = tables(tshark.run(capture, "-q", "-z", "chitchat,answers")), names(capture)
+    # the first Syn is refused before anything names its destination
+    rows, times = tables(tshark.run(capture, "-q", "-z", "chitchat,answers,frame.number > 1"))
+    node_at = names(capture)
     sent = Counter[tuple[str, str]](
         (f"{each.message.type} to {node_at[each.destination]}", node_at[each.source])
         for each in read_messages(capture)
-        if each.message
+        if each.message and each.frame > 1
     )
     for row in rows:
         key = row["Request"], row["Source"]
         assert int(row["Sent"]) == sent[key]
         assert sum(int(row[name]) for name in ("Answered", "Refused", "Unanswered", "Unknown")) == sent[key]
     assert all(float(row["Median"]) <= float(row["90%"]) <= float(row["Max"]) for row in times)
-    of_one = statistic(tshark, capture, "answers=node-2")
+    of_one = statistic(tshark, capture, "answers=node-2,frame.number > 1")
     assert of_one == [row for row in times if "node-2" in (row["Source"], row["Request"].split()[-1])] != []
-    refused = sum(count for (name, _), count in sent.items() if name.startswith("BadCluster"))
+    refused = sum(count for (name, _), count in sent.items() if name.startswith("BadCluster")) - 1
     assert sum(int(row["Refused"]) for row in rows) == refused > 0
 
 
@@ -140,7 +142,7 @@ def test_keys_of_a_node(tshark: Tshark) -> None:
 
 
 @every_tshark
-def test_long_names_and_keys_fit_the_window(tshark: Tshark, tmp_path: Path) -> None:
+def test_long_names_and_keys_fit_a_terminal(tshark: Tshark, tmp_path: Path) -> None:
     one, other = (f"quickwit-control-plane-59b8d7c6f4-k2xp{letter}" for letter in "ab")
     keys = [f"indexer.shard_positions:app-logs:{'0' * 26}:_ingest-source:{'1' * 25}{end}" for end in "AB"]
     delta = [
@@ -260,6 +262,7 @@ retap_packets = function()
   if unfiltered and not is_busy then unfiltered.packet() end
 end
 set_filter = print
+get_filter = function() return display_filter or "" end
 apply_filter = function() end
 TextWindow = { new = function(title)
   local window = {}
@@ -277,13 +280,30 @@ BUSY = "is_busy = true\n"
 """Wireshark while it reads a capture: it does not go through the packets again."""
 
 
+def words_of(text):
+    """The words of each line, in any order: a window has the numbers first."""
+    return [sorted(line.split()) for line in text.splitlines() if line.strip(" -")]
+
+
 @every_tshark
 def test_a_window_shows_what_is_printed(tshark: Tshark, tmp_path: Path) -> None:
     capture, script = PCAPS / "v1-emptied-nodes.pcap.gz", tmp_path / "chitchat.lua"
     script.write_text(WINDOW + DISSECTOR.read_text("utf-8"))
     printed = tshark.run(capture, "-q", "-z", "chitchat,resets")
     shown = tshark.run(capture, "-q", "-z", "menu,Chitchat/Resets", script=script)
-    assert shown == f"chitchat.reset\nChitchat: Resets\n{printed}\n"
+    assert words_of(shown) == words_of(f"chitchat.reset\nChitchat: Resets\n{printed}")
+
+
+@every_tshark
+def test_a_window_follows_the_display_filter(tshark, tmp_path):
+    def window(display_filter):
+        script = tmp_path / f"{len(display_filter)}.lua"
+        script.write_text(f'display_filter = "{display_filter}"\n{WINDOW}{DISSECTOR.read_text("utf-8")}')
+        return tshark.run(PCAPS / "v0-ipv6.pcap", "-q", "-z", "menu,Chitchat/Messages and bytes", script=script)
+
+    printed = tshark.run(PCAPS / "v0-ipv6.pcap", "-q", "-z", "chitchat,messages,frame.number < 5")
+    assert words_of(window("frame.number < 5"))[1:] == words_of(f"Display filter: frame.number < 5\n{printed}")
+    assert "This filter is invalid" in window("frame.number <")
 
 
 @every_tshark

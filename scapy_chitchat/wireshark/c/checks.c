@@ -219,7 +219,8 @@ static void note_change(reader_t *reader, struct checks *checks, text_t section,
     } else if (!checks->has_deletion) {
         const char *node = printable(reader->message, section), *key = printable(reader->message, op->key);
         checks->has_deletion = true;
-        about(remark(reader->message, CODE_DELETION, reader->tree, "key '%s' of node '%s'", key, node), node, key);
+        about(remark(reader->message, CODE_DELETION, reader->tree, "key '%s' of node '%s'", key, node), node,
+              short_key(reader->message, op->key));
     }
 }
 

@@ -7,64 +7,68 @@
 static void forget_conversations(void)
 {
     forget_names();
-    forget_exchanges();
+    forget_sightings();
 }
 
 /* Only a Syn names its cluster. This is the cluster of the speaker whose Syn began the exchange, or NULL. */
-static const text_t *cluster_of(const exchange_t *exchange)
+static const text_t *cluster_of(const sighting_t *sighting)
 {
-    const uint64_t asked = answered_type(exchange->type);
-    const speaker_t *initiator = asked != NO_TYPE && answered_type(asked) == NO_TYPE ? exchange->to : exchange->from;
-    return told_at(initiator->clusters, exchange->frame);
+    const uint64_t asked = answered_type(sighting->type);
+    const speaker_t *initiator = asked != NO_TYPE && answered_type(asked) == NO_TYPE ? sighting->to : sighting->from;
+    return told_at(initiator->clusters, sighting->frame);
 }
 
-static void learn_from_digest(const message_t *message, exchange_t *exchange, const digest_t *digest)
+/* `own`: the sender's entry, or NULL. */
+static void learn_from_digest(const message_t *message, sighting_t *sighting, const digest_t *digest, const entry_t *own)
 {
-    const entry_t *own = hear_digest(message, exchange->from, digest);
-    exchange->has_digest = true;
-    exchange->states_heartbeat = own != NULL;
-    exchange->heartbeat = own ? own->heartbeat : 0;
-    for (unsigned index = 0; is_answer(exchange) && !exchange->repeats_heartbeat && index < digest->count; index++) {
-        exchange->repeats_heartbeat = digest->entries[index].generation == exchange->to->generation;
-        exchange->repeated = digest->entries[index].heartbeat;
+    sighting->has_digest = true;
+    sighting->states_heartbeat = own && !is_answer(sighting);
+    sighting->heartbeat = sighting->states_heartbeat ? own->heartbeat : 0;
+    for (unsigned index = 0; is_answer(sighting) && !sighting->repeats_heartbeat && index < digest->count; index++) {
+        sighting->repeats_heartbeat = digest->entries[index].generation == sighting->to->generation;
+        sighting->repeated = digest->entries[index].heartbeat;
     }
-    const text_t *cluster = message->trouble == NO_TROUBLE ? cluster_of(exchange) : NULL;
+    const text_t *cluster = message->trouble == NO_TROUBLE ? cluster_of(sighting) : NULL;
     if (cluster)
-        exchange->restarts = restarts_in(digest, cluster, exchange->frame, exchange->from->generation);
+        sighting->restarts = restarts_in(digest, cluster, sighting->frame, sighting->from->generation);
     if (own)
-        exchange->namesake = note_sender(own->generation, exchange->frame);
+        sighting->namesake = note_sender(own->generation, sighting->frame);
 }
 
 /* Learns from a message in the first pass. */
-static void track(const message_t *message, exchange_t *exchange)
+static void track(const message_t *message, sighting_t *sighting)
 {
     const digest_t digest = digest_of(message);
     if (message->values.cluster_id.bytes && message->trouble == NO_TROUBLE)
-        tell_cluster(exchange->from, message->values.cluster_id, exchange->frame);
+        tell_cluster(sighting->from, message->values.cluster_id, sighting->frame);
+    else if (sighting->type == BAD_CLUSTER)
+        hear_refusal(sighting->from, sighting->to, sighting->frame);
+    const entry_t *own = is_request(sighting) ? hear_digest(message, sighting->from, &digest) : NULL;
     if (digest.count)
-        learn_from_digest(message, exchange, &digest);
+        learn_from_digest(message, sighting, &digest, own);
     const unsigned size = tvb_captured_length(message->tvb);
-    note_exchange(exchange, (text_t){ tvb_get_ptr(message->tvb, 0, (int)size), size });
-    if (is_request(exchange))
-        note_silence(exchange);
+    note_message(sighting, (text_t){ tvb_get_ptr(message->tvb, 0, (int)size), size });
+    if (sighting->request && !is_answer(sighting->request))
+        hear_answer(sighting->from, sighting->frame, sighting->request->frame);
 }
 
 /* On the first pass notes who speaks and what answers what. Gives what is known. */
-static const exchange_t *follow_conversation(const message_t *message)
+static const sighting_t *follow_conversation(const message_t *message)
 {
     packet_info *pinfo = message->pinfo;
-    exchange_t *exchange = (exchange_t *)p_get_proto_data(wmem_file_scope(), pinfo, protocol, 0);
-    if (!exchange && !PINFO_FD_VISITED(pinfo)) {
-        exchange = wmem_new0(wmem_file_scope(), exchange_t);
-        exchange->from = speaker_of(&pinfo->src, pinfo->srcport);
-        exchange->to = speaker_of(&pinfo->dst, pinfo->destport);
-        exchange->type = message->values.type;
-        exchange->frame = pinfo->num;
-        exchange->time = pinfo->abs_ts;
-        p_add_proto_data(wmem_file_scope(), pinfo, protocol, 0, exchange);
-        track(message, exchange);
+    sighting_t *sighting = (sighting_t *)p_get_proto_data(wmem_file_scope(), pinfo, protocol, 0);
+    if (!sighting && !PINFO_FD_VISITED(pinfo)) {
+        sighting = wmem_new0(wmem_file_scope(), sighting_t);
+        sighting->from = speaker_of(&pinfo->src, pinfo->srcport);
+        sighting->to = speaker_of(&pinfo->dst, pinfo->destport);
+        sighting->type = message->values.type;
+        sighting->frame = pinfo->num;
+        sighting->time = pinfo->abs_ts;
+        sighting->is_cut = message->trouble == CODE_CUT;
+        p_add_proto_data(wmem_file_scope(), pinfo, protocol, 0, sighting);
+        track(message, sighting);
     }
-    return exchange;
+    return sighting;
 }
 
 static void show_text(const message_t *message, int field, const text_t *name)
@@ -74,12 +78,12 @@ static void show_text(const message_t *message, int field, const text_t *name)
                                               message->exchange, field, message->tvb, 0, 0, (const char *)name->bytes));
 }
 
-static bool has_frame(const exchange_t *message)
+static bool has_frame(const sighting_t *message)
 {
     return message && !message->is_rejected;
 }
 
-static void show_frame(const message_t *message, int field, const exchange_t *other)
+static void show_frame(const message_t *message, int field, const sighting_t *other)
 {
     if (has_frame(other))
         show_generated(message->exchange, proto_tree_add_uint(message->exchange, field, message->tvb, 0, 0, other->frame));
@@ -113,38 +117,38 @@ static void show_ends(const message_t *message, proto_tree *tree, const speaker_
     show_hidden(message, tree, field_dst, (const char *)end_text(message, to).bytes);
 }
 
-static void show_exchange(const message_t *message, const exchange_t *exchange, const exchange_t *original)
+static void show_exchange(const message_t *message, const sighting_t *sighting, const sighting_t *original)
 {
     proto_tree *tree = message->exchange;
-    const exchange_t *linked = original ? original : exchange; /* a copy has the links of its original */
-    const exchange_t *answer = exchange->request ? exchange : linked, *asker = exchange->response ? exchange : linked;
-    const exchange_t *request = are_linked(answer->request, answer) ? answer->request : NULL;
-    const exchange_t *response = are_linked(asker, asker->response) ? asker->response : NULL;
-    const exchange_t *first = has_frame(request) ? request : linked;
+    const sighting_t *linked = original ? original : sighting; /* a copy has the links of its original */
+    const sighting_t *answer = sighting->request ? sighting : linked, *asker = sighting->response ? sighting : linked;
+    const sighting_t *request = are_linked(answer->request, answer) ? answer->request : NULL;
+    const sighting_t *response = are_linked(asker, asker->response) ? asker->response : NULL;
+    const sighting_t *first = has_frame(request) ? request : linked;
     if (first == request && are_linked(request->request, request) && has_frame(request->request))
         first = request->request;
-    const bool may_be_answered = exchange->may_be_answered || linked->may_be_answered;
-    show_ends(message, tree, exchange->from, exchange->to);
+    const bool may_have_answer = may_be_answered(sighting) || may_be_answered(linked);
+    show_ends(message, tree, sighting->from, sighting->to);
     show_frame(message, field_exchange_id, first);
-    show_text(message, field_cluster, cluster_of(exchange));
-    show_text(message, field_src_node, name_at(exchange->from, exchange->frame));
-    show_text(message, field_dst_node, name_at(exchange->to, exchange->frame));
+    show_text(message, field_cluster, cluster_of(sighting));
+    show_text(message, field_src_node, name_at(sighting->from, sighting->frame));
+    show_text(message, field_dst_node, name_at(sighting->to, sighting->frame));
     show_frame(message, field_copy_of, original);
     show_frame(message, field_response_in, response);
     show_frame(message, field_response_to, request);
     if (request) {
         nstime_t response_time;
-        nstime_delta(&response_time, &exchange->time, &request->time);
+        nstime_delta(&response_time, &sighting->time, &request->time);
         show_generated(tree, proto_tree_add_time(tree, field_response_time, message->tvb, 0, 0, &response_time));
     }
     if (!message->is_visible)
         return;
-    proto_item_append_text(tree, ": %s → %s", end_words(message, exchange->from), end_words(message, exchange->to));
+    proto_item_append_text(tree, ": %s → %s", end_words(message, sighting->from), end_words(message, sighting->to));
     if (has_frame(request))
         proto_item_append_text(tree, ", request in %u", request->frame);
     if (has_frame(response))
         proto_item_append_text(tree, ", response in %u", response->frame);
-    if ((may_be_answered && !response && !exchange->sign) || (is_answer(exchange) && !request))
+    if ((may_have_answer && !response && !sighting->sign) || (is_answer(sighting) && !request))
         proto_item_append_text(tree, "@NO_LINK@");
 }
 
@@ -156,19 +160,17 @@ static const char *duration(const message_t *message, double seconds)
 
 /* Reports that a speaker has not answered as it should. `seconds`: those of a late answer, or 0. Its generation is old if it
  * has a successor, and has stopped sending. */
-static void report_answer(message_t *message, const exchange_t *exchange, code_t code, const speaker_t *speaker, double seconds)
+static void report_answer(message_t *message, const sighting_t *sighting, code_t code, const speaker_t *speaker, double seconds)
 {
     wmem_allocator_t *pool = message->pinfo->pool;
-    const uint32_t frame = exchange->frame, since = exchange->silent_since;
+    const uint32_t frame = sighting->frame, since = sighting->silent_since;
     const generation_t *generation = told_at(speaker->generations, frame);
     const char *more = NULL, *detail = NULL;
     if (seconds > 0) {
         more = duration(message, seconds);
         detail = wmem_strdup_printf(pool, "after %s, where %s is late", more, duration(message, late_after()));
-    } else if (code == CODE_RESPONSE_NOT_CAPTURED && exchange->sign) {
-        detail = wmem_strdup_printf(pool, "%s%u", exchange->sign, exchange->sign_frame);
     } else if (code == CODE_RESPONSE_NOT_CAPTURED) {
-        detail = wmem_strdup_printf(pool, "the capture lacks the request of frame %u", proof_of_lack(exchange)->frame);
+        detail = why_not_captured(pool, sighting);
     } else {
         const bool has_successor = generation && generation->succeeded_in && generation->succeeded_in <= frame;
         more = has_successor && generation->last_sent < (since ? since : frame) ? "old generation" : NULL;
@@ -178,40 +180,40 @@ static void report_answer(message_t *message, const exchange_t *exchange, code_t
 }
 
 /* "[Refused: alice, cluster prod, by bob of cluster test]", as far as their Syns have told the clusters. */
-static void report_refusal(message_t *message, const exchange_t *exchange)
+static void report_refusal(message_t *message, const sighting_t *sighting)
 {
-    const text_t *refused = told_at(exchange->to->clusters, exchange->frame);
-    const text_t *refusing = told_at(exchange->from->clusters, exchange->frame);
+    const text_t *refused = told_at(sighting->to->clusters, sighting->frame);
+    const text_t *refusing = told_at(sighting->from->clusters, sighting->frame);
     wmem_strbuf_t *more = wmem_strbuf_new(message->pinfo->pool, "");
     if (refused)
         wmem_strbuf_append_printf(more, "cluster %s, ", printable(message, *refused));
-    wmem_strbuf_append_printf(more, "by %s", end_words(message, exchange->from));
+    wmem_strbuf_append_printf(more, "by %s", end_words(message, sighting->from));
     if (refusing)
         wmem_strbuf_append_printf(more, " of cluster %s", printable(message, *refusing));
-    report_about(message, CODE_BAD_CLUSTER, message->exchange, NULL, end_words(message, exchange->to), wmem_strbuf_get_str(more));
+    report_about(message, CODE_BAD_CLUSTER, message->exchange, NULL, end_words(message, sighting->to), wmem_strbuf_get_str(more));
 }
 
-static void report_events(message_t *message, const exchange_t *exchange, const exchange_t *original)
+static void report_events(message_t *message, const sighting_t *sighting, const sighting_t *original)
 {
     packet_info *pinfo = message->pinfo;
-    for (unsigned index = 0; exchange->restarts && index < wmem_array_get_count(exchange->restarts); index++) {
-        const identity_t *node = (identity_t *)wmem_array_index(exchange->restarts, index);
+    for (unsigned index = 0; sighting->restarts && index < wmem_array_get_count(sighting->restarts); index++) {
+        const identity_t *node = (identity_t *)wmem_array_index(sighting->restarts, index);
         const char *name = printable(message, node->node_id);
         const char *detail = wmem_strdup_printf(pinfo->pool, "node '%s', generation %" PRIu64, name, node->generation_id);
         report_about(message, CODE_RESTART, message->exchange, detail, name, NULL);
     }
-    if (exchange->namesake && name_at(exchange->from, exchange->frame)) {
-        const char *more = wmem_strdup_printf(pinfo->pool, "also at %s", speaker_text(message, exchange->namesake->speaker));
-        report_about(message, CODE_SHARED_NODE_ID, message->exchange, NULL, end_words(message, exchange->from), more);
+    if (sighting->namesake && name_at(sighting->from, sighting->frame)) {
+        const char *more = wmem_strdup_printf(pinfo->pool, "also at %s", speaker_text(message, sighting->namesake->speaker));
+        report_about(message, CODE_SHARED_NODE_ID, message->exchange, NULL, end_words(message, sighting->from), more);
     }
-    const double late = lateness(exchange->request, exchange);
+    const double late = lateness(sighting->request, sighting);
     if (late > 0)
-        report_answer(message, exchange, CODE_LATE_RESPONSE, exchange->from, late);
-    if (exchange->type == BAD_CLUSTER)
-        report_refusal(message, exchange);
-    const code_t code = is_request(exchange) ? verdict(exchange, PINFO_FD_VISITED(pinfo)) : NO_TROUBLE;
+        report_answer(message, sighting, CODE_LATE_RESPONSE, sighting->from, late);
+    if (sighting->type == BAD_CLUSTER)
+        report_refusal(message, sighting);
+    const code_t code = is_request(sighting) ? verdict(sighting, PINFO_FD_VISITED(pinfo)) : NO_TROUBLE;
     if (code != NO_TROUBLE)
-        report_answer(message, exchange, code, exchange->to, lateness(exchange, exchange->response));
+        report_answer(message, sighting, code, sighting->to, lateness(sighting, sighting->response));
     if (original)
         message->flags = wmem_strdup_printf(pinfo->pool, "%s[Copy of %u] ", message->flags, original->frame);
 }
@@ -219,23 +221,20 @@ static void report_events(message_t *message, const exchange_t *exchange, const 
 static void describe(message_t *message)
 {
     packet_info *pinfo = message->pinfo;
-    const exchange_t *exchange = has_header(message) && !pinfo->flags.in_error_pkt ? follow_conversation(message) : NULL;
-    const text_t *from = exchange ? name_at(exchange->from, pinfo->num) : NULL;
-    const text_t *to = exchange ? name_at(exchange->to, pinfo->num) : NULL;
-    const exchange_t *original = exchange ? original_of(exchange, PINFO_FD_VISITED(pinfo)) : NULL;
-    if (exchange && message->exchange)
-        show_exchange(message, exchange, original);
-    if (!exchange && !pinfo->flags.in_error_pkt && message->root)
+    const sighting_t *sighting = has_header(message) && !pinfo->flags.in_error_pkt ? follow_conversation(message) : NULL;
+    const text_t *from = sighting ? name_at(sighting->from, pinfo->num) : NULL;
+    const text_t *to = sighting ? name_at(sighting->to, pinfo->num) : NULL;
+    const sighting_t *original = sighting ? original_of(sighting, PINFO_FD_VISITED(pinfo)) : NULL;
+    if (sighting && message->exchange)
+        show_exchange(message, sighting, original);
+    if (!sighting && !pinfo->flags.in_error_pkt && message->root)
         show_ends(message, message->root, speaker_of(&pinfo->src, pinfo->srcport), speaker_of(&pinfo->dst, pinfo->destport));
-    if (exchange)
-        report_events(message, exchange, original);
+    if (sighting)
+        report_events(message, sighting, original);
     char *text = wmem_strdup_printf(pinfo->pool, "%s%s", message->flags, has_header(message) ? summary(message) : "");
     proto_item_append_text(message->root, ", %s", has_header(message) ? text : g_strchomp(text));
     col_add_str(pinfo->cinfo, COL_INFO, text);
-    /* other columns may have the two names, as in our profile */
-    const bool has_columns = message->root && !message->is_visible && proto_field_is_referenced(message->root, field_src)
-        && proto_field_is_referenced(message->root, field_dst);
-    if ((from || to) && !has_columns)
+    if (from || to)
         col_append_fstr(pinfo->cinfo, COL_INFO, ", %s → %s", from ? printable(message, *from) : "?",
                         to ? printable(message, *to) : "?");
     if (message->root)

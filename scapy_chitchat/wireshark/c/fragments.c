@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
  * The first fragment of an answer is a sign of that answer, also if the others never come. IP passes no such fragment on, so
- * only a postdissector sees it. That also tells exchanges.c when a frame ends. It adds nothing to the tree.
+ * only a postdissector sees it. That also tells pairing.c when a frame ends. It adds nothing to the tree.
  */
 
 #define MOST_HEADERS @MOST_HEADERS@ /* bytes before a message, with those of a tunnel */
@@ -13,7 +13,7 @@ static int dissect_fragment(tvbuff_t *tvb, packet_info *pinfo, proto_tree *tree 
 {
     const bool had_message = has_message;
     has_message = false;
-    if (!last_message || PINFO_FD_VISITED(pinfo))
+    if (!last_sighting || PINFO_FD_VISITED(pinfo))
         return 0;
     end_frame(pinfo->num);
     if (had_message)

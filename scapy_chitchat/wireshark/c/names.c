@@ -60,33 +60,19 @@ typedef struct {
     uint32_t port;
 } place_t;
 
-/* The requests since the last answer. */
-typedef struct {
-    unsigned count;
-    const struct exchange *first;
-} silence_t;
-
-/* The last Syns that a speaker has sent together. */
-typedef struct {
-    struct exchange *first, *last;
-    unsigned count;
-} round_t;
-
 struct speaker {
     place_t place;
     generation_t *generation;
     told_t *generations, *clusters;
-    round_t round;
-    uint32_t has_read; /* the latest request that it has answered */
-    silence_t silence;
     const generation_t *sender, *sender_before; /* the last two that have sent from here, or NULL */
     bool is_shared; /* by two that send in turn */
     bool has_spoken;
     digest_t candidates; /* those entries that have risen with each statement */
     digest_t digest; /* its last one, if that was read to its end */
-    const struct exchange *lacks_request_of; /* the first answer to it whose request is not in the capture, or NULL */
     wmem_map_t *resets; /* the version of the last reset that it has got, by generation; or NULL */
     text_t heard; /* its last message with a digest */
+    nstime_t heard_at;
+    uint32_t back_in; /* if that message was cut and ended a pause, its frame or that of its request; otherwise 0 */
     int own; /* the place of its own entry there, or -1 */
 };
 
@@ -159,6 +145,8 @@ static text_t kept(text_t text)
 
 static void tell(told_t **history, const void *value, uint32_t frame)
 {
+    if (*history && (*history)->frame >= frame)
+        (*history)->value = value;
     if (*history && (*history)->value == value)
         return;
     told_t *told = wmem_new(wmem_file_scope(), told_t);
@@ -182,7 +170,7 @@ static const text_t *name_at(const speaker_t *speaker, uint32_t frame)
 
 static void tell_cluster(speaker_t *speaker, text_t cluster, uint32_t frame)
 {
-    if (speaker->clusters && is_same_text(*(const text_t *)speaker->clusters->value, cluster))
+    if (speaker->clusters && speaker->clusters->value && is_same_text(*(const text_t *)speaker->clusters->value, cluster))
         return;
     const text_t copy = kept(cluster);
     tell(&speaker->clusters, wmem_memdup(wmem_file_scope(), &copy, sizeof copy), frame);
@@ -200,6 +188,60 @@ static void name_speaker(speaker_t *speaker, generation_t *generation, uint32_t 
 {
     speaker->generation = generation;
     tell(&speaker->generations, generation, frame);
+}
+
+static bool is_younger(const generation_t *generation, const generation_t *other)
+{
+    return generation->identity.generation_id > other->identity.generation_id;
+}
+
+/* Whether is_younger() tells which came later. The generation IDs of different nodes do so only if they are times. */
+static bool are_ordered(const generation_t *generation, const generation_t *other)
+{
+    return is_same_text(generation->identity.node_id, other->identity.node_id)
+        || MIN(generation->identity.generation_id, other->identity.generation_id) >= @EARLIEST_TIME@;
+}
+
+/* Rule 3. Only a digest from the address itself gives it an owner again. */
+static void disown(speaker_t *speaker, uint32_t frame)
+{
+    name_speaker(speaker, NULL, frame);
+    speaker->has_spoken = true;
+    speaker->heard.size = 0;
+}
+
+/* Rules 2 and 3: a digest places a new generation at an address. One that is cut may lack a later generation there. */
+static void hear_of(generation_t *generation, speaker_t *speaker, const message_t *message)
+{
+    const generation_t *owner = speaker->generation;
+    const bool is_later = !owner || (are_ordered(generation, owner) && is_younger(generation, owner));
+    const bool is_other_node = owner && !is_same_text(owner->identity.node_id, generation->identity.node_id);
+    const bool is_captured_short = tvb_reported_length(message->tvb) > tvb_captured_length(message->tvb);
+    if (is_later && !speaker->has_spoken && !is_captured_short)
+        name_speaker(speaker, generation, message->pinfo->num);
+    else if (is_other_node && (is_later || !are_ordered(generation, owner)))
+        disown(speaker, message->pinfo->num);
+}
+
+/* Rule 3: a speaker refuses the Syn of another. Its owner keeps the address only if that is of a different cluster. */
+static void hear_refusal(speaker_t *speaker, const speaker_t *refused, uint32_t frame)
+{
+    const text_t *cluster = told_at(speaker->clusters, frame), *refused_cluster = told_at(refused->clusters, frame);
+    if (!cluster && speaker->generation)
+        cluster = speaker->generation->cluster;
+    if (!cluster || (refused_cluster && is_same_text(*cluster, *refused_cluster))) {
+        disown(speaker, frame);
+        tell(&speaker->clusters, NULL, frame);
+    }
+}
+
+/* Rule 4: a speaker answers in `frame` the request in `asked_in`. */
+static void hear_answer(speaker_t *speaker, uint32_t frame, uint32_t asked_in)
+{
+    if (speaker->generations && speaker->generations->frame == frame)
+        speaker->generations->frame = asked_in;
+    if (speaker->back_in == frame)
+        speaker->back_in = asked_in;
 }
 
 /* Copies what a digest says, to be dropped later; nothing where there is no room for it. */
@@ -231,9 +273,7 @@ static generation_t *meet_generation(const message_t *message, const identity_t 
     generation->speaker = speaker_at(identity->ip.bytes, identity->ip.size, (unsigned)identity->port);
     generation->identity.ip.bytes = generation->speaker->place.ip;
     wmem_map_insert(generations, &generation->identity, generation);
-    speaker_t *speaker = generation->speaker;
-    if (!speaker->has_spoken && (!speaker->generation || identity->generation_id > speaker->generation->identity.generation_id))
-        name_speaker(speaker, generation, message->pinfo->num);
+    hear_of(generation, generation->speaker, message);
     return generation;
 }
 
@@ -278,31 +318,43 @@ static int only_rising(const message_t *message, speaker_t *speaker, const diges
     return now.count == 1 && (has_before || digest->count == 1) ? last : -1;
 }
 
-/* The place of the entry with the address of the speaker, or -1. Notes the heartbeat that each such generation has stated. */
-static int advertised(const speaker_t *speaker, const digest_t *digest)
+typedef enum { NO_ENTRY, LISTED, LAST_SENDER, RISEN } rank_t; /* how much speaks for an entry */
+
+typedef struct {
+    int place; /* -1 if there is none, or if two nodes are equally good */
+    rank_t rank;
+} ranked_t;
+
+/* The best entry with the address of the speaker. Notes the heartbeat that each such generation has stated. */
+static ranked_t advertised(const speaker_t *speaker, const digest_t *digest)
 {
-    int best = -1, best_rank = -1;
-    for (unsigned index = 0; index < digest->count; index++) {
+    ranked_t best = { -1, NO_ENTRY };
+    bool is_tied = false;
+    for (int index = 0; index < (int)digest->count; index++) {
         generation_t *generation = digest->entries[index].generation;
         if (generation->speaker != speaker)
             continue;
-        const int rank = digest->entries[index].heartbeat > generation->stated ? 2 : generation == speaker->sender ? 1 : 0;
-        const bool is_younger =
-            best >= 0 && generation->identity.generation_id > digest->entries[best].generation->identity.generation_id;
-        if (rank > best_rank || (rank == best_rank && is_younger)) {
-            best = (int)index;
-            best_rank = rank;
+        const uint64_t heartbeat = digest->entries[index].heartbeat;
+        const rank_t rank = heartbeat > generation->stated ? RISEN : generation == speaker->sender ? LAST_SENDER : LISTED;
+        if (rank > best.rank) {
+            best = (ranked_t){ index, rank };
+            is_tied = false;
+        } else if (rank == best.rank) {
+            const generation_t *rival = digest->entries[best.place].generation;
+            is_tied |= !are_ordered(generation, rival);
+            best.place = is_younger(generation, rival) ? index : best.place;
         }
-        generation->stated = MAX(generation->stated, digest->entries[index].heartbeat);
+        generation->stated = MAX(generation->stated, heartbeat);
     }
-    return best;
+    return (ranked_t){ is_tied ? -1 : best.place, best.rank };
 }
 
 /* The place of the sender's entry in a digest, or -1. In one that was read in part, only the address counts. */
-static int own_entry(const message_t *message, speaker_t *speaker, const digest_t *digest)
+static int own_entry(const message_t *message, speaker_t *speaker, const digest_t *digest, bool is_cut)
 {
-    int own = advertised(speaker, digest);
-    if (own < 0 && message->trouble == NO_TROUBLE)
+    const ranked_t best = advertised(speaker, digest);
+    int own = is_cut && best.rank != RISEN ? -1 : best.place;
+    if (best.rank == NO_ENTRY && message->trouble == NO_TROUBLE)
         own = only_rising(message, speaker, digest);
     const generation_t *sender = own < 0 ? NULL : digest->entries[own].generation;
     if (sender && sender != speaker->sender) {
@@ -321,18 +373,30 @@ static int own_entry(const message_t *message, speaker_t *speaker, const digest_
  * round: it says nothing new. */
 static const entry_t *hear_digest(const message_t *message, speaker_t *speaker, const digest_t *digest)
 {
-    const unsigned size = tvb_captured_length(message->tvb);
+    const unsigned size = tvb_captured_length(message->tvb), frame = message->pinfo->num;
     const text_t heard = { tvb_get_ptr(message->tvb, 0, (int)size), size };
-    if (!speaker->heard.bytes || !is_same_text(speaker->heard, heard)) {
+    const bool is_cut = message->trouble == CODE_CUT && !is_complete(message, LIST_DIGEST);
+    if (!digest->count && !is_cut)
+        return NULL;
+    nstime_t pause;
+    nstime_delta(&pause, &message->pinfo->abs_ts, &speaker->heard_at);
+    const bool is_back = is_cut && (!speaker->heard.bytes || nstime_to_sec(&pause) > @LONGEST_PAUSE@);
+    speaker->heard_at = message->pinfo->abs_ts;
+    if (!speaker->heard.bytes || is_back || !is_same_text(speaker->heard, heard)) {
+        speaker->own = digest->count ? own_entry(message, speaker, digest, is_cut) : -1;
+        if (speaker->own >= 0) {
+            speaker->has_spoken = true;
+            name_speaker(speaker, digest->entries[speaker->own].generation, frame);
+        } else if (is_back || (is_cut && speaker->back_in)) {
+            disown(speaker, speaker->back_in ? speaker->back_in : frame);
+        } else if (speaker->generation && message->trouble == NO_TROUBLE) {
+            disown(speaker, frame);
+        }
         wmem_free(wmem_file_scope(), (void *)speaker->heard.bytes);
         speaker->heard = (text_t){ (const uint8_t *)wmem_memdup(wmem_file_scope(), heard.bytes, size), size };
+        speaker->back_in = is_back ? frame : 0;
         drop_digest(&speaker->digest);
         speaker->digest = keep_digest(is_complete(message, LIST_DIGEST) ? digest : &(digest_t){ 0, NULL });
-        speaker->own = own_entry(message, speaker, digest);
-        if (speaker->own >= 0 || (speaker->generation && message->trouble == NO_TROUBLE)) {
-            speaker->has_spoken = true;
-            name_speaker(speaker, speaker->own >= 0 ? digest->entries[speaker->own].generation : NULL, message->pinfo->num);
-        }
     }
     return speaker->own >= 0 && (unsigned)speaker->own < digest->count ? &digest->entries[speaker->own] : NULL;
 }

@@ -9,8 +9,20 @@ static bool has_header(const message_t *message)
         && try_val_to_str((uint32_t)message->values.version, NAMES_version) && message->trouble != CODE_BAD_MAGIC;
 }
 
-#define LONGEST_KEY @LONGEST_KEY@
 #define LONGEST_VALUE @LONGEST_VALUE@
+
+/* Whether two different keys read the same when they are shortened. */
+static bool look_alike(const message_t *message, const changes_t *changes)
+{
+    const change_t *end = changes->each + changes->count;
+    for (const change_t *one = changes->each; one < end; one++) {
+        for (const change_t *other = one + 1; other < end; other++) {
+            if (!is_same_text(one->key, other->key) && !strcmp(short_key(message, one->key), short_key(message, other->key)))
+                return true;
+        }
+    }
+    return false;
+}
 
 /* ", leader=node-1, lease=9 of node-0, readiness=READY of node-2" */
 static void add_changes_words(const message_t *message, wmem_strbuf_t *line, const changes_t *changes)
@@ -18,7 +30,7 @@ static void add_changes_words(const message_t *message, wmem_strbuf_t *line, con
     const change_t *end = changes->each + changes->count;
     for (const change_t *change = changes->each; change < end; change++) {
         const char *value = change->value.size > LONGEST_VALUE ? "..." : printable(message, change->value);
-        wmem_strbuf_append_printf(line, ", %s=%s", printable_up_to(message, change->key, LONGEST_KEY), value);
+        wmem_strbuf_append_printf(line, ", %s=%s", short_key(message, change->key), value);
         if (change + 1 == end || !is_same_text(change[1].section, change->section))
             wmem_strbuf_append_printf(line, " of %s", printable(message, change->section));
     }
@@ -34,7 +46,7 @@ static void add_delta_words(const message_t *message, wmem_strbuf_t *line, const
         return;
     }
     const changes_t *shown = checks->keys <= MOST_CHANGES ? &checks->changes : &checks->telling;
-    if (!*at_least && shown->count) {
+    if (!*at_least && shown->count && !look_alike(message, shown)) {
         add_changes_words(message, line, shown);
         if (checks->keys > shown->count)
             wmem_strbuf_append_printf(line, ", %s", plural(message, checks->keys - shown->count, "more key"));
@@ -45,7 +57,7 @@ static void add_delta_words(const message_t *message, wmem_strbuf_t *line, const
     const char *whose = count == 1 && first->size ? printable(message, *first) : plural(message, count, "node");
     wmem_strbuf_append_printf(line, ", %s%s of %s", at_least, plural(message, checks->keys, "key"), whose);
     if (checks->changes.count)
-        wmem_strbuf_append_printf(line, " (%s%s)", printable_up_to(message, checks->changes.each[0].key, LONGEST_KEY),
+        wmem_strbuf_append_printf(line, " (%s%s)", short_key(message, checks->changes.each[0].key),
                                   checks->keys > 1 ? ", ..." : "");
 }
 

@@ -116,3 +116,18 @@ static const char *printable(const message_t *message, text_t text)
 {
     return printable_up_to(message, text, LONGEST_LABEL);
 }
+
+#define KEY_HEAD @KEY_HEAD@
+#define KEY_TAIL @KEY_TAIL@
+
+/* The same for a key. A long one loses its middle, because keys mostly have a common prefix and end with an ID. */
+static const char *short_key(const message_t *message, text_t key)
+{
+    if (key.size <= KEY_HEAD + strlen("...") + KEY_TAIL)
+        return printable(message, key);
+    unsigned start = key.size - KEY_TAIL;
+    while (start < key.size && (key.bytes[start] & 0xC0) == 0x80)
+        start++;
+    const text_t tail = { key.bytes + start, key.size - start };
+    return wmem_strdup_printf(message->pinfo->pool, "%s%s", printable_up_to(message, key, KEY_HEAD), printable(message, tail));
+}

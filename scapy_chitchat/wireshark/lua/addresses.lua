@@ -5,7 +5,7 @@
 -- Lua gets an address only as it is displayed, which may be a resolved name. But it can compare addresses, so the number
 -- behind a name is found bit by bit.
 
-local Exchanges, Names, Values = require("exchanges"), require("names"), require("values")
+local Names, Values = require("names"), require("values")
 local char, find, sub = string.char, string.find, string.sub
 
 local function address_of(bytes)
@@ -27,12 +27,16 @@ local function bytes_of(address)
   return bytes
 end
 
+local IS_IPV4 = Values.memo(function(shown)
+  return find(shown, "^[0-9.]*$") ~= nil
+end)
+
 local resolved = {} -- by name: each address that has it, and its host
 
 -- An address as it is written before a port.
 local function host_of(address)
   local shown = tostring(address)
-  if find(shown, "^[0-9.]*$") then
+  if IS_IPV4[shown] then
     return shown
   elseif find(shown, ":", 1, true) then
     return "[" .. shown .. "]"
@@ -47,10 +51,10 @@ local function host_of(address)
   return resolved[shown][address]
 end
 
--- The link of a frame: see exchanges.lua. The ports are those of the frame unless they are given.
-local function link_of(pinfo, source_port, destination_port)
+-- The sender and the receiver of a frame (names.lua). The ports are those of the frame unless they are given.
+local function speakers_of(pinfo, source_port, destination_port)
   local from = Names.speaker_at(host_of(pinfo.src), source_port or pinfo.src_port)
-  return Exchanges.link_between(from, Names.speaker_at(host_of(pinfo.dst), destination_port or pinfo.dst_port))
+  return from, Names.speaker_at(host_of(pinfo.dst), destination_port or pinfo.dst_port)
 end
 
-return { link_of = link_of }
+return { speakers_of = speakers_of }

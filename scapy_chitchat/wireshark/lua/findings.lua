@@ -15,8 +15,9 @@ local MOST_REMARKS = 1000 -- of one message: each takes several items of the tre
 -- Adds the flag of a finding to Info, once. With a `node`, it reads "[Late response: node-0, 2.5 s]"; `more` is its last part.
 local function add_flag(message, flag, node, more)
   if node then
-    local named = (message[flag] or 0) + 1 -- so many nodes have had this flag
-    message[flag] = named
+    message.named = message.named or {}
+    local named = (message.named[flag] or 0) + 1 -- so many nodes have had this flag
+    message.named[flag] = named
     local about = Values.printable(node) .. (more and ", " .. more or "")
     flag = named <= Constants.MOST_NAMED and format("%s: %s] ", sub(flag, 1, -3), about) or ""
   end

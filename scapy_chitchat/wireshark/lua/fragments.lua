@@ -1,33 +1,47 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
 -- The first fragment of an answer is a sign of that answer, also if the others never come. IP passes no such fragment on, so
--- only a postdissector sees it. That also tells exchanges.lua when a frame ends. It adds nothing to the tree.
+-- only a postdissector sees it. That also tells pairing.lua when a frame ends.
+--
+-- Wireshark adds the hidden item _ws.lua.fake to each frame for which it calls Lua. So the postdissector is registered only
+-- with the first message, and captures of other protocols stay as they are.
 
-local Addresses, Checks, Constants = require("addresses"), require("checks"), require("constants")
-local Exchanges, Layers, Message, Values = require("exchanges"), require("layers"), require("message"), require("values")
-local HEADER_SIZE, CAPTURE, MAGIC, MESSAGE = Checks.HEADER_SIZE, Exchanges.CAPTURE, Layers.MAGIC, Message.MESSAGE
+local Addresses, Constants, Layers = require("addresses"), require("constants"), require("layers")
+local Pairing, Values = require("pairing"), require("values")
+local HEADER_SIZE, MAGIC = Constants.HEADER_SIZE, Layers.MAGIC
 local min, byte, find, sub = math.min, string.byte, string.find, string.sub
 
 local FRAGMENTS = Proto(Constants.FILTER .. "_fragments", Constants.FRAGMENTS_TITLE)
 local MOST_HEADERS = Constants.MOST_HEADERS -- bytes before a message, with those of a tunnel
 
+local is_registered = false
+local message_frame -- the number of the present frame, if it has a message and this is the first pass
+
 function FRAGMENTS.dissector(tvb, pinfo)
-  local had_message = MESSAGE.frame
-  MESSAGE.frame = nil
-  if not CAPTURE.last or pinfo.visited then
+  if message_frame then
+    Pairing.end_frame(message_frame)
+    message_frame = nil
+    return 0
+  elseif pinfo.visited then
     return 0
   end
-  Exchanges.end_frame(pinfo.number)
-  if had_message then
-    return 0
-  end
+  Pairing.end_frame(pinfo.number)
   local head = tvb:raw(0, min(tvb:len(), MOST_HEADERS))
   local at = find(head, MAGIC, 9, true) -- behind the eight bytes of UDP: two ports, the length, a checksum
   if at and Layers.looks_like_header(sub(head, at)) and at - 9 + Values.big_endian(head, at - 5, 2) > tvb:reported_len() then
-    local link = Addresses.link_of(pinfo, Values.big_endian(head, at - 9, 2), Values.big_endian(head, at - 7, 2))
-    Exchanges.note_fragment(link, byte(head, at + HEADER_SIZE - 1), pinfo.number)
+    local from, to = Addresses.speakers_of(pinfo, Values.big_endian(head, at - 9, 2), Values.big_endian(head, at - 7, 2))
+    Pairing.note_fragment(from, to, byte(head, at + HEADER_SIZE - 1), pinfo.number)
   end
   return 0
 end
 
-register_postdissector(FRAGMENTS)
+-- Notes in the first pass that the present frame has a message.
+local function note_message_in(frame)
+  message_frame = frame
+  if not is_registered then
+    is_registered = true
+    register_postdissector(FRAGMENTS)
+  end
+end
+
+return { note_message_in = note_message_in }

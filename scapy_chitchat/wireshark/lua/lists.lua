@@ -160,7 +160,7 @@ local function read_items(reader, start, tree, list, count)
   end
   local stop = not show and Cache.skip(message, list.name)
   if not stop then
-    local read = {}
+    local read = { total = nil, stop = nil, is_complete = nil, entries = nil, bytes = nil } -- to grow is slow
     stop = read_list(reader, start, tree, list, count, show, read)
     message.lists[list.name], read.stop, read.is_complete = read, stop, stop ~= nil
   end

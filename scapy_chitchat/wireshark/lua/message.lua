@@ -12,6 +12,13 @@ local set_generated, range = TreeItem.set_generated, Tvb.range
 local handle -- PROTOCOL.dissector, which is slow to read
 local MESSAGE = {} -- one table serves for all messages, so nothing may keep it: a new one of this size is slow to make
 
+-- Removes each field that only some messages get.
+local function clear(message)
+  message.trouble, message.remarks, message.named = nil, nil, nil -- findings.lua
+  message.source, message.destination = nil, nil -- conversation.lua
+  message.is_whole, message.is_crowded, message.exchange = nil, nil, nil
+end
+
 local function read_layers(reader, tree)
   local message = reader.message
   local show = Cache.wanted(message, Constants.MESSAGE_FIELDS) or NOTHING
@@ -19,7 +26,7 @@ local function read_layers(reader, tree)
   if not at or message.trouble then
     reader.at = at or reader.at
     return nil
-  elseif F.exchange and message.visible and not message.pinfo.in_error_pkt then -- filled in at the end
+  elseif F.exchange and message.is_asked and not message.pinfo.in_error_pkt then -- filled in at the end
     message.exchange = set_generated(add(tree, F.exchange, range(reader.tvb, 0, 0)), true)
   end
   local body = BODIES[message.values[Constants.SELECTOR]]
@@ -42,9 +49,7 @@ local function read_message(bytes, tvb, pinfo, tree)
   local size, visible = #bytes, tree.visible
   handle = handle or PROTOCOL.dissector
   local message, is_asked = MESSAGE, visible or referenced(tree, handle) -- whether any field is going to be looked at
-  for name in next, message do
-    message[name] = nil
-  end
+  clear(message)
   message.bytes, message.pinfo, message.frame, message.visited = bytes, pinfo, pinfo.number, pinfo.visited
   message.parent, message.root = tree, is_asked and add(tree, PROTOCOL, range(tvb, 0, size)) or tree
   message.visible, message.is_asked, message.is_captured_short = visible, is_asked, tvb:reported_len() > size
@@ -69,4 +74,4 @@ local function read_message(bytes, tvb, pinfo, tree)
   return message
 end
 
-return { read_message = read_message, MESSAGE = MESSAGE }
+return { read_message = read_message }

@@ -6,7 +6,20 @@ local Checks, Constants, Fields, Values = require("checks"), require("constants"
 local MOST_CHANGES, NAMES = Checks.MOST_CHANGES, Fields.NAMES
 local concat = table.concat
 
-local LONGEST_KEY, LONGEST_VALUE = Constants.LONGEST_KEY, Constants.LONGEST_VALUE
+local LONGEST_VALUE = Constants.LONGEST_VALUE
+
+-- Whether two different keys read the same when they are shortened.
+local function look_alike(changes)
+  for one = 1, #changes do
+    for other = one + 1, #changes do
+      local key, other_key = changes[one].key, changes[other].key
+      if key ~= other_key and Values.short_key(key) == Values.short_key(other_key) then
+        return true
+      end
+    end
+  end
+  return false
+end
 
 -- "leader=node-1, lease=9 of node-0, readiness=READY of node-2"
 local function changes_words(changes)
@@ -15,7 +28,7 @@ local function changes_words(changes)
     local value = #change.value > LONGEST_VALUE and "..." or Values.printable(change.value)
     local is_last = not changes[index + 1] or changes[index + 1].section ~= change.section
     local owner = is_last and " of " .. Values.printable(change.section) or ""
-    words[index] = Values.printable(change.key, LONGEST_KEY) .. "=" .. value .. owner
+    words[index] = Values.short_key(change.key) .. "=" .. value .. owner
   end
   return concat(words, ", ")
 end
@@ -28,11 +41,11 @@ local function delta_words(delta)
     return delta.is_complete and ", no changes" or ""
   end
   local shown = delta.keys <= MOST_CHANGES and changes or delta.telling
-  if delta.is_complete and shown[1] then
+  if delta.is_complete and shown[1] and not look_alike(shown) then
     return ", " .. changes_words(shown) .. (delta.keys > #shown and ", " .. Values.plural(delta.keys - #shown, "more key") or "")
   end
   local whose = #sections == 1 and sections[1] ~= "" and Values.printable(sections[1]) or Values.plural(#sections, "node")
-  local keys = changes[1] and " (" .. Values.printable(changes[1].key, LONGEST_KEY) .. (delta.keys > 1 and ", ...)" or ")") or ""
+  local keys = changes[1] and " (" .. Values.short_key(changes[1].key) .. (delta.keys > 1 and ", ...)" or ")") or ""
   return (delta.is_complete and ", " or ", at least ") .. Values.plural(delta.keys, "key") .. " of " .. whose .. keys
 end
 

@@ -1,13 +1,12 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
--- Tables as text: a tree of names with numbers to its right, as in Wireshark's own statistics. A row has its values by the
--- names of the columns.
+-- Tables as text: a tree of names, with numbers beside its leaves. A row has its values by the names of the columns.
 
 local byte, format, gsub, sub, concat = string.byte, string.format, string.gsub, string.sub, table.concat
 
 local tables = {}
 
-local WIDTH = 79 -- columns of the window
+local WIDTH = 79 -- columns of a terminal
 local CONTINUED = string.rep(" ", 9) -- before the rest of a label that is too long for one line
 
 -- The rows as a list, in the order of these columns; one with a minus has its largest first.
@@ -81,37 +80,52 @@ local function add_wrapped(lines, line, room)
   lines[#lines + 1] = line
 end
 
--- Returns sorted rows as a tree below a title. `path` gives the labels of a row, one for each level; `heading` names the levels.
--- The numbers of `columns` are beside the last label, or below it if there is no room.
-function tables.text(title, heading, columns, rows, path)
-  if #rows == 0 then
-    return title .. ": none\n\n"
+-- For a terminal: the numbers are to the right of a label, or below it if there is no room.
+local function add_for_terminal(lines, label, cells)
+  if not cells then
+    return add_wrapped(lines, label, WIDTH)
   end
-  local numbers = number_lines(columns, rows)
-  local room, lines, above = WIDTH - #numbers[2] - 1, { title }, {}
-  local function add_row(label, cells)
-    add_wrapped(lines, label, room >= 50 and room or WIDTH) -- a narrower column would break the names of nodes
-    if #lines[#lines] > room then
-      lines[#lines + 1] = ""
-    end
-    lines[#lines] = lines[#lines] .. string.rep(" ", room + 1 - #lines[#lines]) .. cells
+  local room = WIDTH - #cells - 1
+  label = label or " " .. string.rep("-", room - 1)
+  add_wrapped(lines, label, room >= 50 and room or WIDTH) -- a narrower column would break the names of nodes
+  if #lines[#lines] > room then
+    lines[#lines + 1] = ""
   end
-  add_row(" " .. heading, numbers[1])
-  add_row(" " .. string.rep("-", room - 1), numbers[2])
-  for index, row in ipairs(rows) do
-    local labels, differs = { path(row) }, false
-    for level, label in ipairs(labels) do
-      local indented = string.rep(" ", 2 * level - 1) .. (label == "" and '""' or ascii(label))
-      differs = differs or label ~= above[level]
-      if level == #labels then
-        add_row(indented, numbers[index + 2])
-      elseif differs then
-        add_wrapped(lines, indented, WIDTH)
-      end
-    end
-    above = labels
-  end
-  return concat(lines, "\n") .. "\n\n"
+  lines[#lines] = lines[#lines] .. string.rep(" ", room + 1 - #lines[#lines]) .. cells
 end
+
+-- For a window, whose width Lua can neither read nor set: the numbers come first, so they are aligned at any width.
+local function add_for_window(lines, label, cells)
+  lines[#lines + 1] = (cells or "") .. (cells and label and gsub(label, "^ *", "  ") or label or "")
+end
+
+-- Gives a function that writes sorted rows as a tree below a title. Its `path` gives the labels of a row, one for each level,
+-- and `heading` names the levels. `add_line` gets no cells for a branch of the tree, and no label for the rule.
+local function writer(add_line)
+  return function(title, heading, columns, rows, path)
+    if #rows == 0 then
+      return title .. ": none\n\n"
+    end
+    local numbers, lines, above = number_lines(columns, rows), { title }, {}
+    add_line(lines, " " .. heading, numbers[1])
+    add_line(lines, nil, numbers[2])
+    for index, row in ipairs(rows) do
+      local labels, differs = { path(row) }, false
+      for level, label in ipairs(labels) do
+        local indented = string.rep(" ", 2 * level - 1) .. (label == "" and '""' or ascii(label))
+        differs = differs or label ~= above[level]
+        if level == #labels then
+          add_line(lines, indented, numbers[index + 2])
+        elseif differs then
+          add_line(lines, indented)
+        end
+      end
+      above = labels
+    end
+    return concat(lines, "\n") .. "\n\n"
+  end
+end
+
+tables.for_terminal, tables.for_window = writer(add_for_terminal), writer(add_for_window)
 
 return tables

@@ -48,11 +48,30 @@ local SEQUENCES = {
   "^\240[\144-\191][\128-\191][\128-\191]", "^[\241-\243][\128-\191][\128-\191][\128-\191]",
   "^\244[\128-\143][\128-\191][\128-\191]",
 }
-local PLAIN = "^[ -~]*$"
+
+local MOST_MEMOIZED = 10000
+
+-- A table that has compute(text) for each text. It keeps the results for short ones: the same names come in every message.
+local function memo(compute)
+  local count = 0
+  return setmetatable({}, {
+    __index = function(kept, text)
+      local result = compute(text)
+      if count < MOST_MEMOIZED and #text <= LONGEST_LABEL then
+        kept[text], count = result, count + 1
+      end
+      return result
+    end,
+  })
+end
+
+local IS_PLAIN = memo(function(text)
+  return find(text, "^[ -~]*$") ~= nil
+end)
 
 -- The place of the first byte, counted from 0, that makes a text no UTF-8; nil for valid text.
 local function utf8_error(text)
-  local at = not find(text, PLAIN) and find(text, "[\128-\255]")
+  local at = not IS_PLAIN[text] and find(text, "[\128-\255]")
   while at do
     local sequence
     for _, pattern in ipairs(SEQUENCES) do
@@ -83,7 +102,7 @@ local function printable(text, longest)
     end
     text = sub(text, 1, last)
   end
-  if not find(text, PLAIN) then
+  if not IS_PLAIN[text] then
     if utf8_error(text) then
       text = gsub(text, "[\128-\255]", escaped)
     end
@@ -95,9 +114,18 @@ local function printable(text, longest)
   return shortened and text .. "..." or text
 end
 
+-- The same for a key. A long one loses its middle, because keys mostly have a common prefix and end with an ID.
+local function short_key(key)
+  if #key <= Constants.KEY_HEAD + #"..." + Constants.KEY_TAIL then
+    return printable(key)
+  end
+  local tail = gsub(sub(key, -Constants.KEY_TAIL), "^[\128-\191]+", "")
+  return printable(key, Constants.KEY_HEAD) .. printable(tail)
+end
+
 -- "1 key", "2 keys"
 local function plural(count, noun)
-  return count .. " " .. noun .. (count == 1 and "" or "s")
+  return format(count == 1 and "%d %s" or "%d %ss", count, noun)
 end
 
 -- An IP address of 4 or 16 bytes as it is written before a port: 10.0.0.1 or [::1].
@@ -121,7 +149,7 @@ end
 -- Shows a text. Without a value Wireshark takes the bytes for ASCII; a value ends at its first NUL; and only its own
 -- decoder makes something of invalid UTF-8.
 local function add_text(tree, field, span, text)
-  if not find(text, PLAIN) and find(text, "[%z\128-\255]") then
+  if not IS_PLAIN[text] and find(text, "[%z\128-\255]") then
     local leaf = add_packet_field(tree, field, span, ENC_UTF_8)
     return find(text, "%z") and leaf:append_text(Constants.AFTER_NUL) or leaf
   end
@@ -145,5 +173,5 @@ end
 return {
   little_endian = little_endian, big_endian = big_endian, halves = halves, decimal = decimal, utf8_error = utf8_error,
   printable = printable, plural = plural, address_text = address_text, add_text = add_text, add_generated = add_generated,
-  add_time = add_time, ADDRESS_SIZES = ADDRESS_SIZES,
+  add_time = add_time, memo = memo, short_key = short_key, ADDRESS_SIZES = ADDRESS_SIZES,
 }
