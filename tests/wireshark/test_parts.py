@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A part of a capture never says more than the whole: each name is true or absent, and each warning is true.
+"""However a cluster is captured, each name is true or absent, and each warning is true. A dead node gets a warning.
 
 ``python -m tests.wireshark.test_parts FIRST LAST`` judges any other simulated stories.
 """
@@ -10,6 +10,7 @@ import gzip
 import random
 import sys
 from collections import Counter
+from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
@@ -19,12 +20,15 @@ from scapy.utils import RawPcapReader, RawPcapWriter
 
 from scapy_chitchat.wireshark.filters import FILTERS
 from tests.support import PCAPS
+from tests.support.dissecting import column, info_of
 from tests.support.trust.simulation import Simulation, write
-from tests.support.trust.stories import EPOCH, WARM_UP, Story
-from tests.support.tsharks import Tshark, both_dissectors
+from tests.support.trust.stories import EPOCH, WARM_UP, Story, Takeover
+from tests.support.tsharks import Tshark, both_dissectors, every_compiled
 
-SECONDS = 40
+SECONDS = 50
 """How much of a story is captured."""
+DEAD_FOR = 30
+"""The seconds after which a dead node must have a warning."""
 ABOUT_ANSWERS = {"no-response", "late-response", "destination-silent"}
 BUTTONS = [each.condition for each in FILTERS if not each.like_selected and each.label != "Gossip"]
 LOOK_COMPLETE = [each.condition for each in FILTERS if each.label in ("Findings", "Unanswered", "Restarts")]
@@ -40,14 +44,23 @@ class Frame(NamedTuple):
     """The values of FIELDS."""
     names: tuple[str, str]
     warnings: frozenset[str]
+    copy_of: str
+
+    @property
+    def time(self):
+        return float(self.identity[0]) - EPOCH
+
+    @property
+    def hosts(self):
+        return self.identity[1:3]
 
 
 def dissected(tshark, capture, *options):
-    fields = ("frame.number", "chitchat.src_node", "chitchat.dst_node", "chitchat.finding", *FIELDS)
+    fields = ("frame.number", "chitchat.src_node", "chitchat.dst_node", "chitchat.finding", "chitchat.copy_of", *FIELDS)
     lines = tshark.run(capture, "-n", "-2", *options, "-T", "fields", *(f"-e{name}" for name in fields)).splitlines()
     return [
-        Frame(int(number), tuple(identity), (source, destination), frozenset(findings.split(",")) & ABOUT_ANSWERS)
-        for number, source, destination, findings, *identity in (line.split("\t") for line in lines)
+        Frame(int(number), tuple(identity), (source, target), frozenset(findings.split(",")) & ABOUT_ANSWERS, copy_of)
+        for number, source, target, findings, copy_of, *identity in (line.split("\t") for line in lines)
     ]
 
 
@@ -71,6 +84,7 @@ def parts_of(tshark, capture, whole, pick, folder):
     yield "one host", export(frame for frame in whole if host in frame.identity[1:3])
     yield "time range", export(whole[start : start + len(whole) // 3])
     yield "random loss", export(frame for frame in whole if pick.random() > loss)
+    yield "only Syns", export(frame for frame in whole if frame.identity[-1] == "0")
     button = pick.choice(BUTTONS[:3] * 3 + BUTTONS)
     yield button, export(dissected(tshark, capture, "-Y", button))
 
@@ -81,35 +95,103 @@ def excess(part, whole):
     return [frame for frame in part if frame.warnings and frame.identity not in warned]
 
 
-def wrongs_of(tshark, seed, folder):
-    """Yield the view and the kind of each wrong statement about a simulated story."""
-    story, pick = Story(seed), random.Random(seed)
+def variants_of(simulation, since, pick):
+    """Yield the name of each way to capture a story, its times and datagrams, and its snap length."""
+
+    def captured(machine=None, clock=0):
+        return [(time + clock, datagram) for time, datagram in simulation.captured(machine) if time >= since]
+
+    def with_drops(datagrams):
+        return [each for each in datagrams if pick.random() > 0.01]
+
+    machines, snap_length = simulation.story.machines, pick.choice([68, 96, 128, 200, 256, 400])
+    first, *others = pick.sample(machines, pick.randint(2, 3))
+    merged = captured(first)
+    for machine in others:
+        merged += captured(machine, pick.choice([10 ** pick.uniform(-3.5, 0), pick.random(), 0.01, 1]))
+    merged.sort(key=lambda each: each[0])
+    yield "whole", captured(), 65535
+    yield "drops", with_drops(captured()), 65535
+    yield "one host with drops", with_drops(captured(first)), 65535
+    yield "merge", merged, 65535
+    yield "snap length", captured(), snap_length
+    yield "merge with drops and a snap length", with_drops(merged), snap_length
+
+
+class Truth:
+    """What a story says about the frames of its captures, which begin at ``since``."""
+
+    def __init__(self, story, since):
+        self._story, self._since = story, since
+        self._pods = [pod for machine in story.machines for pod in machine.pods]
+
+    def _running(self, host, since, until):
+        return [pod for pod in self._pods if pod.host == host and pod.since <= since and until < pod.until]
+
+    def has_true_names(self, frame, time):
+        """A name is that of the pod which runs at the address, or if none does, of any that has had it or will."""
+        for host, name in zip(frame.hosts, frame.names, strict=True):
+            pods = self._running(host, time, time) or [pod for pod in self._pods if pod.host == host]
+            if name and name not in {pod.name for pod in pods}:
+                return False
+        return True
+
+    def is_healthy(self, frame, time):
+        """Whether nothing disturbs the network, and both ends of the frame run until after its answer."""
+        is_disturbed = any(fault.ways or fault.kind == "pause" for fault in self._story.faults)
+        return not is_disturbed and all(self._running(host, time, time + 1) for host in frame.hosts)
+
+    def deaths(self):
+        """Yield each address that has no node for DEAD_FOR seconds of the capture, and when that begins."""
+        for pod in self._pods:
+            since = max(pod.until, self._since)
+            is_reused = any(each.host == pod.host and pod.since < each.since < since + DEAD_FOR for each in self._pods)
+            if since + DEAD_FOR <= self._story.end and not is_reused:
+                yield pod.host, since
+
+    def false_statements(self, sent):
+        """``sent`` has frames with their true times."""
+        if not all(self.has_true_names(*each) for each in sent):
+            yield "wrong name"
+        if any(frame.warnings and self.is_healthy(frame, time) for frame, time in sent):
+            yield "warning on a healthy node"
+
+    def omissions(self, sent):
+        """Nothing can be said of an address that is asked in fewer than three rounds."""
+        for host, since in self.deaths():
+            asked = {frame: time for frame, time in sent if frame.hosts[1] == host and since < time < since + DEAD_FOR}
+            if len(set(map(int, asked.values()))) >= 3:
+                yield DEATH_MARKED if any(frame.warnings for frame in asked) else "dead node without a warning"
+
+
+DEATH_MARKED = "dead node with a warning"
+"""The only result that is not wrong."""
+
+
+def story_of(seed):
+    """In every fourth story, an address is reused."""
+    return Story(seed) if seed % 4 else Takeover(seed)
+
+
+def results_of(tshark, seed, folder):
+    """Yield the view and the kind of each result for a simulated story."""
+    story, pick = story_of(seed), random.Random(seed)
     incidents = [*story.faults, *story.routine]
     since = max(WARM_UP, pick.choice(pick.choice(incidents).spans)[0] - 10) if incidents else WARM_UP
     story.end = min(story.end, int(since) + SECONDS)
-    captured = [each for each in Simulation(story).captured() if each[0] >= since]
-    capture = write(folder / f"{seed}.pcap", captured)
-    pods = [pod for machine in story.machines for pod in machine.pods]
-    is_healthy = not story.faults and all(datagram.arrived for _, datagram in captured)
-
-    def could_be_answered(frame):
-        """Nodes go on sending to a pod that was replaced or scaled down, and a warning about that is true."""
-        time = float(frame.identity[0]) - EPOCH
-        return any(pod.host == frame.identity[2] and pod.since <= time < pod.until - 1 for pod in pods)
-
-    def is_true(frame, end):
-        """A name is that of the pod which runs at the address, or if none does, of any that has had it or will."""
-        time, there = float(frame.identity[0]) - EPOCH, [pod for pod in pods if pod.host == frame.identity[1 + end]]
-        running = [pod for pod in there if pod.since <= time < pod.until]
-        return frame.names[end] in {"", *(pod.name for pod in running or there)}
-
-    whole = dissected(tshark, capture)
-    for view, frames in (("whole", whole), *parts_of(tshark, capture, whole, pick, folder)):
-        if not all(is_true(frame, end) for frame in frames for end in (0, 1)):
-            yield view, "wrong name"
-        if is_healthy and any(frame.warnings and could_be_answered(frame) for frame in frames):
-            yield view, "warning on a healthy cluster"
-        elif excess(frames, whole):
+    truth = Truth(story, since)
+    for view, captured, snap_length in variants_of(Simulation(story), since, pick):
+        frames = dissected(tshark, write(folder / f"{view}.pcap", captured, snap_length=snap_length))
+        datagrams = {frame.number: datagram for frame, (_, datagram) in zip(frames, captured, strict=True)}
+        sent = [(frame, datagrams[frame.number].sent) for frame in frames]
+        yield from ((view, kind) for kind in (*truth.false_statements(sent), *truth.omissions(sent)))
+        copies = [(datagrams[frame.number], datagrams[int(frame.copy_of)]) for frame in frames if frame.copy_of]
+        if any(copy.payload != original.payload for copy, original in copies):
+            yield view, "false copy"
+    whole = dissected(tshark, folder / "whole.pcap")
+    for view, frames in parts_of(tshark, folder / "whole.pcap", whole, pick, folder):
+        yield from ((view, kind) for kind in truth.false_statements([(frame, frame.time) for frame in frames]))
+        if excess(frames, whole):
             yield view, "warning that the whole lacks"
 
 
@@ -117,10 +199,27 @@ def wrongs_of(tshark, seed, folder):
 @pytest.mark.usefixtures("peer")
 @pytest.mark.skipif(sys.platform != "linux", reason="elsewhere, a seed does not fix the nodes' choice of peers")
 @both_dissectors
-@pytest.mark.parametrize("seed", [3, 6, 141, 146])
+@pytest.mark.parametrize("seed", [2, 3, 4, 8])
 def test_parts_of_a_simulated_story(tshark, seed, tmp_path):
-    wrongs = wrongs_of(tshark, seed, tmp_path)
+    results = list(results_of(tshark, seed, tmp_path))
+    assert seed != 2 or ("drops", DEATH_MARKED) in results
+    wrongs = [(view, kind) for view, kind in results if kind != DEATH_MARKED]
     assert [(view, kind) for view, kind in wrongs if view not in LOOK_COMPLETE or kind == "wrong name"] == []
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("peer")
+@every_compiled
+@pytest.mark.parametrize("seed", [7, 12])
+def test_c_prints_the_same_as_lua(tshark, seed, tmp_path):
+    story = story_of(seed)
+    story.end = WARM_UP + SECONDS
+    fields = (info_of(tshark), "chitchat.response_in", "chitchat.exchange_id", "chitchat.finding.detail")
+    for view, captured, snap_length in variants_of(Simulation(story), WARM_UP, random.Random(seed)):
+        capture = write(tmp_path / f"{view}.pcap", captured, snap_length=snap_length)
+        for passes in ((), ("-2",)):
+            in_lua = column(replace(tshark, in_c=False), capture, *fields, options=passes)
+            assert column(tshark, capture, *fields, options=passes) == in_lua, view
 
 
 @pytest.mark.long
@@ -145,7 +244,10 @@ if __name__ == "__main__":
     counts = Counter()
     for seed in range(first, last + 1):
         with TemporaryDirectory() as folder:
-            if wrongs := list(wrongs_of(Tshark(), seed, Path(folder))):
-                print(seed, wrongs, flush=True)
-        counts.update(wrongs)
-    print(f"{last - first + 1} stories, each whole and in six parts:", dict(counts) or "nothing wrong")
+            results = list(results_of(Tshark(), seed, Path(folder)))
+        if wrongs := [(view, kind) for view, kind in results if kind != DEATH_MARKED]:
+            print(seed, wrongs, flush=True)
+        counts.update(results)
+    print(f"{last - first + 1} stories")
+    for (view, kind), count in sorted(counts.items()):
+        print(f"{count:5}  {view}: {kind}")

@@ -84,15 +84,16 @@ def address_of(packed):
     return socket.inet_ntoa(packed)
 
 
-def write(path, captured, clock=0.0):
+def write(path, captured, clock=0.0, snap_length=65535):
     """Write times and datagrams as a capture whose clock is so many seconds ahead. Return the path."""
     with open(path, "wb") as file:
         file.write(_PCAP_OF_IPV4)
         for time, (_, _, source, destination, payload) in captured:
             size = _IP_AND_UDP.size + len(payload)
-            file.write(struct.pack("<IIII", *divmod(round((EPOCH + time + clock) * 1e6), 10**6), size, size))
+            kept = min(size, snap_length)
+            file.write(struct.pack("<IIII", *divmod(round((EPOCH + time + clock) * 1e6), 10**6), kept, size))
             file.write(_IP_AND_UDP.pack(0x45, 0, size, 0, 0, 64, 17, 0, source, destination, PORT, PORT, size - 20, 0))
-            file.write(payload)
+            file.write(payload[: kept - _IP_AND_UDP.size])
     return path
 
 

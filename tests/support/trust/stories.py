@@ -331,6 +331,24 @@ class Story:
                 self._step(at, pod, "set", key=f"load-{number % 3}", value=str(number))
 
 
+class Takeover(Story):
+    """A story in which a node crashes, and a node with another name gets its address."""
+
+    def _add_fault(self, kind):
+        pass
+
+    def _add_routine(self):
+        pick = self._pick
+        machine, since = pick.choice(self.machines), WARM_UP + pick.uniform(10, 30)
+        until = since + pick.choice([pick.uniform(2, 10), 31])
+        self._kill(machine.pods[-1], since)
+        heir = Pod(pick.choice(["a-heir", "z-heir"]), machine.pods[-1].host, until)  # first or last in digests
+        machine.pods.append(heir)
+        generation = pick.randint(0, 2) if self.platform == "plain" else int((EPOCH + until) * 1e9)
+        self._step(until, heir, "start", name=heir.name, generation=generation, keys=[])
+        self.faults.append(Incident("takeover", [machine], [(since, until)]))
+
+
 _ONCE = ("crash", "crash-loop", "drain", "hang", "zombie", "mtu", "delay")
 
 
