@@ -153,11 +153,11 @@ STORIES = {
         0        a b Syn 1     | response-not-captured
         0.9L     a b Syn 2     | response-not-captured
         0.9L     a b Ack""",
-    "5: an Ack is not late if it may answer a SynAck that is missing": """
+    "5: an Ack has no link if it may answer a SynAck that is missing": """
         0        a b Syn 1
         0.1T     b a SynAck 1  | to 1
-        2L       a b Syn 2     | response-not-captured
-        2L       a b Ack""",
+        0.5L     a b Syn 2     | response-not-captured
+        0.5L     a b Ack""",
     "7: a capture without Syns has no late Ack": """
         0        b a SynAck 1
         2L       a b Ack

@@ -86,6 +86,7 @@ def test_a_new_generation_is_not_blamed_for_the_silence_of_the_old_one(tshark, t
     story.exchange(5, "bob", "carol")
     marks = flags(tshark, story.written(tmp_path), "-2")
     assert [*marks.values()] == ["[No response: carol]"] * 3 + ["[Restart: carol]"]
+    assert flags(tshark, story.written(tmp_path)) == {3: "[Destination silent: carol]", 4: "[Restart: carol]"}
 
 
 @both_dissectors

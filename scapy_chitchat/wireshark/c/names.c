@@ -238,7 +238,7 @@ static void hear_refusal(speaker_t *speaker, const speaker_t *refused, uint32_t 
 /* Rule 4: a speaker answers in `frame` the request in `asked_in`. */
 static void hear_answer(speaker_t *speaker, uint32_t frame, uint32_t asked_in)
 {
-    if (speaker->generations && speaker->generations->frame == frame)
+    if (speaker->generations && speaker->generations->frame > asked_in)
         speaker->generations->frame = asked_in;
     if (speaker->back_in == frame)
         speaker->back_in = asked_in;

@@ -82,7 +82,7 @@ static wmem_map_t *flows, *peers;
 static sighting_t *first_sighting, *last_sighting;
 static sighting_t *last_of_ended_frames; /* the last message of a frame that has ended */
 static wmem_array_t *gaps; /* the sightings that prove one */
-static bool has_answers, has_cut_messages;
+static bool has_answers;
 static unsigned late_after_ms = @LATE_AFTER@; /* a preference */
 
 /* The last messages, as a ring. */
@@ -109,7 +109,7 @@ static void forget_sightings(void)
     recent_count = 0;
     peers = wmem_map_new(wmem_file_scope(), g_direct_hash, g_direct_equal);
     gaps = wmem_array_new(wmem_file_scope(), sizeof(sighting_t *));
-    has_answers = has_cut_messages = false;
+    has_answers = false;
     first_sighting = last_sighting = last_of_ended_frames = NULL;
 }
 
@@ -353,16 +353,10 @@ static void doubt_last_round(const sighting_t *answer)
     }
 }
 
-/* Whether a speaker is at the address that it advertises. Cut digests cannot tell. */
-static bool is_at_home(const speaker_t *speaker)
-{
-    return speaker->generation ? speaker->generation->speaker == speaker : has_cut_messages;
-}
-
-/* Rule 7. Where addresses are translated, the request may have had others. */
+/* Rule 7. */
 static void note_gap(const sighting_t *answer)
 {
-    if (is_at_home(answer->from) && is_at_home(answer->to) && !answer->original) {
+    if (!answer->original) {
         wmem_array_append(gaps, &answer, 1);
         wmem_array_append(peer_of(answer->to)->gaps, &answer, 1);
     }
@@ -418,7 +412,6 @@ static void note_answer(sighting_t *answer)
 {
     flow_t *flow = asking_flow(answer);
     has_answers = true;
-    peer_of(answer->from)->silence.count = 0;
     end_silence(flow);
     sighting_t *requests[MOST_WAITING];
     unsigned end = 0;
@@ -508,7 +501,7 @@ static void note_request(sighting_t *request)
     if (!is_answer(request))
         add_to_round(request);
     /* the answer of a node to itself need not pass the place of the capture */
-    if (request->from == request->to || (request->from->generation && request->from->generation == request->to->generation))
+    if (request->from->generation && request->from->generation == request->to->generation)
         doubt(request);
     note_silence(request);
 }
@@ -519,7 +512,6 @@ static void note_message(sighting_t *sighting, text_t bytes)
     last_sighting = sighting;
     if (!first_sighting)
         first_sighting = sighting;
-    has_cut_messages |= sighting->is_cut;
     sighting->original = sighting->is_cut ? NULL : find_original(sighting, bytes);
     if (is_answer(sighting) && sighting->original && has_same_ends(sighting->original, sighting)) {
         note_copied_answer(sighting);

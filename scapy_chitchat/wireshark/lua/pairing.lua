@@ -56,14 +56,14 @@ local first_sighting, last_sighting
 local last_of_ended_frames
 local recent, recent_bytes, recent_count -- the last sightings and their bytes as a ring, and the number of all
 local gaps -- the sightings that prove one
-local has_answers, has_cut_messages
+local has_answers
 
 local function forget_sightings()
   Sightings.forget()
   peers, gaps = {}, {}
   first_sighting, last_sighting, last_of_ended_frames = nil, nil, nil
   recent, recent_bytes, recent_count = {}, {}, 0
-  has_answers, has_cut_messages = false, false
+  has_answers = false
 end
 
 local function peer_of(speaker)
@@ -167,17 +167,8 @@ end
 
 -- Rule 7: gaps ------------------------------------------------------------------------------------------------------------
 
--- Whether a speaker is at the address that it advertises. Cut digests cannot tell.
-local function is_at_home(speaker)
-  if speaker.generation then
-    return speaker.generation.speaker == speaker
-  end
-  return has_cut_messages
-end
-
--- Where addresses are translated, the request may have had others.
 local function note_gap(answer)
-  if is_at_home(answer.from) and is_at_home(answer.to) and not answer.original then
+  if not answer.original then
     table.insert(gaps, answer)
     table.insert(answer.flow.receiver.gaps, answer)
   end
@@ -377,7 +368,7 @@ end
 local function note_answer(answer, repeated)
   local flow, sender = asking_flow(answer), answer.flow.sender
   local waiting, is_ack = flow.waiting, ANSWERED_TYPE[answer.kind] == SYN_ACK
-  has_answers, sender.silence.count = true, 0
+  has_answers = true
   end_silence(flow)
 
   local first, last = candidates(waiting, answer, repeated)
@@ -425,7 +416,7 @@ local function note_request(request, flow)
   if request.kind == SYN then
     add_to_round(flow.sender, request)
   end
-  if from == to or from.generation and from.generation == to.generation then
+  if from.generation and from.generation == to.generation then
     doubt(request) -- the answer of a node to itself need not pass the place of the capture
   end
   note_silence(request, flow)
@@ -443,7 +434,6 @@ local function note_message(message, from, to, time, heartbeat)
   first_sighting, last_sighting = first_sighting or sighting, sighting
 
   local is_cut = message.trouble == "cut" -- so its bytes cannot be compared
-  has_cut_messages = has_cut_messages or is_cut
   local original = not is_cut and find_original(sighting, message.bytes, digest and digest.entries)
   if original then
     sighting.original = original
