@@ -43,7 +43,7 @@ Theory of operation:
 1. **Who sends** (traffic/peers.py): the entry of the digest that has the packet's source address.
 2. **What the sender has read** (traffic/inbox.py). A node's heartbeat rises by one for each message that it reads and
    for each round. So the difference between two of its digests counts the messages that it has read in between. An
-   answer also names its request (traffic/pairs.py). These messages change the sender's replicas
+   answer also names its request (traffic/requests.py). These messages change the sender's replicas
    (nodes/replica_model.py, nodes/delta_rules.py).
 3. **What the sender has** (nodes/replica_model.py). Its digest corrects these predictions, and shows how good they
    were. The sections add to the histories (nodes/key_history.py).
@@ -52,7 +52,7 @@ Theory of operation:
 5. **Who is alive** (nodes/life.py). Every digest repeats the heartbeats of all nodes. A generation is alive if its
    heartbeat rises in any digest. If two claim the same node_id or address, it belongs to the live one
    (nodes/owners.py). When an output calls a node dead is in nodes/liveness_rules.py.
-6. **Who reaches whom** (inference/partitions.py, traffic/pairs.py, results/reachability.py). A node does not hear
+6. **Who reaches whom** (inference/partitions.py, traffic/requests.py, results/reachability.py). A node does not hear
    another one if the other's heartbeat stops in its digests and rises elsewhere. And each request was answered, was
    lost, or that is unknown.
 

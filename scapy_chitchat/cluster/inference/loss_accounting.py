@@ -18,7 +18,7 @@ When a node sends a digest:
 5. A Syn that it has read but not answered is an ``oversized-answer`` if the capture is whole, and no answer would fit.
 6. The unexplained rise, less the rounds in which the node may have sent no Syn, is ``not-captured``.
 
-When a request has no answer after some rounds (``OpenRequests`` in traffic/pairs.py):
+When a request has no answer after some rounds (``OpenRequests`` in traffic/requests.py):
 
 7. It has *failed* if the capture has all that its sender or its receiver has read since, and no truncated or unmatched
    message can be the answer. It is reported as ``unanswered`` if the sender proves that, in a whole capture.

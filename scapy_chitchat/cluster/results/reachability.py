@@ -2,7 +2,7 @@
 """Collect which nodes reach each other, as plain data for a diagnosis.
 
 There are two independent proofs. Heartbeats show which nodes do not hear each other on any way
-(inference/partitions.py). Requests show single links (traffic/pairs.py): each Syn and SynAck wants an answer, and it
+(inference/partitions.py). Requests show single links (traffic/requests.py): each Syn and SynAck wants an answer, and it
 was answered, it was lost, or that is unknown.
 """
 
