@@ -288,6 +288,12 @@ def test_nobody_imports_the_module_of_a_command() -> None:
     assert not commands & {name for path in modules() for name in _imported_at_start(path)}
 
 
+def test_the_modules_of_strategies_keep_their_released_paths() -> None:
+    names = ("keys", "liar", "lives", "malformed", "structured", "traps", "variation")
+    script = "; ".join(f"import scapy_chitchat.fuzz.{name}" for name in names)
+    assert subprocess.run([sys.executable, "-c", script], check=False).returncode == 0
+
+
 def test_net_and_util_import_no_scapy() -> None:
     names = [name_of(path) for path in modules() if path.parent.name in ("net", "util")]
     assert len(names) >= 5
