@@ -198,10 +198,10 @@ def test_a_cluster_file_can_be_named_by_text(tmp_path: Path):
 
 @pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
-def test_the_example_of_the_manual_gives_a_real_node_a_key_and_then_a_panic(peer: Path):
+def test_the_example_of_the_manual_gives_a_real_node_a_key_and_then_a_panic(peer: Path, tmp_path: Path):
     page = (ROOT / "docs" / "scapy.md").read_text("utf-8")
     sections = page.partition("## Send a crafted SynAck\n")[2].partition("## Answer as a node\n")[0]
-    send, fuzzing = re.findall(r"```python\n(.*?)```", sections, re.S)
+    send, *fuzzing = re.findall(r"```python\n(.*?)```", sections, re.S)
     send = f"from scapy.all import *\nfrom scapy_chitchat import *\n{send}"
     without_digest = re.sub(r" +digest=.*\n", "", send)
     large = random.Random(1).randbytes(3000).hex()  # so that the Ack has several fragments
@@ -213,8 +213,10 @@ def test_the_example_of_the_manual_gives_a_real_node_a_key_and_then_a_panic(peer
         try:
             node.stdout.readline()
             ignored, done = (
-                subprocess.run([*inside, sys.executable, "-c", program], capture_output=True, text=True, timeout=300)
-                for program in (without_digest, send + fuzzing)
+                subprocess.run(
+                    [*inside, sys.executable, "-c", program], cwd=tmp_path, capture_output=True, text=True, timeout=300
+                )
+                for program in (without_digest, send + "".join(fuzzing))
             )
         finally:
             node.kill()
@@ -225,6 +227,7 @@ def test_the_example_of_the_manual_gives_a_real_node_a_key_and_then_a_panic(peer
     assert ack in done.stdout, done.stderr
     assert "made-up {'colour': 'blue'}\n" in done.stdout
     assert re.search("no answer to .*(non-ascii-key|lowered-max-version)", done.stdout)
+    assert len(list(read_messages(tmp_path / "sent.pcap"))) == 20
 
 
 @pytest.mark.parametrize(
