@@ -90,6 +90,16 @@ def test_a_new_generation_is_not_blamed_for_the_silence_of_the_old_one(tshark, t
 
 
 @both_dissectors
+def test_the_low_heartbeat_of_a_new_generation_is_not_taken_for_a_repeated_syn(tshark, tmp_path):
+    story = Story()
+    story.exchange(0, "alice", "bob")
+    story.generations["alice"], story.heartbeats["alice"] = 2, 0
+    story.syn(0.5, "alice", "bob")
+    story.exchange(2, "alice", "carol")
+    assert flags(tshark, story.written(tmp_path), "-2") == {4: "[Restart: alice] [No response: bob]"}
+
+
+@both_dissectors
 def test_requests_to_the_address_that_a_node_has_left_say_so(tshark, tmp_path):
     story = Story()
     syn = story.syn(0, "alice", "carol")

@@ -75,6 +75,7 @@ typedef struct flow {
     unsigned count, answers;
     sighting_t *passed_over; /* the last of the requests that the last answer has passed over, or NULL */
     const sighting_t *newest_answered; /* the Syn with the highest heartbeat, or NULL */
+    const generation_t *answered_generation; /* its sender */
     silence_t silence;
 } flow_t;
 
@@ -402,9 +403,10 @@ static void note_copied_answer(sighting_t *answer)
     }
 }
 
+/* A new generation counts its heartbeats from the start. */
 static bool is_outdated(const sighting_t *syn)
 {
-    const sighting_t *newest = syn->flow->newest_answered;
+    const sighting_t *newest = syn->flow->answered_generation == syn->from->generation ? syn->flow->newest_answered : NULL;
     return newest && syn->heartbeat <= newest->heartbeat && are_within(syn, newest, MOST_SKEW);
 }
 
@@ -435,8 +437,10 @@ static void note_answer(sighting_t *answer)
         const sighting_t *request = requests[first];
         const bool is_repeated = answer->repeats_heartbeat && request->states_heartbeat && request->heartbeat == answer->repeated;
         answer->is_guessed = !are_together(request, answer) && !is_repeated;
-        if (request->states_heartbeat && !is_outdated(request))
+        if (request->states_heartbeat && !is_outdated(request)) {
             flow->newest_answered = request;
+            flow->answered_generation = request->from->generation;
+        }
         link_answer(flow, requests + first, end - first, answer, lacks_syn_ack);
     } else if (end > 0) {
         doubt(requests[end - 1]);

@@ -307,8 +307,9 @@ local function note_copied_answer(answer)
   end
 end
 
+-- A new generation counts its heartbeats from the start.
 local function is_outdated(syn, flow)
-  local newest = flow.newest_answered
+  local newest = flow.answered_generation == syn.from.generation and flow.newest_answered
   return newest and syn.heartbeat <= newest.heartbeat and abs(syn.time - newest.time) <= MOST_SKEW
 end
 
@@ -389,7 +390,7 @@ local function note_answer(answer, repeated)
       answer.is_guessed = true
     end
     if request.heartbeat and not is_outdated(request, flow) then
-      flow.newest_answered = request
+      flow.newest_answered, flow.answered_generation = request, request.from.generation
     end
     sender.has_read = max(sender.has_read, request.frame)
     link(flow, last - first + 1, answer, not lacks_syn_ack)
