@@ -53,7 +53,6 @@ NEVER = 1 << 64
 SYN, SYN_ACK, ACK = int(MessageType.Syn), int(MessageType.SynAck), int(MessageType.Ack)
 _BAD_CLUSTER = int(MessageType.BadCluster)
 _WITH_DIGEST = (SYN, SYN_ACK)
-_NANOSECONDS = tuple(10 ** (9 - decimals) for decimals in range(10))
 
 
 class Sightings:
@@ -115,11 +114,11 @@ class Sightings:
 
     def take(self, message: CapturedMessage) -> list[CapturedMessage]:
         """Take the next captured message, and return those that were held long enough, in order of sending."""
-        _, time, decimals, source, port, destination, to_port, data, _, _, _, capture, _, network = message.datagram
+        _, _, _, source, port, destination, to_port, data, _, _, _, capture, _, network = message.datagram
         ends = source, port, destination, to_port, network
         direction = self._endpoints.directions.get(ends) or self._endpoints.direction(ends)
         sender = direction.sender
-        now = time * _NANOSECONDS[decimals]
+        now = message.datagram.nanoseconds
         kind = stated_type(data)
         if kind == SYN and data == sender.syn:
             heartbeat, answered = sender.syn_heartbeat, 0
@@ -297,8 +296,8 @@ class Sightings:
         for _, _, _, direction, *_ in held:
             direction.sender.held.clear()
         for now, number, message, before, kind, heartbeat, answered in held:
-            _, time, decimals, source, port, destination, to_port, _, _, _, _, capture, _, network = message.datagram
-            if capture in moved and time * _NANOSECONDS[decimals] >= moved[capture].since:
+            _, _, _, source, port, destination, to_port, _, _, _, _, capture, _, network = message.datagram
+            if capture in moved and message.datagram.nanoseconds >= moved[capture].since:
                 now -= moved[capture].by
             direction = self._endpoints.direction((source, port, destination, to_port, network))
             if direction is not before and kind in _WITH_DIGEST:
@@ -432,7 +431,7 @@ class Sightings:
         source, port, network = direction.sender.place
         destination, to_port, _ = direction.receiver.place
         right = datagram._replace(
-            time=sent_at // _NANOSECONDS[datagram.decimals],
+            time=sent_at * 10**datagram.decimals // 10**9,
             source=source,
             source_port=port,
             destination=destination,

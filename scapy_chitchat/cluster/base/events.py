@@ -54,7 +54,7 @@ _ENCODER = msgspec.json.Encoder(decimal_format="number")
 
 def seconds(time: int, decimals: int) -> Decimal:
     """Return a time in nanoseconds as seconds with this number of decimals."""
-    return Decimal(time // 10 ** (9 - decimals)).scaleb(-decimals)
+    return Decimal(time * 10**decimals // 10**9).scaleb(-decimals)
 
 
 def encode_json(value: Json) -> bytes:
