@@ -7,10 +7,10 @@
 Read reorder_buffer.py first: its class ``Sightings`` uses the other modules.
 
 A frame in a capture is a *sighting* of a datagram. Captures show some datagrams several times, some out of order, some
-under other addresses, and all of them by the clock of the host that captured. Whoever draws conclusions from the order
-of messages, as the cluster engine does, takes that for faults of healthy nodes. So the sightings are held for some
-milliseconds (reorder_buffer.py), and released as messages: each once, in an order in which they can have been sent,
-with their times on one clock and the addresses of the nodes themselves.
+under other addresses, and all of them by the clock of the host that captured. Code that draws conclusions from the
+order of messages, as the cluster engine does, takes that for faults of healthy nodes. So the sightings are held for
+some milliseconds (reorder_buffer.py), and released as messages: each once, in an order in which they can have been
+sent, with their times on one clock and the addresses of the nodes themselves.
 
 All of it rests on one fact. **A node raises its own heartbeat for each gossip round and for each message that it
 reads, and states it in every Syn and SynAck.** It follows:

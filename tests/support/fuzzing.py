@@ -18,7 +18,7 @@ CONTEXT = Context("c", ChitchatId("own", 7, "127.0.0.1:7280"))
 
 
 class QuietTarget(Target):
-    """Takes everything; what it gets is told to ``heard``, which says how it fails, if it does."""
+    """Accepts all messages and passes them to ``heard``, which returns a failure or None."""
 
     def __init__(self, heard: Callable[[tuple[bytes, ...]], Failure | None]) -> None:
         super().__init__(("127.0.0.1", 9), cluster_id="c")

@@ -14,7 +14,7 @@ from tests.support.distributed import DASK, Dask, wait_until
 
 @pytest.fixture
 def dask(tmp_path: Path) -> Iterator[Dask]:
-    """A scheduler and two workers, whom nobody starts anew."""
+    """A scheduler and two workers, which are not restarted if they die."""
     file = tmp_path / "scheduler.json"
     log = (tmp_path / "dask.log").open("wb")
     shared = ["--scheduler-file", str(file), "--host", "127.0.0.1", "--no-dashboard"]
