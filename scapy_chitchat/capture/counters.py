@@ -72,7 +72,9 @@ def notes(counters: Counters, *, duplicates: bool = True) -> Iterator[str]:
 
 def _losses(counters: Counters) -> Iterator[tuple[int, str, str]]:
     """Yield a row for each kind of loss: how many, of what, and the rest of the sentence about it."""
-    fix = "capture without a port filter, or append this to it: or (ip[6:2] & 0x1fff != 0)"
+    fix = "if the capture had a port filter, append this to it: or (ip[6:2] & 0x1fff != 0)"
+    if counters.reassembled:
+        fix = "it has those of other datagrams, so check whether the network drops fragments"
     yield counters.first_only, "datagram", f"whose later fragments are not in the capture: {fix}"
     yield counters.incomplete - counters.first_only, "datagram", "skipped: fragments are missing"
     yield counters.overlapping, "datagram", "skipped: the fragments overlap, so nodes refuse them, too"

@@ -173,3 +173,8 @@ def test_fragments_in_the_worst_order_are_put_together() -> None:
     counters = Counters()
     assert list(read_messages(FAULTS / "dos-fragments.pcap.gz", counters=counters)) == []
     assert (counters.fragments, counters.reassembled, counters.incomplete) == (8189, 1, 0)
+
+
+def test_no_filter_is_blamed_if_other_datagrams_have_all_their_fragments() -> None:
+    (note,) = notes(Counters(incomplete=2, first_only=2, reassembled=1))
+    assert note.endswith("check whether the network drops fragments")
