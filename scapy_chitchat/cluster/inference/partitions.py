@@ -12,7 +12,7 @@ all the time count: one that starts, stalls or wakes knows old heartbeats, and o
 from __future__ import annotations
 
 from collections import defaultdict, deque
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
 from math import inf
 
 import msgspec
@@ -176,6 +176,9 @@ class Splits:
         """
         interval, observers = self._timing.interval, self._observers
         since = now - longest_silence(interval) - _SPREAD_ROUNDS * interval
+        if since >= self._clock.began:
+            # The capture shows the first heartbeats one by one. A split would lack the nodes that came a moment later.
+            since = max(since, self._clock.began + _SPREAD_ROUNDS * interval)
         return {
             generation
             for generation, life in live.items()
@@ -228,11 +231,25 @@ class Splits:
             frame=self._clock.frame,
             from_start=not since,
             are_strangers=not last_heard,
-            lost_from=_lost_from(groups, unheard) if len(groups) == 2 else None,
+            lost_from=self._lost_from(groups, unheard.keys(), since or self._clock.began) if len(groups) == 2 else None,
         )
         self._lasting.append(split)
         if last_heard:
             self._report(split)
+
+    def _lost_from(self, groups: list[set[int]], speaking: Set[int], since: int) -> int | None:
+        """Return the place of the one of two groups whose messages are lost; None unless that is proven.
+
+        This group has heartbeats of the other one from well after the start of the split, but is not heard itself.
+        """
+        one, other = groups
+        well_after = since + _SPREAD_ROUNDS * self._timing.interval
+        hears = [
+            min((self._last_heard(observer, each) for observer in near & speaking for each in far), default=0)
+            > well_after
+            for near, far in ((one, other), (other, one))
+        ]
+        return None if hears[0] == hears[1] else hears.index(True)
 
     def _last_answer_between(self, groups: Iterable[Iterable[int]]) -> int:
         """Return when two generations of different groups last answered each other; 0 if they never did."""
@@ -265,19 +282,6 @@ class Splits:
         until = {"until": split.until} if split.until else {}
         from_start = {"from_start": True} if split.from_start else {}
         self._emit("split", None, sides=split.sides, since=split.since, **until, **from_start)
-
-
-def _lost_from(groups: list[set[int]], unheard: dict[int, set[int]]) -> int | None:
-    """Return the place of the one of two groups whose messages are lost.
-
-    This group hears the other one, but is not heard. Return None if both hear each other, or neither does.
-    """
-    one, other = groups
-    hears = []
-    for near, far in ((one, other), (other, one)):
-        known = near & unheard.keys()
-        hears.append(bool(known) and all(far.isdisjoint(unheard[generation]) for generation in known))
-    return None if hears[0] == hears[1] else hears.index(True)
 
 
 def _sides(groups: Iterable[Collection[int]], ids: list[ChitchatId]) -> list[list[str]]:
