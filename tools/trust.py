@@ -2,6 +2,7 @@
 """Judge ``diagnose`` on random stories of real nodes in simulated time. Needs tests/peer built.
 
     python -m tools.trust 1 1000
+    python -m tools.trust 1 100 --blips
     python -m tools.trust 17 --keep wrong
 
 Each seed gives four diagnoses: of the whole network, of one host, of three hosts with their own clocks and rotated
@@ -21,6 +22,7 @@ from functools import partial
 from pathlib import Path
 
 from tests.support.peers import why_no_peer
+from tests.support.trust.stories import Blips, Story
 from tests.support.trust.trial import try_seed
 
 
@@ -31,6 +33,7 @@ def main() -> int:
     default = Path(tempfile.gettempdir()) / "chitchat-trust"
     parser.add_argument("--keep", type=Path, default=default, help=f"the folder for wrong stories; else {default}")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="the number of processes")
+    parser.add_argument("--blips", action="store_true", help="stories of short faults that repeat, on several nodes")
     options = parser.parse_args()
     if why := why_no_peer():
         sys.exit(why)
@@ -38,7 +41,7 @@ def main() -> int:
     by_check: Counter[str] = Counter()
     with ProcessPoolExecutor(options.jobs) as pool:
         seeds = range(options.first, (options.last or options.first) + 1)
-        for results in pool.map(partial(try_seed, keep=options.keep), seeds):
+        for results in pool.map(partial(try_seed, keep=options.keep, kind=Blips if options.blips else Story), seeds):
             diagnoses += len(results)
             for result in results:
                 if result.wrongs:

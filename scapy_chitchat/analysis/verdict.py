@@ -181,7 +181,7 @@ class Part:
             f"No problem found in {self._extent()} ({clock.text(reader.first_time)} to {clock.text(reader.last_time)})"
         )
         if not doubts:
-            line += f": {'apart from the notes, ' if has_notes else ''}{caveats.proof(judged)}"
+            line += f": {'apart from the notes, ' if has_notes else ''}{caveats.proof(judged, self.period.start)}"
         asked = [reach for name, reach in self._reach_at_end().items() if name in cluster_ids or not cluster_ids]
         if unjudged := [reach.cluster_id for reach in asked if reach not in judged and reach.living]:
             doubts.append(f"Cluster {names(unjudged)} has too few messages for a verdict.")

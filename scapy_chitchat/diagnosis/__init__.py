@@ -1,15 +1,17 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Find out what is wrong with a cluster, and what was: many events become a few episodes.
 
-Read the class ``Diagnosis`` below first, and then finders.py. A diagnosis takes four steps:
+Read the class ``Diagnosis`` below first, and then finders.py. A diagnosis takes five steps:
 
 1. facts.py keeps the facts of a cluster.
 2. Rules find episodes (episode.py) in the facts.
-   - outages.py reads the history of the nodes once, when a result is wanted: who was gone, and who took its place.
+   - outages.py judges who was gone, when a result is wanted. history.py lists these outages, with the help of
+     roles.py and turnover.py, which count the nodes of each role.
    - The rules in finders.py judge only the present, every few seconds: readiness.py finds nodes that are not ready,
      and links.py messages that are lost or late. log.py remembers their episodes, and gives them an end.
 3. entries.py drops the symptoms of other episodes, and adds up repeats.
-4. wording.py puts an entry into words, which makes it a ``Problem`` (problem.py).
+4. vetoes.py adds a warning for each raw count that is too high, whatever the rules have made of it.
+5. wording.py puts an entry into words, which makes it a ``Problem`` (problem.py).
 
 caveats.py says what an all-clear proves.
 """
@@ -32,6 +34,7 @@ from scapy_chitchat.diagnosis.log import EpisodeLog
 from scapy_chitchat.diagnosis.outages import Outages
 from scapy_chitchat.diagnosis.problem import KINDS, SEVERITIES, Problem, ProblemKind, Severity, order
 from scapy_chitchat.diagnosis.readiness import turned_ready, with_consequences
+from scapy_chitchat.diagnosis.vetoes import Occurrence, slow_answers, with_vetoes
 from scapy_chitchat.diagnosis.wording import describe
 
 __all__ = ["KINDS", "SEVERITIES", "Diagnosis", "Problem", "ProblemKind", "Severity"]
@@ -62,6 +65,7 @@ class Diagnosis(ProblemsInFigures):
         self._capture = capture
         self._events: defaultdict[str | None, KeptEvents] = defaultdict(KeptEvents)
         self._logs: defaultdict[str, EpisodeLog] = defaultdict(EpisodeLog)
+        self._slow_answers: defaultdict[str, list[Occurrence]] = defaultdict(list)
         self._time = self._next_look = 0
         self._forgotten_before = 0
         """The time before which problems had to end to be forgotten."""
@@ -79,6 +83,7 @@ class Diagnosis(ProblemsInFigures):
             self._next_look = now + _LOOK_EVERY
             for facts in self._facts(now, with_past=False):
                 self._logs[facts.reach.cluster_id].look(find(facts), facts)
+                self._slow_answers[facts.reach.cluster_id] += slow_answers(facts)
 
     def problems(
         self,
@@ -102,19 +107,22 @@ class Diagnosis(ProblemsInFigures):
         for reach in (facts.reach for facts in all_facts):
             for member in (each for each in reach.past.members if each.lived and each.started):
                 starts[member.node_id][reach.cluster_id] = member.started
-        all_outages = [Outages(facts, starts) for facts in all_facts]
+        all_outages = [Outages(facts, starts, period) for facts in all_facts]
         # between two clusters, refused Syns are a part of the episode of the nodes that have moved
         moves = {move for outages in all_outages for move in outages.moves}
         problems = []
         for facts, outages in zip(all_facts, all_outages, strict=True):
             cluster_id = facts.reach.cluster_id
-            episodes = [*outages.episodes(*period), *splits(facts), *turned_ready(facts), *addresses_taken(facts)]
+            episodes = [*outages.episodes, *splits(facts), *turned_ready(facts), *addresses_taken(facts)]
             for each in self._logs[cluster_id].episodes(find(facts), facts):
                 if frozenset((cluster_id, *each.others)) not in moves:
                     episodes.append(outages.with_ending(each))
             kept = [each for each in with_consequences(episodes) if (each.until or inf) >= self._forgotten_before]
             kept = [each for each in kept if with_dropped or not each.is_dropped]
-            for entry in entries_of(kept, outages.successors.slots, facts.now, period):
+            entries = entries_of(kept, facts.now, period)
+            slow = [*self._slow_answers[cluster_id], *slow_answers(facts)]
+            remembered = max(period[0], self._forgotten_before), period[1]
+            for entry in with_vetoes(entries, facts, slow, remembered):
                 problems.append(self._problem(entry, facts, zero, period[1]))
         return sorted(problems, key=order)
 
@@ -129,6 +137,8 @@ class Diagnosis(ProblemsInFigures):
             events.forget(generations.get(cluster_id or "", set()))
         for log in self._logs.values():
             log.forget(before)
+        for slow in self._slow_answers.values():
+            slow[:] = [each for each in slow if each.until >= before]
 
     def _facts(self, now: int, *, with_past: bool) -> Iterator[ClusterFacts]:
         for cluster_id, reach in self._cluster.facts(with_past=with_past).items():

@@ -10,11 +10,8 @@ from math import inf
 from scapy_chitchat.cluster.inference.loss_accounting import MOST_COUNTED
 from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
 from scapy_chitchat.cluster.results.reachability import Reach
-from scapy_chitchat.diagnosis.problem import duration, names, short
+from scapy_chitchat.diagnosis.problem import duration, extent, names, short
 from scapy_chitchat.util.text import counted
-
-_SOME_LOSSES = 5
-"""The number of lost requests that is worth a word. A healthy network loses none of thousands."""
 
 
 def is_judged(reach: Reach) -> bool:
@@ -22,12 +19,21 @@ def is_judged(reach: Reach) -> bool:
     return bool(reach.living) and reach.ended - reach.began >= reach.silence
 
 
-def proof(clusters: Sequence[Reach]) -> str:
-    """Return what is proven of the members of some clusters, if no episode and no doubt says otherwise."""
-    count = sum(len({each.node_id for each in reach.living}) for reach in clusters)
-    is_ready = all(reach.is_quickwit and not reach.unknown_readiness for reach in clusters)
-    members = "its only member was" if count == 1 else f"all {count:,} members were"
-    return f"{members} heard{' and ready' if is_ready else ''} throughout"
+def proof(clusters: Sequence[Reach], start: float = -inf) -> str:
+    """Return what is proven of the members of some clusters from ``start`` on, if no doubt says otherwise."""
+    gossiped = live = 0
+    is_steady = True
+    for reach in clusters:
+        members = [each for each in reach.past.members if each.lived and (each.last >= start or not each.is_gone)]
+        gossiped += len({each.node_id for each in members})
+        live += len({each.node_id for each in members if not each.is_gone})
+        at_first = max(start, reach.began) + longest_pause(reach.interval)
+        is_steady &= all(each.first <= at_first and not each.is_gone for each in members)
+    is_ready = all(reach.is_quickwit and not (reach.unknown_readiness or reach.not_ready) for reach in clusters)
+    heard = "heard and ready" if is_ready else "heard"
+    if is_steady:
+        return f"{'its only member was' if gossiped == 1 else f'all {gossiped:,} members were'} {heard} throughout"
+    return f"{counted(gossiped, 'member')} gossiped, and {live:,} {'was' if live == 1 else 'were'} {heard} at the end"
 
 
 def doubts(reach: Reach, start: float = -inf, end: float = inf) -> Iterator[str]:
@@ -41,17 +47,24 @@ def doubts(reach: Reach, start: float = -inf, end: float = inf) -> Iterator[str]
             f"At the end, {names(sorted(silent))} had been silent for {duration(reach.ended - max(silent.values()))}; "
             f"a node counts as gone after {duration(reach.silence)}."
         )
+    if silences := {
+        each.node_id: until - since
+        for each in reach.past.members
+        for since, until in each.silences
+        if since < end and start < until
+    }:
+        yield f"For {extent(silences.values(), duration)}, the capture has no sign of {names(sorted(silences))}."
     if starting := sorted(node_id for node_id in reach.starting if reach.not_ready[node_id] <= end):
         yield f"At the end, {names(starting)} had started and {'was' if len(starting) == 1 else 'were'} not READY yet."
     if gaps := [until - since for since, until in reach.gaps if since < end and start < until]:
         yield f"The capture has no message for {duration(sum(gaps))}: either it has a gap, or all gossip stopped."
     losses = Counter((source, destination) for time, source, destination in reach.past.losses if start <= time <= end)
-    if losses.total() >= _SOME_LOSSES:
+    if losses:
         (((source, destination), most),) = losses.most_common(1)
         least = "At least " if len(reach.past.losses) == MOST_COUNTED else ""
         yield (
-            f"{least}{losses.total():,} requests got no answer, "
-            f"{most:,} of them from {short(source)} to {short(destination)}: too few for a verdict."
+            f"{least}{counted(losses.total(), 'request')} got no answer, "
+            f"{most:,} of them from {short(source)} to {short(destination)}."
         )
 
 

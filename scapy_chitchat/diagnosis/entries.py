@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from scapy_chitchat.cluster.base.units import SECOND
@@ -34,11 +34,9 @@ class Incident(NamedTuple):
     """None if an episode lasts, or if another one is likely."""
 
 
-def entries_of(
-    episodes: Sequence[Episode], slots: Mapping[str, str], now: int, period: tuple[float, float]
-) -> Iterator[Incident]:
-    """Yield the entries with an episode in a period. ``slots`` has the same value for a node and its successors."""
-    for same in _by_subjects(list(_unexplained(episodes)), slots):
+def entries_of(episodes: Sequence[Episode], now: int, period: tuple[float, float]) -> Iterator[Incident]:
+    """Yield the entries with an episode in a period."""
+    for same in _by_subjects(list(_unexplained(episodes))):
         if within := [each for each in same if each.overlaps(*period)]:
             main = min(
                 within, key=lambda each: (each.until is not None, SEVERITIES.index(_severity(each)), -each.length)
@@ -55,7 +53,8 @@ def _severity(episode: Episode) -> Severity:
     """Return how bad an episode is. What is over is at most a warning, and a short symptom is a note."""
     if episode.until is None:
         return episode.severity
-    if episode.kind in (*_SYMPTOMS, "other-cluster") and episode.length < LONG:
+    # "apart" has lasted since before the capture, and a merger of two clusters stays
+    if episode.kind in (*_SYMPTOMS, "other-cluster") and episode.kind != "apart" and episode.length < LONG:
         return "note"
     is_long = episode.length >= LONG and episode.kind not in (*OUTAGES, "address-taken")
     return "warning" if episode.severity == "problem" or is_long else episode.severity
@@ -88,7 +87,7 @@ def _unexplained(episodes: Sequence[Episode]) -> Iterator[Episode]:
             yield episode
 
 
-def _by_subjects(episodes: Sequence[Episode], slots: Mapping[str, str]) -> Iterable[list[Episode]]:
+def _by_subjects(episodes: Sequence[Episode]) -> Iterable[list[Episode]]:
     """Return the episodes of each fault: outages of the same nodes, and episodes of one kind with mostly the same."""
     parents = list(range(len(episodes)))
 
@@ -100,11 +99,11 @@ def _by_subjects(episodes: Sequence[Episode], slots: Mapping[str, str]) -> Itera
     first: dict[tuple[str, frozenset[str]], int] = {}
     groups: defaultdict[tuple[ProblemKind, str], set[frozenset[str]]] = defaultdict(set)
     for place, episode in enumerate(episodes):
-        if episode.severity == "note" and episode.kind in (*OUTAGES, "address-taken"):
-            continue  # routine does not add up
+        if episode.spans:
+            continue
         family = "outage" if episode.kind in OUTAGES else episode.kind
         for names in filter(None, (episode.subjects or episode.nodes, episode.others)):
-            subjects = frozenset(slots.get(name, name) for name in names)
+            subjects = frozenset(names)
             for subject in subjects:
                 groups[episode.kind, subject].add(subjects)
             for other in {group for subject in subjects for group in groups[episode.kind, subject]}:

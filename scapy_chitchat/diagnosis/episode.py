@@ -18,6 +18,8 @@ LONG = 30 * SECOND
 """The length from which an episode, or the sum of its repeats, is at least a warning for good."""
 OFTEN = 3
 """The number of times after which an event is likely to happen again."""
+MANY_REQUESTS = 10
+"""The number of lost or slow requests that is no coincidence."""
 AGAIN_WITHIN = 600 * SECOND
 """The longest pause within a series of events. Kubernetes restarts a container within five minutes."""
 LAG = 20 * SECOND
@@ -56,7 +58,7 @@ class Episode(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     others: Sequence[str] = ()
     """The nodes or the cluster on the other side, if the fault may as well be theirs."""
     spans: Sequence[Span] = ()
-    """The start and the end of each time, if it happened several times."""
+    """The start and the end of each time, if the rule has added up several. Then it is an entry of its own."""
     last: int = 0
     """The time of its latest evidence, if the rule finds it for a while after that. The log makes that its end."""
     loses_metastore: bool = False

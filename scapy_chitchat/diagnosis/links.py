@@ -18,12 +18,12 @@ import scapy_chitchat.diagnosis.wording as wording
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.reachability import Link, Reach
 from scapy_chitchat.cluster.traffic.requests import LATE_AFTER, SLOW, Outcome
-from scapy_chitchat.diagnosis.episode import Episode, Words
+from scapy_chitchat.diagnosis.episode import MANY_REQUESTS, Episode, Words
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.problem import ProblemKind
 
-_LEAST, _LEAST_SHARE, _LEAST_LENGTH = 10, 0.1, 8 * SECOND
-"""The number of failed requests, their share and the time from the first to the last that together are a problem."""
+_LEAST_SHARE, _LEAST_LENGTH = 0.1, 8 * SECOND
+"""The share of failed requests and the time from the first to the last that are a problem, if they are many."""
 _LEAST_OF_ALL = 4
 """The number of failed requests that is enough if nearly all of their sort fail, and the others do not."""
 _NEARLY_ALL = 0.9
@@ -81,7 +81,7 @@ class Series(NamedTuple):
 
 
 def _series(
-    links: Sequence[Link], has_failed: _Test, now: int, least: int = _LEAST, length: int = _LEAST_LENGTH
+    links: Sequence[Link], has_failed: _Test, now: int, least: int = MANY_REQUESTS, length: int = _LEAST_LENGTH
 ) -> Iterator[Series]:
     """Yield the series of at least so many failed requests that last. A pause of ten times the usual one ends one."""
     failed = {link: some for link in links if link.is_troubled and (some := list(filter(has_failed, link.outcomes)))}
@@ -141,7 +141,7 @@ def _too_large(links: Sequence[Link], facts: ClusterFacts) -> Iterator[tuple[Ser
         failed = [each for some in series.failed.values() for each in some]
         of_large = series.share(is_held_up, lambda each: each.is_large)
         of_small = series.share(is_held_up, lambda each: not each.is_large)
-        if of_large >= _NEARLY_ALL and of_small < (0.5 if len(failed) >= _LEAST else _LEAST_SHARE):
+        if of_large >= _NEARLY_ALL and of_small < (0.5 if len(failed) >= MANY_REQUESTS else _LEAST_SHARE):
             is_late = 2 * sum(each.response_time is None for each in failed) < len(failed)
             ends = _ends(series.end, ((link.source, link.destination) for link in series.failed))
             yield series, series.episode("lossy", partial(wording.too_large, is_late, ends, series.ways()))
@@ -159,7 +159,7 @@ def _ignored(links: Sequence[Link], facts: ClusterFacts) -> Iterator[tuple[Serie
         [each.time for lost in failed.values() for each in lost],
         sorted({link.destination for link in failed}),
     )
-    if len(times) >= _LEAST or any(2 * len(lost) >= _LEAST for lost in failed.values()):
+    if len(times) >= MANY_REQUESTS or any(2 * len(lost) >= MANY_REQUESTS for lost in failed.values()):
         series = Series(nodes, False, failed, min(times), max(times))
         yield series, series.episode("ignored", partial(wording.ignored, series.ways()), nodes)
 
@@ -169,14 +169,21 @@ def _lost(links: Sequence[Link], facts: ClusterFacts) -> Iterator[tuple[Series, 
     reach = facts.reach
     for series in _series(links, lambda each: each.is_lost, facts.now):
         share = series.share(lambda each: each.is_lost)
-        if share < max(_LEAST_SHARE, _UNSURE * (1 - (reach.share or 1))):
+        # In a large cluster, a link has so few requests that a single loss is a large share of them.
+        is_scattered = median_low(map(len, series.failed.values())) == 1
+        around = [link for link in links if not link.ends.isdisjoint(series.end)] if is_scattered else None
+        if series.share(lambda each: each.is_lost, links=around) < max(
+            _LEAST_SHARE, _UNSURE * (1 - (reach.share or 1))
+        ):
             continue
         ways, fates = [], set[wording.Fate]()
         for link, losses in series.failed.items():
             fate, is_answer = _fate(link, losses, series.share(lambda each: each.is_lost, links=[link]), reach)
             ways.append((link.destination, link.source) if is_answer else (link.source, link.destination))
             fates.add(fate)
-        fate = fates.pop() if len(fates) == 1 else "lost-or-answers" if "lost-or-answers" in fates else "lost"
+        fate = fates.pop() if len(fates) == 1 else "unanswered"
+        if fate == "unanswered":
+            ways = [(link.source, link.destination) for link in series.failed]
         words = partial(wording.lost, share, fate, _ends(series.end, ways), series.ways())
         # it hears all others and has no key of them, or all others hear it and have no new key of it
         lacking = {name for way in ways for name in way if name in reach.starved or name in reach.lags}
@@ -193,7 +200,9 @@ def _fate(link: Link, losses: Sequence[Outcome], share: float, reach: Reach) -> 
         # the capture was made on the receiver's host; a single link may be captured at either end
         is_only_host = all(link.destination in each.ends for each in reach.links)
         return "unread" if is_only_host and len({each.ends for each in reach.links}) > 1 else "lost", False
-    return ("lost", not is_open_backwards) if share >= _NEARLY_ALL else ("lost-or-answers", False)
+    if share >= _NEARLY_ALL and not is_open_backwards:
+        return "lost", True  # the receiver lives, and not even its own Syns arrive
+    return "unanswered", False
 
 
 def _ends(nodes: list[str], ways: Iterable[tuple[str, str]]) -> wording.Ends:

@@ -3,193 +3,195 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from typing import Literal, NamedTuple
+from collections import Counter, defaultdict
+from collections.abc import Sequence
 
 from scapy_chitchat.cluster.base.units import SECOND
-from scapy_chitchat.cluster.results.member_history import Lifetime
-from scapy_chitchat.diagnosis.episode import Episode, Words
-from scapy_chitchat.diagnosis.problem import duration, names, short
-from scapy_chitchat.diagnosis.wording import only, read_from, timeline, verb
+from scapy_chitchat.diagnosis.episode import Episode, Span, Words, length_of, union
+from scapy_chitchat.diagnosis.history import Outage, OutageHistory
+from scapy_chitchat.diagnosis.problem import duration, extent, how_often, names, short
+from scapy_chitchat.diagnosis.roles import Role
+from scapy_chitchat.diagnosis.wording import EITHER_SIDE, STALLED_OR_CUT_OFF, only, read_from, timeline, verb
 from scapy_chitchat.util.text import counted
 
-CRASH_LOOP = 4
-"""The number of restarts in a series that is a crash loop."""
-_IS = "is/are/was/were"
-
-Cause = Literal["gone", "unheard", "stalled", "restarted", "shut-down"]
-"""``gone``: the outage lasts. ``unheard``: the node went on, and may have been cut off."""
-
-
-class Outage(NamedTuple):
-    """A time in which a node gave no sign of life."""
-
-    member: Lifetime
-    cause: Cause
-    since: int
-    end: int
-    """The present time if it lasts."""
-    length: int
-    """The nanoseconds without the gaps of the capture."""
-    from_start: bool = False
-    successor: Lifetime | None = None
-
-    @property
-    def span(self) -> tuple[Lifetime, int, int]:
-        """The generation, the start and the end."""
-        return self.member, self.since, self.end
-
-    @property
-    def is_replacement(self) -> bool:
-        """Whether it ended with the start of a node that has another name."""
-        return self.successor is not None and self.successor.node_id != self.member.node_id
-
-    @property
-    def has_bad_id(self) -> bool:
-        """Whether the node restarted without a higher generation_id."""
-        new = self.successor
-        return new is not None and not self.is_replacement and new.generation_id <= self.member.generation_id
-
-
-def _nodes(outages: Iterable[Outage]) -> list[str]:
-    return list(dict.fromkeys(each.member.node_id for each in outages))
-
-
-def _successors(outages: Iterable[Outage]) -> str:
-    return names([each.successor.node_id for each in outages if each.successor])
+_BOTH_READINGS = "crashes, or rollouts"
+_IF_NO_ROLLOUT = "If you did not roll out, check the logs of the processes that ended."
 
 
 def _length(outages: Sequence[Outage]) -> str:
-    """Return the length of outages: ``4.2 s``, ``up to 4.2 s`` or ``at least 4.2 s``."""
-    longest, shortest = (extreme(outages, key=lambda each: each.length) for extreme in (max, min))
-    if longest.from_start or longest.length < longest.end - longest.since - SECOND:
-        return f"at least {duration(longest.length)}"
-    differ = longest.length - shortest.length > (0 if longest.successor else 5 * SECOND)
-    return f"{'up to ' if differ else ''}{duration(longest.length)}"
+    """Return a length that is true of each outage: ``4.2 s``, ``4.2 s to 9.0 s`` or ``at least 4.2 s``."""
+    if any(each.from_start or each.length < each.end - each.since - SECOND for each in outages):
+        return f"at least {duration(min(each.length for each in outages))}"
+    return extent([each.length for each in outages], duration)
 
 
-def _without(role: str) -> str:
-    return f" Meanwhile, {short(role)} had no other node." if role else ""
+def _timed(outages: Sequence[Outage]) -> list[Outage]:
+    """Return the outages that lasted for a measurable time."""
+    return [each for each in outages if each.length >= SECOND // 10]
 
 
-def gone(is_followed: bool, role: str, command: str, group: Sequence[Outage], episode: Episode) -> Words:
-    """Describe nodes that stopped together. ``is_followed``: new nodes started. ``role``: one without a node."""
-    first, nodes, check = group[0].member, names(episode.nodes), ""
+def _vacancy(history: OutageHistory, outages: Sequence[Outage]) -> str:
+    """Return a sentence about the service that was without a node for longest; empty if each always had one."""
+    by_role: defaultdict[Role, list[Outage]] = defaultdict(list)
+    for outage in _timed(outages):
+        by_role[history.roles.of(outage.member)].append(outage)
+    vacancies = [(0, "")]
+    for group in by_role.values():
+        by_service: Counter[str] = Counter()
+        for span in _spans(group):
+            vacant, service = history.roles.vacancy(group[0].member, *span)
+            by_service[service] += vacant
+        vacancies += [(vacant, service) for service, vacant in by_service.items()]
+    vacant, service = max(vacancies)
+    return f" For {duration(vacant)}, no {short(service)} was seen in service." if vacant >= SECOND else ""
+
+
+def _spans(outages: Sequence[Outage]) -> list[Span]:
+    return union((each.since, each.since + each.length) for each in outages)
+
+
+def _role_counts(history: OutageHistory, outages: Sequence[Outage]) -> str:
+    """Return a sentence for each role of some nodes that ended: how many ended, started and stayed in service."""
+    by_role: defaultdict[Role, list[Outage]] = defaultdict(list)
+    for outage in outages:
+        by_role[history.roles.of(outage.member)].append(outage)
+    text = ""
+    for group in by_role.values():
+        role, ended, started, fewest = history.turnover.count([each.member for each in group])
+        who = counted(ended, f"{short('+'.join(sorted(role)))} node") if role else counted(ended, "node")
+        text += f" {who}{'' if role else ' of unknown role'} ended and {started:,} started"
+        if fewest:
+            text += f", with never fewer than {fewest:,} in service"
+        is_over = all(each.outcome == "replaced" for each in group)
+        if is_over and (fewest or not role) and (short_for := length_of(_spans(group))) >= SECOND:
+            text += f"; for {duration(short_for)}, more had ended than started"
+        text += "."
+    return text
+
+
+def _silent(node_ids: Sequence[str]) -> str:
+    return f"the heartbeat of {names(node_ids, len(node_ids))} did not rise in any digest"
+
+
+def gone(command: str, history: OutageHistory, group: Sequence[Outage], episode: Episode) -> Words:
+    """Describe nodes that fell silent. ``command``: the subcommand that shows more."""
+    fatal = group[0].member.fatal if all(each.member.fatal for each in group) else ""
     who = names(sorted({f"{each.member.node_id} ({each.member.address})" for each in group}))
     text = f"{who} {verb(episode, 'has/have/had')} been gone for {_length(group)}"
     if episode.until is not None:
-        text = f"{nodes} {verb(episode, _IS)} gone for {_length(group)}, and came back: stalled, or cut off."
-    elif first.fatal:
-        text += f", since a message that makes nodes panic ({first.fatal})."
+        text = f"{names(episode.nodes)} {verb(episode, 'is/are/was/were')} gone for {_length(group)}, and came back."
+        check = STALLED_OR_CUT_OFF
+    elif fatal:
+        text += f", since a message that makes nodes panic ({fatal})."
         check = "Check the log for a panic: the process may still run, and needs a restart."
     elif all(each.member.announced for each in group):
-        text += f", after an announced shutdown.{_without(role) or ' Pods with higher numbers still run.'}"
+        text += f", after an announced shutdown.{_vacancy(history, group)}"
         check = "Check why no new pod has started."
     else:
-        text += ", and left the digests" if episode.is_dropped else ""
-        text += f": crashed, cut off{', replaced' if is_followed else ''} or scaled down."
-    evidence = [f"the heartbeat of {nodes} did not rise in any digest, but those of other nodes did", first.fatal]
+        text += ", and left the digests." if episode.is_dropped else "."
+        subject = "it has crashed, is cut off or was" if len(group) == 1 else "they have crashed, are cut off or were"
+        check = f"Check whether {subject} scaled down."
+    if any(each.start for each in group):
+        text += _role_counts(history, group)
+    evidence = [f"{_silent(episode.nodes)}, but those of other nodes did", fatal]
     return Words(text, list(filter(None, evidence)), command + only(episode.nodes), check)
 
 
 def not_heard(command: str, group: Sequence[Outage], episode: Episode) -> Words:
     """Describe capturing nodes that miss so many others that they may be cut off themselves."""
-    nodes, heard = names(episode.others), verb(episode, "has not heard/have not heard/did not hear")
-    text = f"{names(episode.nodes)} {heard} {nodes} for {_length(group)}: one side stopped, or was cut off."
-    return Words(text, [f"the heartbeat of {nodes} did not rise in any digest"], command)
+    heard = verb(episode, "has not heard/have not heard/did not hear")
+    text = f"{names(episode.nodes)} {heard} {names(episode.others)} for {_length(group)}."
+    return Words(text, [_silent(episode.others)], command, EITHER_SIDE)
 
 
-def stalled(group: Sequence[Outage], episode: Episode) -> Words:
+def stalled(_: OutageHistory, group: Sequence[Outage], episode: Episode) -> Words:
     """Describe nodes that did nothing for some time."""
     text = f"{names(episode.nodes)} stalled for {_length(group)}, and went on without a restart."
     return Words(text, ["the heartbeat rose by less than half of the rounds"], read_from(episode.nodes[0]))
 
 
-def _restart_words(text: str, outages: Sequence[Outage], episode: Episode, check: str = "") -> Words:
-    evidence = [
-        f"{_successors([each])} started {_length([each])} after {short(each.member.node_id)} was last heard"
-        for each in outages
-        if each.successor and each.member.lived
-    ]
-    is_replaced = any(each.is_replacement for each in outages)
-    evidence = evidence or [f"the digests name {counted(len(outages), 'earlier generation')}"]
-    return Words(text, evidence, "state --wide" if is_replaced else timeline("joined,restarted", episode), check)
+def _restart_words(text: str, restarts: Sequence[Outage], episode: Episode) -> Words:
+    """Return the words of restarts, with evidence for each, and a sentence if generation_ids did not rise."""
+    check = _IF_NO_ROLLOUT
+    if kept := sorted({each.member.node_id for each in restarts if each.start is each.member}):
+        text += f" The generation_id of {names(kept)} stayed the same."
+        check = "Give each start a higher generation_id: otherwise others ignore the node at first."
+    if lower := sorted({each.member.node_id for each in restarts if each.has_bad_id}.difference(kept)):
+        text += f" {names(lower)} came back without a higher generation_id."
+        check = "Check the clock: Quickwit ignores a node with a lower generation_id."
+    counts = Counter(each.member.node_id for each in restarts)
+    evidence = [f"the digests show {counted(count, 'restart')} of {short(name)}" for name, count in counts.items()]
+    evidence += [f"{short(each.member.node_id)} was not heard for {_length([each])}" for each in _timed(restarts)]
+    return Words(text, evidence, timeline("joined,restarted", episode), check)
 
 
-def rollout(is_guess: bool, outages: Sequence[Outage], episode: Episode) -> Words:
-    """Describe calm restarts and replacements. ``is_guess``: nothing but their times connects old and new nodes."""
-    restarts, replacements = ([each for each in outages if each.is_replacement == wanted] for wanted in (False, True))
-    parts = []
-    if nodes := _nodes(restarts):
-        parts.append(f"{names(nodes)} restarted{f' {len(restarts):,} times' if len(restarts) > len(nodes) else ''}")
-    if nodes := _nodes(replacements):
-        was = "may have been" if is_guess else "was" if len(nodes) == 1 else "were"
-        parts.append(f"{names(nodes)} {was} replaced by {_successors(replacements)}")
-    downtime = ", without downtime" if all(each.member.lived for each in outages) else ""
-    if any(each.length >= SECOND // 10 for each in outages):
-        downtime = f", with a downtime of {_length(outages)}"
-    doubt = " A node that crashed or was cut off looks the same." if is_guess else ""
-    return _restart_words(f"{', and '.join(parts)}{downtime}.{doubt}", outages, episode, "Check that it was a rollout.")
+def restarted(history: OutageHistory, restarts: Sequence[Outage], episode: Episode) -> Words:
+    """Describe restarts. Their length is stated only if the capture shows that of each."""
+    counts = Counter(each.member.node_id for each in restarts)
+    text = f"{names(list(counts))} restarted"
+    if max(counts.values()) > 1:
+        text += f" {how_often(counts.values())}"
+    if len(_timed(restarts)) == len(restarts):
+        text += f", after {_length(restarts)} of silence"
+    return _restart_words(f"{text}.{_vacancy(history, restarts)}", restarts, episode)
 
 
-def restarted_late(is_guess: bool, role: str, group: Sequence[Outage], episode: Episode) -> Words:
-    """Describe nodes whose successors came late, or had no higher generation_id."""
-    first, check = group[0], ""
-    text = f"{names(episode.nodes)} {verb(episode, _IS)} gone for {_length(group)}"
-    if first.is_replacement:
-        how = "perhaps replaced, or cut off" if is_guess else "replaced" if role else "replaced, or scaled down and up"
-        text += f", until {_successors(group)} started: {how}."
-    elif not first.has_bad_id:
-        text += ", and then restarted."
-    elif first.successor is first.member:
-        text += ", and restarted with the generation_id that it had before: others ignore it at first."
-    else:
-        text, check = f"{text}, and restarted with a lower generation_id, which Quickwit ignores.", "Check its clock."
-    return _restart_words(text + _without(role), group, episode, check)
+def restarted_often(history: OutageHistory, outages: Sequence[Outage], episode: Episode) -> Words:
+    """Describe nodes that restarted again and again. The last outage of some may last."""
+    restarts = [each for each in outages if each.outcome == "restarted"]
+    counts = Counter(each.member.node_id for each in restarts)
+    silences = dict.fromkeys(counts, 0)
+    for restart in restarts:
+        silences[restart.member.node_id] += restart.length
+    text = f"{names(episode.nodes)} restarted {how_often(counts.values())}"
+    if episode.from_start:
+        text += ", also counting generations from before the capture"
+    elif min(silences.values()) >= SECOND:
+        text += f", with {extent(silences.values(), duration)} of silence in all"
+    text += f": {_BOTH_READINGS}."
+    if down := [each for each in outages if each.outcome == "gone"]:
+        who = names([each.member.node_id for each in down])
+        text += f" {who} {verb(episode, 'has/have/had', len(down))} been gone again for {_length(down)}."
+    return _restart_words(text + _vacancy(history, outages), restarts, episode)
 
 
-def restarted_often(role: str, outages: Sequence[Outage], episode: Episode) -> Words:
-    """Describe a series of restarts or replacements. The last of the ``outages`` may last."""
-    restarts, text = [each for each in outages if each.successor], f"{names(episode.nodes)} restarted"
-    if episode.kind == "removed":
-        text = f"{short(outages[0].member.node_id)} and its successors were replaced"
-    elif len(restarts) >= CRASH_LOOP:
-        text = (
-            f"{names(episode.nodes)} {verb(episode, _IS)} in a crash loop: it {verb(episode, 'has /have /')}restarted"
-        )
-    text += f" {'at least ' if episode.from_start else ''}{len(restarts):,} times"
-    text += f", within {duration(restarts[-1].end - restarts[0].end)}"
-    if downtime := sum(each.length for each in restarts):
-        text += f", with {duration(downtime)} of downtime in all"
-    if any(each.has_bad_id for each in restarts):
-        text += ", and without a higher generation_id"
-    down = "" if outages[-1].successor else f" It has been gone again for {duration(outages[-1].length)}."
-    return _restart_words(f"{text}.{down}{_without(role)}", outages, episode)
+def replaced(history: OutageHistory, ends: Sequence[Outage], episode: Episode, remark: str = "") -> Words:
+    """Describe nodes that ended while others started in their roles."""
+    when = "" if any(each.member.lived for each in ends) else " before the capture"
+    text = f"{names(episode.nodes)} left{when}{remark}.{_role_counts(history, ends)}{_vacancy(history, ends)}"
+    check = "If you did not roll out or scale, check whether the old nodes have crashed or are cut off."
+    return Words(text, [_silent(episode.nodes)], "state --wide", check)
 
 
-def shut_down(_: Sequence[Outage], episode: Episode) -> Words:
+def replaced_often(history: OutageHistory, ends: Sequence[Outage], episode: Episode) -> Words:
+    """Describe roles in which also the new nodes ended."""
+    words = replaced(history, ends, episode, f", new nodes as well as old ones: {_BOTH_READINGS}")
+    return words._replace(check=_IF_NO_ROLLOUT)
+
+
+def shut_down(_: OutageHistory, __: Sequence[Outage], episode: Episode) -> Words:
     """Describe nodes that announced their end. That proves SIGTERM, and not why it was sent."""
-    text = f"{names(episode.nodes)} {verb(episode, _IS)} told to end."
+    text = f"{names(episode.nodes)} left after an announced shutdown."
     return Words(text, ["the key ingester.status announced it"], f"state --wide{only(episode.nodes)}")
 
 
-def draining(role: str, outages: Sequence[Outage], episode: Episode) -> Words:
-    """Describe a node that ran on after it had announced its shutdown. ``role``: one without a node."""
-    was, takes = verb(episode, "has been/have been/was"), verb(episode, "takes/take/took")
+def draining(history: OutageHistory, drains: Sequence[Outage], episode: Episode) -> Words:
+    """Describe a node that ran on after it had announced its shutdown."""
+    was = verb(episode, "has been/have been/was")
     return Words(
-        f"{names(episode.nodes)} {was} shutting down for {_length(outages)}, and {takes} no new data.{_without(role)}",
+        f"{names(episode.nodes)} {was} shutting down for {_length(drains)}.{_vacancy(history, drains)}",
         ["the key ingester.status announced the shutdown, and the heartbeat went on rising"],
         f"timeline --key ingester.status{only(episode.nodes)}",
         "Check its log, and whether it can upload and publish its splits.",
     )
 
 
-def moved(old: str, new: str, _: Sequence[Outage], episode: Episode) -> Words:
+def moved(old: str, new: str, _: OutageHistory, __: Sequence[Outage], episode: Episode) -> Words:
     """Describe nodes that have left the cluster ``old`` for the cluster ``new``."""
-    has, refuse = verb(episode, "has/have/had"), verb(episode, "refuse/refuse/refused")
+    has = verb(episode, "has/have/had")
     return Words(
-        f"{names(episode.nodes)} {has} the cluster_id {short(new)}, no longer {short(old)}: "
-        f"the other nodes {refuse} {'it' if len(episode.nodes) == 1 else 'them'}.",
+        f"{names(episode.nodes)} {has} the cluster_id {short(new)}, no longer {short(old)}.",
         [f"the heartbeats of {counted(len(episode.nodes), 'node')} rose in cluster {short(new)}"],
         timeline("joined,bad-cluster", episode),
+        "Check the cluster_id: nodes refuse the Syns of another cluster.",
     )

@@ -3,22 +3,21 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
 import scapy_chitchat.diagnosis.wording as wording
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.diagnosis.entries import OUTAGES
-from scapy_chitchat.diagnosis.episode import LONG, Episode, worst
+from scapy_chitchat.diagnosis.episode import LONG, Episode, union, worst
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.problem import Severity
 
-_SLOW_START, _URGENT = 20 * SECOND, 45 * SECOND
-"""The times of NOT_READY that are worth a note after a start, and a problem. Quickwit is ready after 2 to 5 s."""
-_PROBED = 10 * SECOND
-"""The time after which it is a warning that a probe has found a node NOT_READY."""
+_SLOW_START = 20 * SECOND
+"""The time of NOT_READY that is worth a note after a start. Quickwit is ready after 2 to 5 s."""
 _RECOVERY = 20 * SECOND
 """The longest time that nodes need to be READY after the metastore is back. Quickwit takes 4 to 7 s."""
 
@@ -44,13 +43,13 @@ def _severity(node_id: str, facts: ClusterFacts) -> Severity | None:
     """Return how bad it is that a node is NOT_READY now; None if it has only just started."""
     reach = facts.reach
     length = facts.now - reach.not_ready[node_id]
-    if length >= _URGENT:
+    if length >= LONG:
         return "problem"
-    was_probed = reach.is_probed and reach.not_ready[node_id] <= reach.began and length >= _PROBED
+    was_probed = reach.is_probed and reach.not_ready[node_id] <= reach.began and length >= reach.silence
     is_none_ready = (
         len(reach.not_ready) == len(reach.living) and facts.now - max(reach.not_ready.values()) >= _SLOW_START
     )
-    if length >= LONG or was_probed or is_none_ready:
+    if was_probed or is_none_ready:
         return "warning"
     return "note" if length >= _SLOW_START or node_id not in reach.starting else None
 
@@ -99,19 +98,46 @@ def _is_caused_by(unready: Episode, outage: Episode) -> bool:
     return is_during and (outage.loses_metastore or is_cut_off)
 
 
-def _grouped(episodes: Iterable[Episode]) -> Iterator[Episode]:
-    """Yield one episode for all that last, and one for those that overlap each other and are over."""
-    groups: defaultdict[int | None, list[Episode]] = defaultdict(list)
-    start = end = 0
+def _grouped(episodes: Sequence[Episode]) -> Iterator[Episode]:
+    """Yield one episode for all that last, one for all nodes that are gone, and one for others that overlap."""
+    lasting: list[Episode] = []
+    gone: list[Episode] = []
+    overlapping: list[list[Episode]] = []
+    end = 0
     for episode in sorted(episodes, key=lambda each: each.since):
-        if episode.until is not None and episode.ending != "recovered" and None in groups:
+        if episode.until is None:
+            lasting.append(episode)
+        elif episode.ending != "recovered" and lasting:
             continue  # it says nothing new that one of the nodes has stopped
-        if episode.until is not None:
-            start, end = (episode.since, episode.until) if episode.since > end else (start, max(end, episode.until))
-        groups[episode.until and start].append(episode)
-    for group in groups.values():
-        last = max(group, key=lambda each: each.end)
-        nodes = sorted({node_id for each in group for node_id in each.nodes})
-        severity = worst(each.severity for each in group)
-        last = replace(last, since=group[0].since, from_start=group[0].from_start, severity=severity)
-        yield replace(last, nodes=nodes, subjects=group[0].nodes, others=nodes)
+        elif overlapping and episode.since <= end:
+            overlapping[-1].append(episode)
+            end = max(end, episode.until)
+        else:
+            overlapping.append([episode])
+            end = episode.until
+    for group in overlapping:
+        if all(each.ending == "gone" for each in group):
+            gone += group
+        else:
+            yield _merged(group)
+    if gone:
+        yield replace(_merged(gone), spans=union(span for each in gone for span in each.times))
+    if lasting:
+        yield _merged(lasting)
+
+
+def _merged(group: Sequence[Episode]) -> Episode:
+    """Return one episode for several, which are in the order of their starts."""
+    lengths: Counter[str] = Counter()
+    for episode in group:
+        lengths[episode.nodes[0]] += episode.length
+    return replace(
+        max(group, key=lambda each: each.end),
+        since=group[0].since,
+        from_start=group[0].from_start,
+        severity=worst(each.severity for each in group),
+        nodes=sorted(lengths),
+        subjects=group[0].nodes,
+        others=sorted(lengths),
+        words=partial(wording.not_ready, lengths=list(lengths.values())),
+    )

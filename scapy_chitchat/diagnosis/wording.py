@@ -16,15 +16,13 @@ from scapy_chitchat.cluster.results.reachability import Isolated, Misaddressed
 from scapy_chitchat.cluster.traffic.requests import LATE_AFTER
 from scapy_chitchat.diagnosis.entries import OUTAGES, Incident
 from scapy_chitchat.diagnosis.episode import Episode, Words, length_of
-from scapy_chitchat.diagnosis.problem import ProblemKind, duration, listed, names, short, side
+from scapy_chitchat.diagnosis.problem import ProblemKind, duration, extent, listed, milliseconds, names, short, side
 from scapy_chitchat.util import shell
 from scapy_chitchat.util.text import counted
 from scapy_chitchat.wire.protocol import DIGEST_PANICS_ABOVE
 
 CHECKS: dict[ProblemKind, str] = {
     "split": "the network and the firewalls between the sides",
-    "dead": "the process and its log",
-    "unreachable": "the process and its log, then the network",
     "not-ready": "the log, and that the metastore is READY and can be reached",
     "same-name": "the node_id in their configurations",
     "stuck": "its largest value on the node itself (Quickwit: /api/v1/cluster)",
@@ -39,36 +37,56 @@ CHECKS: dict[ProblemKind, str] = {
     "other-cluster": "the seeds and the cluster_id",
     "slow": "CPU limits and load, then the network",
     "restarted": "the log of the previous start",
-    "removed": "why the old pod ended, and why the new one started late",
 }
 """What to check first after a problem or a warning, by its kind."""
 
-_ENDINGS = {
-    "recovered": ", and ended without a restart",
-    "restarted": ", and ended with a restart",
-    "gone": ", until the node was gone",
-    "unknown": " or longer: the capture does not show its end",
-}
-_MTU = ": IP fragments may be dropped, or the MTU is too small."
+STALLED_OR_CUT_OFF = "Check whether the process stalled or was cut off."
+"""The advice for a node that was not heard for a while."""
+EITHER_SIDE = "Check whether one side stopped or was cut off."
+"""The advice for a capturing node that misses many others."""
+_MTU = "Check whether IP fragments are dropped, or the MTU is too small."
+_ENDINGS = {"restarted": " It ended with a restart.", "gone": " Then the node was gone."}
 
 
 def describe(entry: Incident) -> Words:
-    """Return all that is said about an entry, including its consequences, its length, its end and its repeats."""
+    """Return all that is said about an entry, including its length, its end and its repeats."""
     main, times = entry.main, entry.times
     text, evidence, command, check = main.words(main)
     if main.not_ready:
-        cause = "Without it" if len(main.nodes) == 1 and main.loses_metastore and not main.others else "Meanwhile"
-        text += f" {cause}, {counted(len(main.not_ready), 'node')} turned NOT_READY."
+        text += f" Meanwhile, {counted(len(main.not_ready), 'node')} turned NOT_READY."
         evidence = [*evidence, f"the key readiness of {names(main.not_ready)} turned NOT_READY"]
     if len(times) > len(main.times):
-        is_alike = len({each.kind for each in entry.episodes}) == 1
-        often = f"That happened {len(times):,} times" if is_alike else f"It was one of {len(times):,} outages"
-        text += f" {often}, for {_about(length_of(times))} in all."
-    elif entry.until and length_of(times) and main.kind not in (*OUTAGES, "address-taken", "apart"):
-        ending = max(entry.episodes, key=lambda each: each.end).ending
-        text += f" That lasted {_about(length_of(times))}{_ENDINGS[ending]}."
+        text += _repeats(entry)
+    elif entry.until and main.kind not in (*OUTAGES, "address-taken", "apart"):
+        text += _ending(entry)
+    if main.kind in (*OUTAGES, "not-ready"):
+        involved = {name for each in entry.episodes for name in (*each.nodes, *each.others)}
+        if others := sorted(involved.difference(main.nodes, main.others)):
+            text += f" At times, it also involved {names(others)}."
+            evidence = [*evidence, f"also involved: {names(others, len(others))}"]
     check = check or f"Check {CHECKS.get(main.kind, 'the logs')}."
     return Words(text, evidence, command, "" if entry.severity == "note" else check)
+
+
+def _repeats(entry: Incident) -> str:
+    """Return a sentence that counts the times of an entry, and says if they were not all of the same nodes."""
+    main, count = entry.main, len(entry.times)
+    in_all = f"for {_about(length_of(entry.times))} in all"
+    if any(not {*main.nodes} <= {*each.nodes} or each.sides != main.sides for each in entry.episodes):
+        return f" It was one of {count:,} episodes among these nodes, {in_all}."
+    if any(each.kind != main.kind for each in entry.episodes):
+        return f" It was one of {count:,} outages, {in_all}."
+    return f" That happened {count:,} times, {in_all}."
+
+
+def _ending(entry: Incident) -> str:
+    """Return sentences that say how long an entry lasted, unless its own words do, and how it was seen to end."""
+    last, length = max(entry.episodes, key=lambda each: each.end), length_of(entry.times)
+    has_length = entry.main.kind == "not-ready" and entry.main.words is not ingester_failed
+    text = f" That lasted {_about(length)}{' in all' * (len(entry.times) > 1)}." if length and not has_length else ""
+    if last.ending == "unknown":
+        return f"{text} The capture does not show its end."
+    return text + (_ENDINGS.get(last.ending, "") if len({*last.nodes, *entry.main.nodes}) == 1 else "")
 
 
 def _about(nanoseconds: int) -> str:
@@ -165,14 +183,11 @@ def alone(isolated: Sequence[Isolated], episode: Episode) -> Words:
 # --- readiness ---
 
 
-def not_ready(episode: Episode) -> Words:
-    """Describe nodes that gossip, but are NOT_READY."""
+def not_ready(episode: Episode, lengths: Sequence[int] = ()) -> Words:
+    """Describe nodes that gossip, but are NOT_READY. ``lengths``: for how long each one is, if they are several."""
     text = f"{names(episode.nodes)} {verb(episode, 'gossips/gossip/gossiped')}, but "
-    if episode.until is None:
-        length = f"{'up to ' if len(episode.nodes) > 1 else ''}{duration(episode.length)}"
-        text += f"{verb(episode, 'has/have/had')} been NOT_READY for {length}."
-    else:
-        text += f"{verb(episode, 'is/are/was/were')} NOT_READY."
+    length = extent(lengths or [episode.length], duration if episode.until is None else _about)
+    text += f"{verb(episode, 'has been/have been/was/were')} NOT_READY for {length.replace('to about', 'to')}."
     evidence = f"the key readiness {verb(episode, 'is/is/was')} NOT_READY"
     return Words(text, [evidence], f"timeline --key readiness{only(episode.nodes)}")
 
@@ -243,9 +258,10 @@ def large_digest(events: Sequence[Event], episode: Episode) -> Words:
 def unsent_answers(first: Event, times: int, episode: Episode) -> Words:
     """Describe missing answers that fill a datagram. The capture may be from the other end of their way."""
     return Words(
-        f"Large answers of {names(episode.nodes)} are missing: they did not fit a datagram, or the network lost them.",
+        f"Large answers of {names(episode.nodes)} are missing.",
         [f"{_frame(first)}: the first of {times:,}"],
         "timeline --kind oversized-answer",
+        "Check whether they did not fit a datagram, or the network lost them.",
     )
 
 
@@ -258,7 +274,7 @@ def same_name(event: Event, has_come_back: bool, episode: Episode) -> Words:
     text = f"Two live nodes {have} the node_id {names(episode.nodes)}: they {are} at {_addresses(event)}."
     check = ""
     if has_come_back:
-        text += " The first was silent and got a successor, but has come back."
+        text += " The first was silent when the second started, but has come back."
         check = "Check whether the first one should still run."
     return Words(text, [f"{_frame(event)}: the heartbeats of both rise"], timeline("same-name", episode), check)
 
@@ -339,7 +355,7 @@ def ignored(ways: Sequence[Way], episode: Episode) -> Words:
     return _link_words(f"{names(episode.nodes)} {answers} no Syn of {senders}: {why}.", ways)
 
 
-Fate = Literal["lost", "lost-or-answers", "large-lost", "unread"]
+Fate = Literal["lost", "unanswered", "large-lost", "unread"]
 """What is known of requests without an answer."""
 Ends = tuple[list[str], set[str], set[str]]
 """The nodes that some links have in common, the nodes that send to them, and those to which they send."""
@@ -354,32 +370,33 @@ def _between(ends: Ends) -> str:
 
 
 def lost(share: float, fate: Fate, ends: Ends, ways: Sequence[Way], episode: Episode) -> Words:
-    """Describe lost messages. The first or the last one may have arrived, although all are lost."""
-    way = _between(ends)
-    much = "All messages" if share >= 0.95 else f"{share:.0%} of the messages"
-    are = verb(episode, "are/are/were")
+    """Describe this ``share`` of requests without an answer."""
+    way, are = _between(ends), verb(episode, "are/are/were")
     texts = {
-        "lost": f"{much} {way} {are} lost.",
-        "lost-or-answers": f"{much} {way} {are} lost, or their answers.",
-        "large-lost": f"Large messages {way} {are} lost (heartbeats arrive, keys do not){_MTU}",
-        "unread": f"{much} {way} {verb(episode, 'arrive/arrive/arrived')}, but {are} not read.",
+        "lost": f"Messages {way} {are} lost: {share:.0%} of the requests {verb(episode, 'get/get/got')} no answer.",
+        "unanswered": f"{share:.0%} of the requests {way} {verb(episode, 'get/get/got')} no answer.",
+        "large-lost": f"Large messages {way} {are} lost (heartbeats arrive, keys do not).",
+        "unread": f"{share:.0%} of the requests {way} {verb(episode, 'arrive/arrive/arrived')}, but {are} not read.",
     }
-    return _link_words(texts[fate], ways)
+    return _link_words(texts[fate], ways)._replace(check=_MTU if fate == "large-lost" else "")
 
 
 def too_large(is_late: bool, ends: Ends, ways: Sequence[Way], episode: Episode) -> Words:
     """Describe links on which only small messages pass promptly."""
     are, passes = verb(episode, "are/are/were"), verb(episode, "pass/pass/passed")
-    fate = f"late, while small ones {are} not." if is_late else f"lost, while small ones {passes}{_MTU}"
-    return _link_words(f"Large messages {_between(ends)} {are} {fate}", ways, "were large, and got no prompt answer")
+    fate = f"late, while small ones {are} not" if is_late else f"lost, while small ones {passes}"
+    words = _link_words(f"Large messages {_between(ends)} {are} {fate}.", ways, "were large, and got no prompt answer")
+    return words._replace(check="" if is_late else _MTU)
 
 
 def slow(response_time: int, usual: int, ways: Sequence[Way], episode: Episode) -> Words:
     """Describe a slow node or link."""
     answers = verb(episode, "answers/answer each other/answered/answered each other")
-    others = f"where other nodes {verb(episode, 'take/take/took')} {_milliseconds(usual)}"
+    others = f"where other nodes {verb(episode, 'take/take/took')} {milliseconds(usual)}"
     return _link_words(
-        f"{names(episode.nodes)} {answers} slowly: {_milliseconds(response_time)}, {others}.", ways, "were slow"
+        f"{names(episode.nodes)} {answers} slowly: a median of {milliseconds(response_time)}, {others}.",
+        ways,
+        "were slow",
     )
 
 
@@ -388,7 +405,3 @@ def late_in_bursts(share: float, ways: Sequence[Way], episode: Episode) -> Words
     who, late = names(episode.nodes), f"{share:.0%} of the answers took over {LATE_AFTER // MILLISECOND} ms"
     place = f"{who} or its network" if len(episode.nodes) == 1 else f"The traffic of {who}"
     return _link_words(f"{place} {verb(episode, 'is/is/was')} slow in bursts: {late}.", ways, "were answered late")
-
-
-def _milliseconds(nanoseconds: int) -> str:
-    return f"{nanoseconds / MILLISECOND:,.{1 if nanoseconds < 10 * MILLISECOND else 0}f} ms"

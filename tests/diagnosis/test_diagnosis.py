@@ -66,7 +66,7 @@ def test_whether_an_unseen_node_is_dead_or_cut_off_is_left_open() -> None:
     """tcpdump on one host: what the lost node sends to others is not in the capture."""
     assert kinds(KNOWN_FAULTS / "one-hosts-view.pcapng.xz") == [("problem", "unreachable")]
     _, (problem,) = diagnosed(KNOWN_FAULTS / "one-hosts-view.pcapng.xz")
-    assert problem.text.endswith("crashed, cut off or scaled down.")
+    assert problem.check == "Check whether it has crashed, is cut off or was scaled down."
 
 
 def found_in(messages: Iterable[CapturedMessage]) -> list[Problem]:
@@ -87,7 +87,7 @@ def after_the_death(seconds: float) -> Iterator[CapturedMessage]:
 
 def test_a_node_that_was_gone_before_the_capture_began_is_named() -> None:
     (problem,) = found_in(after_the_death(10.3))
-    assert (problem.severity, problem.kind, problem.nodes) == ("warning", "unreachable", ["searcher-0"])
+    assert (problem.severity, problem.kind, problem.nodes) == ("problem", "unreachable", ["searcher-0"])
     assert "has been gone for at least 10." in problem.text
 
 
@@ -116,7 +116,7 @@ def test_what_was_over_can_be_forgotten() -> None:
 def test_a_slow_node_is_named_with_its_response_time() -> None:
     _, (problem,) = diagnosed(KNOWN_FAULTS / "far-node.pcapng.gz")
     assert (problem.severity, problem.kind, problem.nodes) == ("warning", "slow", ["indexer-0"])
-    assert "indexer-0 answers slowly: 1" in problem.text
+    assert "indexer-0 answers slowly: a median of 1" in problem.text
 
 
 def test_an_old_node_that_cannot_read_the_others_is_named() -> None:

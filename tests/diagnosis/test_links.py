@@ -91,6 +91,13 @@ def test_less_than_a_tenth_is_no_problem() -> None:
     assert accused(*(link("a" + other, [*[0.4] * 11, None] * 8) for other in "bc")) == []
 
 
+def test_single_losses_on_a_few_of_many_links_are_no_problem() -> None:
+    peers = [chr(0x100 + number) for number in range(60)]
+    losing = [link("a" + peer, [None, *[0.4] * age]) for age, peer in enumerate(peers[:12])]
+    assert accused(*losing) == ["lossy a"]
+    assert accused(*losing, *(link("a" + peer, FAST[:6]) for peer in peers[12:])) == []
+
+
 def test_a_node_that_loses_on_most_links_is_named_alone() -> None:
     assert accused(*(link(other + "a", [None, 0.4] * 20) for other in "wxyz"), *OTHERS) == ["lossy a"]
 

@@ -3,62 +3,18 @@
 
 from __future__ import annotations
 
-from itertools import count
+import random
+import re
 
 import pytest
 
 from scapy_chitchat.cluster import Settings
 from scapy_chitchat.cluster.base.units import SECOND
-from scapy_chitchat.cluster.nodes.life import Absence
-from scapy_chitchat.cluster.results.member_history import Lifetime, Past
-from scapy_chitchat.cluster.results.reachability import Reach
-from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.diagnosis.episode import goes_on
 from scapy_chitchat.diagnosis.finders import behind
 from tests.support.diagnosing import facts
+from tests.support.histories import found, node, problems, restarting
 from tests.support.scripted_messages import A, B, Telling
-
-END = 1000
-_GENERATIONS = count(1)
-
-
-def node(name, since=0, until=None, away=(), announced=0, **more):
-    """A generation that lived between these seconds; to the end without ``until``."""
-    return Lifetime(
-        name,
-        next(_GENERATIONS),
-        started=(since or -100) * SECOND,
-        first=since * SECOND,
-        last=(until or END) * SECOND,
-        is_gone=until is not None,
-        absences=[Absence(start * SECOND, end * SECOND, *rest) for start, end, *rest in away],
-        announced=announced * SECOND,
-        **more,
-    )
-
-
-def restarting(name, *outages, **more):
-    """The generations of a node that was down at these times."""
-    times = [0, *(time for outage in outages for time in outage), None]
-    return [node(name, since, until, **more) for since, until in zip(times[::2], times[1::2], strict=True)]
-
-
-class Engine:
-    """An engine that knows these members, beside three that are well."""
-
-    def __init__(self, members):
-        self.past = Past([*members, *(node(f"well-{number}") for number in range(3))])
-
-    def each_second(self, _):
-        pass
-
-    def facts(self, with_past):
-        return {"c": Reach("c", SECOND, ended=END * SECOND, silence=10 * SECOND, past=self.past)}
-
-
-def found(*members):
-    """The severity, the kind and the nodes of each entry."""
-    return [f"{each.severity} {each.kind} {','.join(each.nodes)}" for each in Diagnosis(Engine(members)).problems()]
 
 
 def test_the_kind_of_an_outage_is_what_was_proven():
@@ -91,51 +47,89 @@ def test_a_series_goes_on_until_it_has_been_quiet_for_twice_its_pauses():
     assert not goes_on(spans[1:], 160 * SECOND)
 
 
+def test_three_restarts_are_one_warning_for_all_such_nodes_whatever_the_others_do():
+    often = restarting("a", (100, 102), (160, 162), (220, 222))
+    by_turns = restarting("b", (130, 132), (190, 192), (250, 252), (310, 312))
+    twice = restarting("c", (140, 142), (200, 202))
+    assert found(*often, *by_turns, *twice) == ["warning restarted a,b", "note restarted c"]
+    assert problems(*often, *by_turns)[0].text == (
+        "a and b restarted 3 to 4 times each, with 6.0 s to 8.0 s of silence in all: crashes, or rollouts."
+    )
+
+
+@pytest.mark.parametrize(("life", "severity"), [(60, "note"), (20, "warning")])
+def test_announced_restarts_are_a_note_unless_they_follow_the_start_at_once(life, severity):
+    starts = range(100, 100 + 4 * life, life)
+    pods = [node("db-1", since, since + life - 2, announced=since + life - 4) for since in starts]
+    assert found(node("db-0"), *pods, node("db-1", starts.stop)) == [f"{severity} restarted db-1"]
+
+
 @pytest.mark.parametrize(
-    ("others", "entries"),
-    [
-        ([(130, 145), (330, 345)], ["note restarted db-0,db-1"]),
-        ([(130, 132), (330, 332)], ["warning restarted db-0", "note restarted db-1"]),
-        ([], ["warning restarted db-0"]),
-    ],
-    ids=["a rollout", "the others are much faster", "only this node"],
+    "old", [node("a", until=100), node("a", until=200, away=[(100, 200)])], ids=["unheard", "a late heartbeat"]
 )
-def test_restarts_are_routine_if_nodes_take_turns(others, entries):
-    assert found(*restarting("db-0", (100, 120), (300, 320), (500, 520)), *restarting("db-1", *others)) == entries
+def test_a_restart_behind_a_cut_has_no_downtime(old):
+    cut, restart = problems(old, node("a", 200), node("b", away=[(100, 200)]))
+    assert (cut.nodes, restart.text, restart.since) == (["a", "b"], "a restarted.", 100 * SECOND)
 
 
-OLD, OTHER, NEW, LAST = (f"web-5d8f9c7b6-{letter * 5}" for letter in "bcdf")
-
-
-def test_a_rollout_excuses_no_node_that_restarts_more_often_than_the_others():
-    often = restarting("a", (100, 120), (160, 180), (220, 240))
-    assert found(*often, *restarting("b", (130, 150), (190, 210), (250, 270))) == ["note restarted a,b"]
-    once = [*restarting("b", (130, 150)), *restarting("c", (190, 210))]
-    assert found(*often, *once) == ["warning restarted a", "note restarted b,c"]
+OLD, OTHER, NEW, LAST, NEXT = (f"web-5d8f9c7b6-{letter * 5}" for letter in "bcdfg")
 
 
 def test_the_outages_of_a_role_add_up_under_new_names():
-    rollout = [*restarting("db-0", (200, 220)), node("db-1")]
-    pods = [node(OLD, until=100), node(NEW, 120, 300), node(LAST, 320)]
-    assert found(*rollout, *pods) == [f"warning removed {OLD}", "note restarted db-0"]
-    assert [each.split()[0] for each in found(*rollout, *pods, node(OTHER))] == ["note"]
+    (entry,) = problems(node(OLD, until=100), node(NEW, 120, 300), node(LAST, 320))
+    assert (entry.severity, entry.nodes) == ("warning", [OLD, NEW])
+
+
+def test_a_role_whose_new_nodes_keep_ending_is_a_warning():
+    pods = [node(OTHER), node(OLD, until=100), node(NEW, 102, 200)]
+    assert found(*pods, node(LAST, 202)) == [f"note removed {OLD},{NEW}"]
+    assert found(*pods, node(LAST, 202, 300), node(NEXT, 302)) == [f"warning removed {OLD},{NEW},{LAST}"]
 
 
 @pytest.mark.parametrize(
     ("started", "entry"),
-    [(56, "note removed"), (54, "warning unreachable"), (699, "warning removed"), (701, "warning unreachable")],
+    [(79, "warning unreachable"), (81, "note removed"), (229, "note removed"), (231, "warning removed")],
 )
-def test_a_pod_has_a_successor_only_around_the_time_of_its_end(started, entry):
-    """Kubernetes starts the next pod while the old one ends, or five minutes after its machine was lost."""
-    assert found(node(OLD, until=100), node(NEW, started)) == [f"{entry} {OLD}"]
+def test_a_start_counts_from_two_minutes_before_an_end(started, entry):
+    assert found(node(OLD, until=200), node(NEW, started)) == [f"{entry} {OLD}"]
 
 
-def test_one_successor_replaces_one_pod():
-    assert found(node(OLD, until=50), node(OTHER, until=170), node(NEW, 171)) == [
+@pytest.mark.parametrize("started", [40, 52])
+def test_if_fewer_start_than_end_any_of_them_may_be_missing(started):
+    (entry,) = problems(node(OLD, until=50), node(OTHER, until=51), node(NEW, started))
+    assert (entry.severity, entry.nodes, entry.until) == ("warning", [OLD, OTHER], None)
+    assert "2 web nodes ended and 1 started" in entry.text
+
+
+def test_a_later_rollout_does_not_end_an_outage():
+    assert found(node(OLD, until=50), node(OTHER, until=300), node(NEW, 301)) == [
         f"warning unreachable {OLD}",
         f"note removed {OTHER}",
     ]
-    assert found(node(OLD, until=50), node(OTHER, until=51), node(NEW, 52)) == [f"warning unreachable {OLD},{OTHER}"]
+
+
+def test_a_role_is_a_set_of_services_in_any_order_and_spelling():
+    old = node("ip-1", until=100, services="control_plane,janitor")
+    assert found(old, node("ip-2", 90, services="janitor,control-plane")) == ["note removed ip-1"]
+    assert found(old, node("ip-2", 90, services="janitor")) == ["problem unreachable ip-1"]
+
+
+def test_in_random_histories_each_end_is_named_and_a_smaller_role_gets_no_all_clear():
+    for pick in map(random.Random, range(500)):
+        members = []
+        for number in range(pick.randint(1, 9)):
+            since = pick.choice([0, pick.randint(20, 400)])
+            until = pick.choice([None, since + pick.randint(12, 400)])
+            members.append(node(f"task{number}", since, until, services=pick.choice(["searcher", "searcher", ""])))
+        entries, ended = problems(*members), [each for each in members if each.is_gone]
+        assert {name for each in entries for name in each.nodes} == {each.node_id for each in ended}
+        if len(ended) > sum(each.first > 0 for each in members):
+            assert entries[0].severity != "note"
+        searchers = [each for each in members if each.services]
+        for entry in entries:
+            for fewest in re.findall(r"never fewer than (\d+)", entry.text):
+                for end in (each.last for each in searchers if each.node_id in entry.nodes):
+                    assert sum(each.first <= end < each.last for each in searchers) >= int(fewest)
 
 
 def test_a_pod_that_started_together_with_another_is_not_its_successor():

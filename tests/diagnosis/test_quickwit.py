@@ -34,10 +34,10 @@ def test_a_missing_node_has_its_address_and_something_to_check() -> None:
     gossip.run(20)
     (problem,) = gossip.problems()
     assert problem.text.startswith(f"n3 ({C.address}) has been gone for 20.")
-    assert problem.check.startswith("Check the process")
+    assert problem.check.startswith("Check whether it has crashed")
 
 
-@pytest.mark.parametrize(("seconds", "severities"), [(15, []), (25, ["note"]), (35, ["warning"]), (46, ["problem"])])
+@pytest.mark.parametrize(("seconds", "severities"), [(15, []), (25, ["note"]), (35, ["problem"])])
 def test_a_node_that_stays_not_ready_is_a_problem(seconds: int, severities: list[str]) -> None:
     gossip = Gossip(A, B, C)
     gossip.run(3)
@@ -65,7 +65,7 @@ def test_nodes_that_turn_not_ready_without_the_metastore_belong_to_its_problem()
     gossip.run(65)
     (problem,) = gossip.problems()
     assert (problem.severity, problem.nodes) == ("problem", ["metastore-0"])
-    assert problem.text.endswith("Without it, 2 nodes turned NOT_READY.")
+    assert problem.text.endswith("Meanwhile, 2 nodes turned NOT_READY.")
 
 
 @pytest.mark.parametrize(
@@ -76,10 +76,10 @@ def test_four_recent_restarts_in_the_digests_are_a_crash_loop(ago: tuple[int, ..
     *earlier, current = (Who(3, START - seconds * SECOND) for seconds in ago)
     gossip = Gossip(A, B, current, others=dict.fromkeys(earlier, 40))
     gossip.run(15)
-    assert any("crash loop" in each.text for each in gossip.problems()) == loops
+    assert gossip.found() == [("problem" if loops else "warning", "restarted", ["n3"])]
 
 
-@pytest.mark.parametrize(("heartbeat", "found"), [(0, []), (7, [("warning", "unreachable", ["n4"])])])
+@pytest.mark.parametrize(("heartbeat", "found"), [(0, []), (7, [("problem", "unreachable", ["n4"])])])
 def test_a_generation_with_heartbeat_0_is_not_missing(heartbeat: int, found: list) -> None:
     gossip = Gossip(A, B, C, others={Who(4): heartbeat})
     gossip.run(20)
@@ -130,9 +130,9 @@ def test_real_quickwit_gets_a_short_answer(name: str, code: int) -> None:
     [
         ("quickwit-ingester-failed", "quickwit-indexer-1", "ingester.status is failed"),
         ("quickwit-advertises-loopback-pod", "quickwit-searcher-1", "advertises 127.0.0.1:7282, where others cannot"),
-        ("quickwit-old-pod-comes-back", "quickwit-indexer-1", "got a successor, but has come back"),
+        ("quickwit-old-pod-comes-back", "quickwit-indexer-1", "the second started, but has come back"),
         ("quickwit-cluster-id-unset", "quickwit-searcher-1", "and knows no other node"),
-        ("nine-restarts", "indexer-2", "has restarted 9 times, within 6"),
+        ("nine-restarts", "indexer-2", "restarted 9 times, with 15.8 s"),
     ],
 )
 def test_real_faults_are_problems_with_true_words(capture: str, node: str, words: str) -> None:
@@ -156,11 +156,9 @@ def test_pods_are_recognised_whose_names_kubernetes_has_cut(length: int) -> None
     assert gossip.found() == [("note", "removed", [old.name])]
 
 
-def test_a_node_that_was_gone_before_becomes_a_problem() -> None:
+def test_a_node_that_was_gone_before_is_a_problem() -> None:
     gossip = Gossip(A, B, others={METASTORE: 7})
     gossip.run(60)
-    assert gossip.found() == [("warning", "unreachable", ["metastore-0"])]
-    gossip.run(65)
     assert gossip.found() == [("problem", "unreachable", ["metastore-0"])]
 
 

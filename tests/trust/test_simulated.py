@@ -13,7 +13,7 @@ from tempfile import gettempdir
 import pytest
 
 from scapy_chitchat.diagnosis import entries, links, outages, roles
-from tests.support.trust.stories import FAULTS, Story
+from tests.support.trust.stories import FAULTS, Blips, Story
 from tests.support.trust.trial import try_seed
 
 pytestmark = [
@@ -35,6 +35,12 @@ def test_the_seeds_have_all_kinds_of_faults_and_routine():
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_story_is_diagnosed_truly(seed):
     wrong = [str(result) for result in try_seed(seed, KEPT) if result.wrongs]
+    assert not wrong, "\n".join(wrong)
+
+
+@pytest.mark.parametrize("seed", [3, 7, 11])
+def test_short_faults_that_repeat_are_diagnosed_truly(seed):
+    wrong = [str(result) for result in try_seed(seed, KEPT, Blips) if result.wrongs]
     assert not wrong, "\n".join(wrong)
 
 

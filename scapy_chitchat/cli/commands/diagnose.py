@@ -212,8 +212,8 @@ began and ended. Rotated files that are more than two minutes away are not read.
 Exit codes: 0 no problem found (notes do not count), 1 the input could not be read completely or is too short to judge,
 2 wrong usage, 3 problems or warnings found.
 
-With -i it first captures, in the same way as sniff. Add --seconds 130: the default of 60 s is too short to judge a node
-that died before the capture began. Nodes do not repeat their keys, so add --probe to learn which Quickwit nodes were
+With -i it first captures, in the same way as sniff. Add --seconds 130: the default of 60 s may be too short to show
+that a brief fault repeats. Nodes do not repeat their keys, so add --probe to learn which Quickwit nodes were
 NOT_READY before.
 """,
     bare=True,
@@ -222,7 +222,7 @@ NOT_READY before.
         "scapy-chitchat diagnose host-a.pcap host-b.pcap",
         "scapy-chitchat diagnose --since -10m ring/",
         "scapy-chitchat diagnose --json capture.pcap | jq -r .text",
-        "sudo scapy-chitchat diagnose -i eth0 --seconds 130 -w gossip.pcapng",
+        "sudo scapy-chitchat diagnose -i any --probe 127.0.0.1:7280 --seconds 130 -w gossip.pcapng",
         "sudo scapy-chitchat diagnose -i eth0 --probe searcher-0:7280 --allow-remote",
     ),
 )

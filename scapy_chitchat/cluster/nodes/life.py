@@ -113,6 +113,8 @@ class Life:
     lives_since: int = 0
     """The time of the first sign of life; 0 if there was none."""
     absences: list[Absence] = field(default_factory=list)
+    silences: list[tuple[int, int]] = field(default_factory=list)
+    """The start and the end of each time of over five rounds without a higher heartbeat, whatever the reason."""
     stalled: tuple[int, int] = (0, 0)
     """The beginning and the end of the last pause that the heartbeat proves."""
     pause: _Pause | None = None
@@ -204,6 +206,8 @@ class Life:
             self.active_since = now
         if self.lives_since and gap > ROUNDS_UNTIL_SILENT * interval > 0:
             self.pause = _Pause(self.last_rise, now, self.heartbeat)
+            if gap > longest_pause(interval):
+                self.silences.append((self.last_rise, now))
         elif not self.pause:
             self._is_doubted = False
         if interval and gap >= longest_silence(interval):
@@ -263,8 +267,9 @@ class Life:
         return stall if was_doubted else None
 
     def forget_absences(self, before: int) -> None:
-        """Forget the absences that ended before this time."""
+        """Forget the absences and silences that ended before this time."""
         self.absences = [absence for absence in self.absences if absence.until >= before]
+        self.silences = [(since, until) for since, until in self.silences if until >= before]
 
     # --- its node_id and address ---
 

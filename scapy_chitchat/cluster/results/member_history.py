@@ -53,6 +53,8 @@ class Lifetime(msgspec.Struct, frozen=True, eq=False, gc=False):
     """When it turned READY from a value that is older than the capture; 0 if it did not."""
     fatal: str = ""
     """The finding and the frame of a message that makes nodes panic, if it got one as it fell silent."""
+    silences: Sequence[tuple[int, int]] = ()
+    """The start and the end of each time in which its heartbeat did not rise for over five rounds, and then went on."""
 
 
 class Past(NamedTuple):
@@ -104,6 +106,7 @@ def past(tracker: Tracker, observers: list[Observer], latest: int) -> Past:
             announced=announced if status.lower() in _LEAVING else 0,
             turned_ready=tracker.key_values.turned_ready.get(generation, 0),
             fatal=fatal if abs(last - got_at) <= pause else "",
+            silences=[each for each in life.silences if watched(*each) > pause],
         )
         members.append(member)
     losses = [

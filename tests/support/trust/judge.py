@@ -19,6 +19,8 @@ MARGIN = 20
 """The seconds by which a verdict may miss a time. Nodes need up to 10 s to hold a peer for dead."""
 LONG = 40
 """The seconds of an outage, in all, that must not be missed."""
+OFTEN = 3
+"""The number of short outages that must not be missed."""
 QUIET = 150
 """The seconds after which a fault that came every minute or so is over."""
 READINESS_LAG = 45
@@ -31,7 +33,7 @@ CAUSES = {
     "dead": {*STOPS, "pause", "scale-down", "rollout"},
     "unreachable": {*_ABSENT, "scale-down", "rollout"},
     "paused": {"pause"},
-    "restarted": {*STOPS, "zombie"},
+    "restarted": {*STOPS, "zombie", "rollout"},
     "removed": {*STOPS, "hang", "scale-down", "rollout"},
     "split": {*CUTS, "mtu"},
     "alone": {*CUTS},
@@ -65,6 +67,7 @@ class Entry:
 
     def __init__(self, said, story):
         self.said, self.kind, self.severity, self.text = said, said["kind"], said["severity"], said["text"]
+        self.advice = said["check"]
         self.since = said["since"] - EPOCH
         self.until = inf if said["until"] is None else said["until"] - EPOCH
         self.sides = [{story.machine_of(name) for name in side} for side in said.get("sides", ())]
@@ -96,7 +99,7 @@ class Judge:
     def _causes(self, incident, verdict):
         lag = READINESS_LAG if verdict.kind == "not-ready" else self.margin
         if incident.kind not in CAUSES.get(verdict.kind, ()) and not (
-            incident.kind in CUTS and "cut off" in verdict.text
+            incident.kind in CUTS and "cut off" in verdict.advice
         ):
             return False
         if not overlap(incident.spans, [(verdict.since - lag, verdict.until + self.margin)]):
@@ -106,25 +109,25 @@ class Judge:
         return verdict.kind == "not-ready" or not verdict.named.isdisjoint(self.suspects(incident, verdict))
 
     def _may_be_reported(self, incident, verdict):
-        """Whether an intended end is worth a verdict, or looks like a fault. Then the text must name the intent."""
+        """Whether an intended end is worth a verdict, or looks like a fault. Then it must name both readings."""
         machine = incident.machines[0]
         if incident.kind == "rollout":
-            return machine.naming == "task" and verdict.severity == "warning" and "replaced" in verdict.text
+            is_repeated = len(incident.spans) > len(incident.machines) and "crashes, or rollouts" in verdict.text
+            is_unclear = "unknown role" in verdict.text or self.is_hidden(incident)
+            return is_repeated or (is_unclear and verdict.severity == "warning" and "roll out" in verdict.advice)
         if incident.kind == "scale-down":
             is_announced = machine.role == "indexer" and not self.is_hidden(incident)
             # nodes that stop together may have lost their host
             stops = [since for each in self.story.faults for since, _ in each.spans]
             is_alone = all(abs(since - incident.spans[0][0]) > 10 for since in stops)
             is_known = machine.naming != "task" and is_alone and not self.is_hidden(incident)
-            return (
-                not is_announced and "scaled down" in verdict.text and (verdict.severity == "warning" or not is_known)
-            )
+            return not is_announced and "scale" in verdict.advice and (verdict.severity == "warning" or not is_known)
         return self.harms(incident) > 0 or self.is_hidden(incident)
 
     def suspects(self, incident, verdict):
         """The machines that a verdict with this cause may name."""
         machines = set(incident.machines)
-        is_open = "one side" in verdict.text
+        is_open = "one side" in verdict.advice
         if is_open or incident.kind == "partition" or verdict.sides:
             return set(self.story.machines)
         if (
@@ -166,9 +169,11 @@ class Judge:
             # without names or keys, nothing tells that no other indexer is left
             return self.harms(fault) >= LONG and fault.machines[0].naming == "stateful" and not self.is_hidden(fault)
         if fault.kind in (*STOPS, "pause"):
-            return overlap(spans, self.watched()) >= LONG
+            watched = self.watched()
+            seen = [span for span in spans if overlap([(span[1], span[1] + 5)], watched)]
+            return overlap(spans, watched) >= LONG or len(seen) >= OFTEN
         if fault.kind in CUTS:
-            return any(self._missed_peers(machine, fault, spans) >= LONG for machine in self.view.machines)
+            return any(self._misses_a_peer(machine, fault, spans) for machine in self.view.machines)
         if fault.kind == "twins":  # the capture may have only one of them until the partition heals
             (zombie,) = (each for each in self.story.faults if each.kind == "zombie")
             spans = [(zombie.spans[0][1], spans[0][1])]
@@ -181,22 +186,23 @@ class Judge:
         times = sorted(time for machine in self.view.machines[:3] for time, _ in self.simulation.captured(machine))
         return [(one, other) for one, other in pairwise(times) if other - one < 10]
 
-    def _missed_peers(self, observer, fault, spans):
-        """The longest time during a fault for which a machine held a node on the other side for dead."""
+    def _misses_a_peer(self, observer, fault, spans):
+        """Whether a machine held a node on the other side of a fault for dead, for long or often."""
         far = [each for each in self.story.machines if (each in fault.machines) != (observer in fault.machines)]
-        seconds = [0]
         for pod in (pod for machine in far for pod in machine.pods):
             dead = self.simulation.times_when(observer, lambda view, name=pod.name: name not in view["live"])
-            seconds.append(overlap([(max(since, pod.since), min(until, pod.until)) for since, until in dead], spans))
-        return max(seconds)
+            dead = [(max(since, pod.since), min(until, pod.until)) for since, until in dead]
+            if overlap(dead, spans) >= LONG or sum(overlap(dead, [span]) > 0 for span in spans) >= OFTEN:
+                return True
+        return False
 
     def _shows_link(self, fault, spans):
         """Whether many messages from or to a capturing machine were lost or late, for a minute."""
         numbers = {machine.number for machine in self.view.machines}
         if overlap(spans, self.watched()) < 60:
             return False
-        if fault.kind == "delay":  # a capture on the slow machine has no faster link to compare with
-            return self.view.machines != fault.machines
+        if fault.kind == "delay":
+            return True
         seen = [each for each in self.simulation.datagrams if not each.arrived and numbers & {*each.machines}]
         return sum(any(since <= each.sent < until for since, until in spans) for each in seen) >= 60
 
@@ -246,7 +252,7 @@ def wrong_node(judge):
             is_right = len(causes) != 1 or all(side <= cut or not side & cut for cut in cuts for side in verdict.sides)
         else:
             is_right = verdict.named <= {each for cause in causes for each in judge.suspects(cause, verdict)}
-            if [cause.kind for cause in causes] == ["partition"]:
+            if [cause.kind for cause in causes] == ["partition"] and verdict.kind != "lossy":  # both sides lose
                 is_right = len({machine in causes[0].machines for machine in verdict.named}) == 1
         if causes and not is_right:
             yield verdict
@@ -257,10 +263,10 @@ def _not_ready(judge, machine):
 
 
 def wrong_direction(judge):
-    """Messages "from A to B" were lost in this direction, unless the text says that it may be their answers."""
+    """Messages "from A to B" were lost in this direction."""
     for verdict, causes in judge.causes.items():
-        way = re.search(r"messages from (.+?) to (.+?) (are|were|arrive)", verdict.text)
-        if way and causes and "or their answers" not in verdict.text:
+        way = re.search(r"[Mm]essages from (.+?) to (.+?) (are|were|arrive)", verdict.text)
+        if way and causes:
             senders, receivers = (
                 {judge.story.machine_of(name) for name in re.findall(r"[\w-]+", part)} - {None}
                 for part in way.groups()[:2]
@@ -282,7 +288,7 @@ def wrong_time(judge):
         others = [each for each in judge.incidents if each.kind in (*CUTS, *STOPS, "pause", "mtu", "twins")]
         moments = [min(time, end) for each in (*causes, *others) for span in each.spans for time in span]
         moments += [time + LONGEST_DRAIN for each in causes if each.kind == "hang" for time, _ in each.spans]
-        moments += [time for each in judge.incidents for time, _ in each.spans if "perhaps" in verdict.text]
+        moments += [time for each in judge.incidents for time, _ in each.spans if "unknown role" in verdict.text]
         times = [verdict.since] * (not verdict.said["from_start"]) + [verdict.until] * (verdict.until < inf)
         if not all(any(-margin <= time - moment <= margin + lag for moment in moments) for time in times):
             yield verdict
@@ -298,17 +304,18 @@ def never_ends(judge):
 
 
 def many_entries(judge):
-    """Each verdict has a cause of its own, and all calm rollouts are one note."""
+    """Each verdict has a cause of its own, and a calm rollout has one note for restarts and one for new names."""
     # on ECS, a capture may lack the key that says which node is the metastore
     counted = [
         causes
         for verdict, causes in judge.causes.items()
         if causes and not (verdict.kind == "not-ready" and judge.story.platform == "ecs")
     ]
+    counted = [causes for causes in counted if all(each.kind != "rollout" for each in causes)]
     if not any(len(set(chosen)) == len(chosen) for chosen in product(*counted)):
         yield " | ".join(map(str, judge.verdicts))
     notes = [each for each in judge.entries if each.severity == "note" and each.kind in ("restarted", "removed")]
-    if len(notes) > len(judge.incidents):
+    if len(notes) > len(judge.incidents) + len(judge.story.routine):
         yield " | ".join(map(str, notes))
 
 
@@ -316,7 +323,7 @@ def too_sure(judge):
     """Without a node's own traffic, nobody knows whether it has stopped or is cut off."""
     for verdict in judge.verdicts:
         is_unseen = verdict.named.isdisjoint(judge.view.machines)
-        names_both = "cut off" in verdict.text and re.search("crashed|stalled|stopped", verdict.text)
+        names_both = "cut off" in verdict.advice and re.search("crashed|stalled|stopped", verdict.advice)
         if verdict.kind in ("dead", "unreachable") and is_unseen and not names_both and "shutdown" not in verdict.text:
             yield verdict
 
@@ -338,6 +345,30 @@ def too_mild(judge):
                 yield verdict
 
 
+def unnamed_end(judge):
+    """Each name that ended in plain view is in some entry."""
+    said = str([entry.said for entry in judge.entries])
+    if judge.view.machines == judge.story.machines:
+        for pod in (pod for machine in judge.story.machines for pod in machine.pods):
+            if WARM_UP < pod.until < judge.story.end - MARGIN and pod.name not in said:
+                yield pod.name
+
+
+def wrong_count(judge):
+    """No node restarted less often than an entry says, and no role had fewer nodes."""
+    for entry in judge.entries:
+        if restarts := re.search(r"restarted (\d+)( to \d+)? times", entry.text):
+            for name in entry.said["nodes"]:
+                if sum(pod.name == name for pod in judge.story.machine_of(name).pods) <= int(restarts[1]):
+                    yield entry
+        for role, fewest in re.findall(r"(\w+) nodes? ended and \d+ started, with never fewer than (\d+)", entry.text):
+            pods = [pod for machine in judge.story.machines if machine.role == role for pod in machine.pods]
+            # a last heartbeat may reach the capture some rounds late
+            for end in (pod.until for pod in pods if pod.name in entry.said["nodes"] and pod.until < inf):
+                if sum(pod.since < end + 3 and end < pod.until for pod in pods) < int(fewest):
+                    yield entry
+
+
 CHECKS = {
     "false all-clear": false_all_clear,
     "missed fault": missed,
@@ -349,6 +380,8 @@ CHECKS = {
     "many entries": many_entries,
     "too sure": too_sure,
     "too mild": too_mild,
+    "unnamed end": unnamed_end,
+    "wrong count": wrong_count,
 }
 
 

@@ -93,7 +93,7 @@ class Story:
         self._build()
         self._free = pick.sample(self.machines, len(self.machines))
         """The machines without a fault."""
-        for kind in pick.sample(FAULTS, pick.choice([0, 1, 1, 1, 2, 2])):
+        for kind in self._kinds_of_faults():
             self._add_fault(kind)
         self._add_routine()
         self._add_changes()
@@ -184,6 +184,9 @@ class Story:
         self._kill(pod, at)
 
     # --- faults ---
+
+    def _kinds_of_faults(self):
+        return self._pick.sample(FAULTS, self._pick.choice([0, 1, 1, 1, 2, 2]))
 
     def _spans(self, may_repeat):
         """One long time, or several short ones."""
@@ -329,6 +332,24 @@ class Story:
             at = self._pick.uniform(6, self.end)
             if (pod := self._pick.choice(self.machines).pod_at(at)) and pod.since + 0.01 < at < pod.until - 0.01:
                 self._step(at, pod, "set", key=f"load-{number % 3}", value=str(number))
+
+
+class Blips(Story):
+    """A story in which up to three nodes have the same short fault again and again, and maybe one has another fault."""
+
+    def _kinds_of_faults(self):
+        pick = self._pick
+        kind = pick.choice(["restart", "restart", "restart", "pause", "unplugged", "deaf", "mute", "partition"])
+        sick = 1 if kind == "partition" else pick.randint(1, 3)
+        return [kind] * sick + pick.sample(["crash", "crash-loop", "drain", "delay"], pick.choice([0, 0, 1]))
+
+    def _spans(self, may_repeat):
+        if not may_repeat:
+            return super()._spans(may_repeat)
+        pick = self._pick
+        first, period = pick.uniform(WARM_UP + 15, self.end - 180), pick.uniform(35, 70)
+        starts = [first + period * each for each in range(pick.randint(3, 7))]
+        return [(since, since + pick.uniform(6, 12)) for since in starts if since < self.end - 20]
 
 
 class Takeover(Story):

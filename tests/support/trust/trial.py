@@ -43,12 +43,12 @@ class Result(NamedTuple):
         )
 
 
-def try_seed(seed, keep: Path) -> list[Result]:
+def try_seed(seed, keep: Path, kind=Story) -> list[Result]:
     """Judge four diagnoses of a story. If one is wrong, the captures stay in a folder below ``keep``."""
     with TemporaryDirectory() as temporary:
         results = []
         try:
-            results += _Trial(seed, Path(temporary)).results()
+            results += _Trial(kind(seed), Path(temporary)).results()
         except Exception:
             results.append(Result(seed, "the next view", [("exception", traceback.format_exc(-3))], [], []))
         if any(result.wrongs for result in results):
@@ -58,8 +58,8 @@ def try_seed(seed, keep: Path) -> list[Result]:
 
 
 class _Trial:
-    def __init__(self, seed, folder):
-        self.story, self.folder, self.pick = Story(seed), folder, random.Random(-seed)
+    def __init__(self, story, folder):
+        self.story, self.folder, self.pick = story, folder, random.Random(-story.seed)
         self.simulation = Simulation(self.story)
 
     def results(self):

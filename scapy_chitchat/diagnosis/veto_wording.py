@@ -1,0 +1,54 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Put the counts of vetoes.py into words. Each function gets the amounts of the occurrences by node_id."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from statistics import median_low
+
+from scapy_chitchat.diagnosis.episode import Episode, Words
+from scapy_chitchat.diagnosis.problem import duration, extent, how_often, milliseconds, names, short
+from scapy_chitchat.diagnosis.wording import EITHER_SIDE, STALLED_OR_CUT_OFF, read_from, timeline, verb
+
+Amounts = Mapping[str, Sequence[int]]
+
+
+def restarts(by_node: Amounts, episode: Episode) -> Words:
+    """Describe names with many generations."""
+    counts = [len(own) for own in by_node.values()]
+    text = f"{names(episode.nodes)} got a new generation {how_often(counts)}: crashes, or rollouts."
+    evidence = [f"{short(name)}: {len(own):,} new generations" for name, own in by_node.items()]
+    return Words(text, evidence, timeline("joined,restarted", episode))
+
+
+def silences(by_node: Amounts, episode: Episode) -> Words:
+    """Describe nodes that were not heard for some seconds, several times."""
+    lengths = extent([length for own in by_node.values() for length in own], duration)
+    often = f"for {lengths}, {how_often([len(own) for own in by_node.values()])}"
+    evidence = [f"the heartbeat of {short(name)} stopped rising {len(own):,} times" for name, own in by_node.items()]
+    who, command = names(episode.nodes), read_from(episode.nodes[0])
+    if episode.others:
+        return Words(f"{who} did not hear {names(episode.others)} {often}.", evidence, command, EITHER_SIDE)
+    was = "was" if len(by_node) == 1 else "were"
+    return Words(f"{who} {was} not heard {often}.", evidence, command, STALLED_OR_CUT_OFF)
+
+
+def loss_bursts(by_node: Amounts, episode: Episode) -> Words:
+    """Describe nodes that lost many requests within seconds, several times."""
+    requests = extent([count for own in by_node.values() for count in own])
+    often = how_often([len(own) for own in by_node.values()])
+    text = f"Requests from or to {names(episode.nodes)} got no answer in bursts of {requests}, {often}."
+    evidence = [f"{short(name)}: {sum(own):,} requests in {len(own):,} bursts" for name, own in by_node.items()]
+    return Words(text, evidence, read_from(episode.nodes[0]), "Check the link, firewalls and receive buffers.")
+
+
+def slow_answers(by_node: Amounts, episode: Episode) -> Words:
+    """Describe long response times. They may be normal between continents."""
+    medians = {name: median_low(own) for name, own in by_node.items()}
+    taken = f"{verb(episode, 'take/take/took')} a median of {extent(medians.values(), milliseconds)}"
+    return Words(
+        f"Answers from or to {names(episode.nodes)} {taken}.",
+        [f"{short(name)}: {milliseconds(median)} in the slower direction" for name, median in medians.items()],
+        read_from(episode.nodes[0]),
+        "If the distance does not explain that, check the load of the host and of its link.",
+    )

@@ -1,0 +1,29 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Recordings of real nodes that invite a guess or a wrong count. Those named qw-* are of Quickwit itself."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.captures import KNOWN_FAULTS
+from tests.support.commands import run
+
+SAID = {
+    "clusters-merge": (3, "Clusters became one"),
+    "one-way-partition-shrinks": (3, "berlin-3 and berlin-4) to 3 nodes"),
+    "own-slow-uplink": (3, "Answers from or to quickwit-indexer-0 take a median of"),
+    "qw-crash-loops-excuse-each-other": (3, "quickwit-searcher-0 and quickwit-searcher-1 restarted 6 times each"),
+    "qw-healed-mtu-turns-its-direction": (3, "100% of the requests from quickwit-searcher-1"),
+    "qw-link-blips": (3, "cskll got no answer in bursts of 39 to 44, 6 times"),
+    "qw-nat-copies-counted-as-losses": (0, "4 members gossiped"),
+    "seven-tasks-counted-as-one": (3, "and 2 more gossiped, but were NOT_READY for about 27 s to 28 s"),
+    "tunnel-fails-both-ways": (3, "and healed: messages between 2 nodes"),
+}
+
+
+@pytest.mark.parametrize("name", SAID)
+def test_only_what_was_seen_is_said(name):
+    code, words = SAID[name]
+    done = run("diagnose", KNOWN_FAULTS / "observations" / f"{name}.pcap.xz")
+    assert done.returncode == code
+    assert words in " ".join(done.stdout.split())

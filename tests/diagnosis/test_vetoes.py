@@ -1,0 +1,88 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Raw counts deny the all-clear, whatever the other rules make of them."""
+
+from __future__ import annotations
+
+import pytest
+
+from scapy_chitchat import diagnosis
+from scapy_chitchat.cluster.base.units import MILLISECOND, SECOND
+from scapy_chitchat.cluster.results.reachability import Link
+from scapy_chitchat.cluster.traffic.requests import Outcome
+from scapy_chitchat.diagnosis.caveats import doubts, proof
+from scapy_chitchat.diagnosis.vetoes import slow_answers
+from tests.support.diagnosing import facts
+from tests.support.histories import Engine, found, node, problems, restarting
+
+HOST = node("host", is_captured=True)
+
+
+def silent(name, *starts, **more):
+    return node(name, silences=[(since * SECOND, (since + 7) * SECOND) for since in starts], **more)
+
+
+def burst(at, count=10, apart=SECOND // 2):
+    return [(at * SECOND + number * apart, f"well-{number % 3}", "a") for number in range(count)]
+
+
+def test_restarts_count_even_if_the_rules_excuse_everything(monkeypatch):
+    monkeypatch.setattr(diagnosis, "entries_of", lambda *_: [])
+    assert found(*restarting("a", (100, 102), (200, 202), (300, 302))) == ["warning restarted a"]
+    assert found(*restarting("a", (100, 102), (200, 202))) == []
+
+
+def test_two_short_silences_are_a_warning_and_one_is_a_doubt():
+    (entry,) = problems(HOST, silent("a", 100, 500))
+    assert (entry.severity, entry.text) == ("warning", "a was not heard for 7.0 s, 2 times.")
+    assert found(HOST, silent("a", 100)) == []
+    assert list(doubts(Engine([silent("a", 100)]).facts(True)["c"])) == ["For 7.0 s, the capture has no sign of a."]
+
+
+def test_the_fault_of_another_node_hides_no_count():
+    assert found(HOST, silent("a", 100, 500), node("b", until=50)) == ["problem unreachable b", "warning unreachable a"]
+
+
+def test_a_host_that_misses_most_nodes_is_named_instead_of_them():
+    assert found(HOST, *(silent(name, 100, 500) for name in "abcde")) == ["warning unreachable host"]
+
+
+def test_short_and_long_silences_of_a_node_are_one_entry():
+    (entry,) = problems(HOST, silent("a", 100, 200, 300, away=[(200, 212)]))
+    assert (entry.since, "3 times" in entry.text) == (100 * SECOND, True)
+
+
+@pytest.mark.parametrize(
+    ("losses", "interval", "entries"),
+    [
+        (burst(100) + burst(200), SECOND, ["warning lossy a"]),
+        (burst(100) + burst(200, 9), SECOND, []),
+        (burst(100) + burst(200, apart=SECOND), SECOND, []),
+        (burst(100) + burst(200, apart=SECOND), 2 * SECOND, ["warning lossy a"]),
+    ],
+    ids=["twice", "too few", "too far apart", "longer rounds"],
+)
+def test_two_bursts_of_losses_are_a_warning(losses, interval, entries):
+    assert found(node("a"), losses=losses, interval=interval) == entries
+
+
+@pytest.mark.parametrize("ends", [["ab", "ac", "ad"], ["ba", "ca", "da"]])
+@pytest.mark.parametrize(
+    ("taken", "interval", "named"), [(260, 1000, ["a"]), (240, 1000, []), (260, 2000, []), (60, 200, ["a"])]
+)
+def test_a_median_answer_of_a_quarter_round_is_slow_even_if_all_are(ends, taken, interval, named):
+    outcomes = [Outcome(at * SECOND, taken * MILLISECOND, True, False, False, 0) for at in range(70, 100)]
+    now = facts(links=[Link(*each, outcomes, response_time=taken * MILLISECOND) for each in ends])
+    now = now._replace(reach=now.reach._replace(interval=interval * MILLISECOND))
+    assert [each.node_id for each in slow_answers(now)] == named
+
+
+@pytest.mark.parametrize(
+    ("member", "said"),
+    [
+        (node("a"), "all 4 members were heard throughout"),
+        (node("a", until=50, announced=45), "4 members gossiped, and 3 were heard at the end"),
+        (node("a", 50), "4 members gossiped, and 4 were heard at the end"),
+    ],
+)
+def test_the_all_clear_counts_all_that_gossiped(member, said):
+    assert proof([Engine([member]).facts(True)["c"]]) == said
