@@ -129,6 +129,6 @@ class OutageHistory:
         for cut in cuts[first:last] if outage.outcome != "gone" else ():
             if cut.member is outage.member:  # its last heartbeat arrived only after the cut
                 return [outage._replace(since=cut.since, length=0)]
-            if abs(cut.since - outage.since) <= self._pause:
+            if outage.outcome == "restarted" and abs(cut.since - outage.since) <= self._pause:
                 return [outage._replace(outcome="heard-again", start=None), outage._replace(length=0)]
         return [outage]

@@ -64,7 +64,7 @@ def with_vetoes(
                 continue
             # a fault that repeats stays one entry, also if only its longer times have got a verdict
             places = (place for each in own for place in warned.entries_about([node_id], each))
-            place = next((each for each in places if {kind, result[each].main.kind} <= {*_INTERRUPTIONS}), None)
+            place = next((each for each in places if _may_join(kind, node_id, result[each].main)), None)
             if place is not None:
                 result[place] = _joined(result[place], _warning(kind, {node_id: unreported}, words, facts), facts.now)
             elif len(unreported) >= least:
@@ -89,6 +89,10 @@ class _Warned:
         """Return the indexes of the entries that name one of some nodes at the time of an occurrence."""
         times = (each for node_id in node_ids for each in self._by_node[node_id])
         return [place for since, until, place in times if since <= occurrence.until and occurrence.since <= until]
+
+
+def _may_join(kind: ProblemKind, node_id: str, main: Episode) -> bool:
+    return kind in _INTERRUPTIONS and main.kind in _INTERRUPTIONS and node_id in (*main.nodes, *main.others)
 
 
 def _joined(entry: Incident, veto: Incident, now: int) -> Incident:

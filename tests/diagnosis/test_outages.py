@@ -101,6 +101,11 @@ def test_if_fewer_start_than_end_any_of_them_may_be_missing(started):
     assert "2 web nodes ended and 1 started" in entry.text
 
 
+def test_a_name_that_ends_during_the_outage_of_another_node_has_not_come_back():
+    members = node(OLD, until=100), node(NEW, 115), node("b", away=[(100, 115)])
+    assert found(*members) == ["warning unreachable b", f"note removed {OLD}"]
+
+
 def test_a_later_rollout_does_not_end_an_outage():
     assert found(node(OLD, until=50), node(OTHER, until=300), node(NEW, 301)) == [
         f"warning unreachable {OLD}",
