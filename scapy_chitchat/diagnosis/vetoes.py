@@ -92,7 +92,8 @@ class _Warned:
 
 
 def _may_join(kind: ProblemKind, node_id: str, main: Episode) -> bool:
-    return kind in _INTERRUPTIONS and main.kind in _INTERRUPTIONS and node_id in (*main.nodes, *main.others)
+    named = main.subjects if main.kind == "split" else main.nodes  # a split names the healthy majority, too
+    return kind in _INTERRUPTIONS and main.kind in _INTERRUPTIONS and node_id in (*named, *main.others)
 
 
 def _joined(entry: Incident, veto: Incident, now: int) -> Incident:
