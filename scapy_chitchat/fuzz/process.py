@@ -8,8 +8,9 @@ import re
 import shlex
 import signal
 import subprocess
+import time
 import uuid
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
@@ -236,12 +237,15 @@ class Process:
             os.killpg(self.pid, number)
 
 
-def run_check(command: str, seconds: float) -> str:
+def run_check(command: str, seconds: float, meanwhile: Callable[[], None]) -> str:
     """Run a user's check for at most ``seconds``. Return why it has failed, or an empty text if it has passed."""
     process = Process(command)
     process.is_wrapper = False
     try:
-        process.wait(seconds)
+        until = time.monotonic() + seconds
+        while process.exit_code is None and time.monotonic() < until:
+            meanwhile()
+            process.wait(0.02)
         if process.exit_code is None:
             return f"it did not end within {seconds:g} s"
         said = last_words(process.stderr())

@@ -7,6 +7,7 @@ import time
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
+from scapy_chitchat.capture import read_messages
 from scapy_chitchat.fuzz import Case, CaseMessages, Context
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
 from scapy_chitchat.fuzz.findings.known import Known
@@ -84,6 +85,7 @@ class NodeUnderTest:
         strategies: Sequence[str] = (),
         known: Iterable[str] = (),
         state: bool = False,
+        capture: str | Path | None = None,
     ) -> CampaignProgress:
         """Send cases. If the node fails, raise an AssertionError that names the finding and the folder of its case.
 
@@ -91,15 +93,19 @@ class NodeUnderTest:
 
         ``cases``: the cases, or how many to generate with ``seed`` and ``strategies``. ``known``: findings that are no
         failure, by place or symptom, with wildcards; ``"crate"`` stands for those of the published crate. ``state``:
-        True to check the node's state and costs, too. Raises ValueError if there is no case, if all contain addresses
-        of other machines, or if the state cannot be checked.
+        True to check the node's state and costs, too. ``capture``: a file whose keys and messages generated cases use.
+        Raises ValueError if there is no case, if all contain addresses of other machines, or if
+        the state cannot be checked.
         """
         if state and not self._target.knows_cluster:
             raise ValueError("the node's state cannot be checked, because its cluster_id is unknown")
         self._target.oracles = all_oracles() if state else ()
         count = cases if isinstance(cases, int) else None
         plan = Plan(seed, tuple(strategies), count, stop_on_first=True, known=Known(known))
-        campaign = Campaign(self._target, plan, self._findings / f"{time.time_ns()}")
+        captured = [message.data for message in read_messages(capture)] if capture else []
+        if capture and not captured:
+            raise ValueError(f"{capture} has no chitchat message")
+        campaign = Campaign(self._target, plan, self._findings / f"{time.time_ns()}", captured=captured)
         campaign.is_patient = True
         if count is not None and count > 0:
             campaign.run()

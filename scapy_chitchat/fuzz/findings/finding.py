@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import Literal
 
 import msgspec
-from scapy.packet import Packet
 
 from scapy_chitchat.capture import read_messages
 from scapy_chitchat.capture.writing import CaptureWriter
@@ -22,7 +21,7 @@ from scapy_chitchat.fuzz.failures.catalogue import RESTARTED
 from scapy_chitchat.fuzz.failures.crate_bugs import UNKNOWN_RELEASE, is_of_crate
 from scapy_chitchat.fuzz.failures.failure import Kind
 from scapy_chitchat.fuzz.failures.titles import CAUSE_UNKNOWN, TITLES, title_of, with_subject, without_reason
-from scapy_chitchat.fuzz.findings.reducer import grows
+from scapy_chitchat.fuzz.findings.script import as_python, members_as_python
 from scapy_chitchat.fuzz.log import caller_in
 from scapy_chitchat.fuzz.strategies.draw import Context
 from scapy_chitchat.fuzz.strategies.keys import keys_in
@@ -36,9 +35,6 @@ from scapy_chitchat.util import shell
 from scapy_chitchat.util.file_formats import Format, NewerFormat
 from scapy_chitchat.util.output_files import whole_file
 from scapy_chitchat.util.text import counted, one_line, printable
-from scapy_chitchat.wire import layers
-from scapy_chitchat.wire.conditions import ABSENT
-from scapy_chitchat.wire.packet import Malformed, NotDissected
 
 FORMAT = Format("scapy-chitchat.finding", 1)
 """The format of a finding's folder, as in finding.json. A file without a format is of version 1."""
@@ -155,10 +151,10 @@ class CampaignFinding(msgspec.Struct):
         return is_same and (self.subject == earlier.subject or not (self.subject and earlier.subject))
 
     def improves(self, earlier: CampaignFinding) -> bool:
-        """Return True if this form of a finding says more than an ``earlier`` one: it has fewer members."""
+        """Return True if this form of a finding may say more than an ``earlier`` one that has not been reproduced."""
         if not (self.deviations and earlier.deviations):
             return not earlier.cause
-        return not earlier.cause and len(self.deviations) < len(earlier.deviations)
+        return not earlier.reproduced and len(self.deviations) < len(earlier.deviations)
 
     @property
     def title(self) -> str:
@@ -280,11 +276,26 @@ def _text_files(finding: CampaignFinding, folder: Path) -> dict[str, bytes]:
         if not fields[name]:
             del fields[name]
     return {
-        "case.py": as_python(finding.messages, finding.title, *finding.details).encode(),
+        "case.py": _script(finding).encode(),
         "stderr.txt": finding.stderr.encode(),
         "finding.json": msgspec.json.format(msgspec.json.encode({"format": str(FORMAT), **fields}), indent=2) + b"\n",
         "README.txt": _readme(finding, folder).encode(),
     }
+
+
+def _script(finding: CampaignFinding) -> str:
+    if finding.deviations:
+        return members_as_python(finding.messages, finding.waits, finding.title, *finding.details)
+    return as_python(finding.messages, finding.title, *finding.details)
+
+
+def store_reproduced(finding: CampaignFinding, reproduced: int, tries: int) -> None:
+    """Record in ``finding.json`` that the case has now failed on fresh nodes. Raises OSError and ValueError."""
+    path = Path(finding.folder) / "finding.json"
+    fields = {"format": str(FORMAT), **FORMAT.read_json(path.read_bytes()), "reproduced": reproduced, "tries": tries}
+    fields["unfinished"] = True  # no control has passed, and nothing was reduced
+    with whole_file(path) as file:
+        file.write(msgspec.json.format(msgspec.json.encode(fields), indent=2) + b"\n")
 
 
 def remove_finding(finding: CampaignFinding) -> None:
@@ -345,66 +356,3 @@ def _readme(finding: CampaignFinding, folder: Path) -> str:
         *(["its check was:", f"  {finding.check}"] if finding.check else []),
     ]
     return "\n".join(lines) + "\n"
-
-
-# --- as Python ---
-
-
-def as_python(messages: CaseMessages, *comments: str) -> str:
-    """Return a Python program that builds messages and prints them in hex. It begins with the comments."""
-    parts = [
-        *(f"# {one_line(comment)}" for comment in comments),
-        "",
-        "from scapy_chitchat import *",
-        "",
-        "MESSAGES = [",
-        *(f"    {_python_item(message, as_layers=len(messages) <= MOST_READABLE)}" for message in messages),
-        "]",
-        "",
-        'if __name__ == "__main__":',
-        "    for message in MESSAGES:",
-        "        print(bytes(message).hex())",
-    ]
-    return "\n".join(parts) + "\n"
-
-
-def _python_item(message: bytes, *, as_layers: bool) -> str:
-    """Return a message as an item of a Python list: as layers, or as bytes if it is too large or odd for layers.
-
-    ``as_layers``: False to always write bytes, which takes less time. A pause becomes a comment.
-    """
-    if isinstance(message, Pause):
-        return f"# {message.seconds} s later:"
-    if as_layers and not grows(message, LARGEST_READABLE):
-        text = layers_as_text(layers.Chitchat(message))
-        if evaluate(text) == message:
-            return f"{text},"
-    return f"bytes.fromhex({message.hex()!r}),"
-
-
-MOST_READABLE, LARGEST_READABLE = 12, 32 * 1024
-"""The most messages of a case, and bytes of a stream, that are written as layers. More would take seconds to write."""
-
-_NAMES = {
-    "ABSENT": ABSENT,
-    "Malformed": Malformed,
-    "NotDissected": NotDissected,
-    **{name: getattr(layers, name) for name in layers.__all__},
-}
-"""The names that an expression may use."""
-
-
-def evaluate(text: str) -> bytes:
-    """Return the message that a Python expression of Scapy layers builds, or no bytes for an invalid expression."""
-    try:
-        return bytes(eval(text, {"__builtins__": {}}, _NAMES))
-    except Exception:
-        return b""
-
-
-def layers_as_text(packet: Packet) -> str:
-    """Return a Python expression that builds the packet. Each item of a list is on a line of its own."""
-    text: str = packet.command()
-    for item in ("NodeDigest(", "NodeOp(", "KeyValueOp(", "SetMaxVersionOp(", "Block("):
-        text = re.sub(rf"(?<=[\[,]) ?{re.escape(item)}", f"\n            {item}", text)
-    return re.sub(r" +\n", "\n", text)

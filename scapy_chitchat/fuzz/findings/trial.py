@@ -20,7 +20,8 @@ from scapy_chitchat.fuzz.findings.reducer import Reducer, grows
 from scapy_chitchat.fuzz.oracles.delayed_failures import CostWatch, await_failure, longer, with_longer_pauses
 from scapy_chitchat.fuzz.oracles.witness import NODE_ID as WITNESS
 from scapy_chitchat.fuzz.process import TargetDownError
-from scapy_chitchat.fuzz.strategies.pause import Pause, pause_seconds
+from scapy_chitchat.fuzz.strategies.heartbeats import ends_lives
+from scapy_chitchat.fuzz.strategies.pause import Pause, pause_seconds, steps_of
 from scapy_chitchat.fuzz.strategies.registry import CaseMessages
 from scapy_chitchat.fuzz.strategies.variation import (
     as_new_generations,
@@ -81,9 +82,13 @@ def narrow_finding(
         finding.stderr = trial.stderr or finding.stderr
 
 
-def confirm_finding(finding: CampaignFinding, target: Target, seconds: float, tell: Callable[[str], None]) -> None:
-    """Try the case of a finding on fresh targets: once, and again for up to ``seconds``. Count how often it fails."""
-    _confirm(Trial(target, finding), [finding.messages], seconds, tell)
+def confirm_finding(
+    finding: CampaignFinding, target: Target, seconds: float, tell: Callable[[str], None]
+) -> list[Failure]:
+    """Try a case on fresh targets: once, and again for up to ``seconds``. Count its failure, and return any others."""
+    trial = Trial(target, finding)
+    _confirm(trial, [finding.messages], seconds, tell)
+    return trial.other_failures
 
 
 def _narrow(trial: Trial, history: CaseMessages, seconds: float, tell: Callable[[str], None]) -> None:
@@ -146,7 +151,7 @@ def patient_trials(target: Target, finding: CampaignFinding) -> Iterator[Trial]:
     pause is long enough for a timer.
     """
     if finding.deviations or finding.kind in (*FATAL_KINDS, "check"):
-        finding = structs.replace(finding, waits=longer(finding.waits))
+        finding = structs.replace(finding, waits=longer(finding.waits, after_death=ends_lives(finding.messages)))
     yield Trial(target, finding)
     if finding.deviations:
         older = Startup(finding.startup.late_keys, max(finding.startup.least_age, waiting.SLOWEST))
@@ -167,7 +172,8 @@ def failing_form(target: Target, finding: CampaignFinding) -> CampaignFinding | 
     for trial in patient_trials(target, finding):
         if trial.fails(trial.finding.messages, target.patience):
             waits = min(trial.waits, max(finding.waits, trial.waited * WAIT_TIMES + LEAST_WAIT))
-            return structs.replace(trial.finding, waits=waits if trial.waited > LEAST_WAIT else finding.waits)
+            waits = waits if trial.waited > LEAST_WAIT else finding.waits
+            return structs.replace(trial.finding, waits=waits, stderr=trial.stderr)
     return None
 
 
@@ -225,6 +231,8 @@ class Trial:
         """The number of cases that were sent."""
         self.last_failing: CaseMessages = ()
         """The last case that made a target fail as the finding did."""
+        self.other_failures: list[Failure] = []
+        """The failures of tries that were not like the finding."""
         self.target = target
         self.finding = finding
         self.stderr = ""
@@ -242,6 +250,12 @@ class Trial:
     def has_time(self) -> bool:
         """True if another target can be started before the deadline."""
         return time.monotonic() + self.target.start_seconds < self._deadline
+
+    @property
+    def seconds(self) -> float:
+        """About how long a try of the finding's own case takes if the target passes."""
+        start = max(self.target.start_seconds, self.finding.startup.least_age)
+        return start + pause_seconds(self.finding.messages) + self.waits
 
     @property
     def _checks_state(self) -> bool:
@@ -290,7 +304,10 @@ class Trial:
     def fails(self, messages: CaseMessages, patience: float) -> bool:
         """Return True if a fresh target fails after these messages in the same way as the finding."""
         failure = self.failure(messages, patience)
-        if failure is None or not self.finding.is_like(failure.group):
+        if failure is None:
+            return False
+        if not self.finding.is_like(failure.group):
+            self.other_failures.append(failure)
             return False
         self.stderr, self.last_failing = failure.stderr, messages
         return True
@@ -304,6 +321,7 @@ class Trial:
         """Send the messages to a fresh target, and return how it fails, or None if it does not."""
         if not self.has_time:
             raise TimeUpError
+        self.target.waiter.require_time()
         self.start()
         is_stored_case = messages is self.finding.messages
         messages = self._for_this_node(messages)
@@ -315,9 +333,9 @@ class Trial:
         started = time.monotonic()
         target, finding = self.target, self.finding
         costs = CostWatch(target, len(finding.deviations)) if finding.deviations else None
-        target.send(messages, patience)
+        failure = self._send(messages, patience)
         sent = time.monotonic()
-        failure = target.failure(patience) or (await_failure(target, self.waits, patience) if self.waits else None)
+        failure = failure or (self._wait(self.waits, patience) if self.waits else None)
         self.waited = time.monotonic() - sent
         if failure is None and costs and finding.kind in COST_KINDS:
             failure = costs.failure()
@@ -326,6 +344,24 @@ class Trial:
         verdicts = [] if failure or not self._checks_state else target.verdicts(finding.is_like)
         failure = failure or target.seen_panic() or next(iter(verdicts), None)
         self.took = time.monotonic() - started
+        return failure
+
+    def _send(self, messages: CaseMessages, patience: float | None) -> Failure | None:
+        """Send a case, and return how the target has failed by its last message."""
+        if not self.finding.deviations:
+            self.target.send(messages, patience)
+            return self.target.failure(patience)
+        for step, seconds in steps_of(messages):
+            self.target.play(step)
+            if failure := self._wait(seconds, patience):
+                return failure
+        return None
+
+    def _wait(self, seconds: float, patience: float | None) -> Failure | None:
+        """Give the target time to fail. As in a campaign, the user's check then makes a request to the application."""
+        failure = await_failure(self.target, seconds, patience)
+        if failure is None and seconds and self.finding.deviations:
+            return self.target.classifier.request_failure()
         return failure
 
     def _for_this_node(self, messages: CaseMessages) -> CaseMessages:

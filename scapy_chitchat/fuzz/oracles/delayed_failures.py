@@ -8,7 +8,8 @@ import time
 from scapy_chitchat.fuzz.failures.catalogue import KEEPS_MUCH, SPINS
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.oracles.costs import KEPT
-from scapy_chitchat.fuzz.strategies.pause import Pause
+from scapy_chitchat.fuzz.strategies.heartbeats import ends_lives
+from scapy_chitchat.fuzz.strategies.pause import Pause, steps_of
 from scapy_chitchat.fuzz.strategies.registry import CaseMessages
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.targets.waiter import POLL
@@ -16,8 +17,8 @@ from scapy_chitchat.fuzz.targets.waiter import POLL
 SLOWEST = 10.5
 """Seconds that an application may need to react to a step: a timer of 10 s, and a margin."""
 
-LONGEST_DYING = 4.0
-"""The most seconds of a case's pause that the node's failure detector needs, before the application can react."""
+LONGEST_DYING, LONGEST_JOINING = 4.0, 1.5
+"""The most seconds of a pause that the failure detector needs for a death, and for any other step."""
 
 LONGEST_ROUND = 5.0
 """The most seconds to wait for a round."""
@@ -32,15 +33,15 @@ KEPT_EACH = 256 * 1024
 """Bytes of memory that an application may keep for each member, such as for a connection."""
 
 
-def await_round(target: Target) -> Failure | None:
-    """Wait for the node's next round. Each probe raises its heartbeat by one, and a round by one more."""
+def await_round(target: Target, patience: float | None = None) -> Failure | None:
+    """Wait for the node's next round. Each message raises its heartbeat by one, and a round by one more."""
     until = time.monotonic() + LONGEST_ROUND
     failure, rise = None, 1
     while failure is None and rise == 1 and time.monotonic() < until:
-        before = target.heartbeat
-        time.sleep(POLL)
-        failure = target.failure()
-        rise = target.heartbeat - before
+        before = target.heartbeat - target.pulse.heartbeat
+        target.waiter.sleep(POLL)
+        failure = target.failure(patience)
+        rise = target.heartbeat - target.pulse.heartbeat - before
     return failure
 
 
@@ -50,14 +51,19 @@ def await_failure(target: Target, seconds: float, patience: float | None = None)
     return target.failure(patience)
 
 
-def longer(seconds: float) -> float:
+def longer(seconds: float, *, after_death: bool = False) -> float:
     """Return a wait that is enough for the slowest application, in place of one that was enough once."""
-    return max(seconds, SLOWEST + min(seconds, LONGEST_DYING))
+    return max(seconds, SLOWEST + min(seconds, LONGEST_DYING if after_death else LONGEST_JOINING))
 
 
 def with_longer_pauses(messages: CaseMessages) -> CaseMessages:
     """Return a case in which the slowest application sees each step."""
-    return tuple(Pause(round(1000 * longer(each.seconds))) if isinstance(each, Pause) else each for each in messages)
+    slow: list[bytes] = []
+    for step, seconds in steps_of(messages):
+        slow += step
+        if seconds:
+            slow.append(Pause(round(1000 * longer(seconds, after_death=ends_lives(step)))))
+    return tuple(slow)
 
 
 class CostWatch:
@@ -79,6 +85,7 @@ class CostWatch:
             return None
         while True:
             before = target.cpu_seconds()
+            target.pulse.beat()
             time.sleep(SAMPLE)
             if target.launcher.has_crashed():
                 return target.failure()
@@ -89,7 +96,7 @@ class CostWatch:
             if time.monotonic() > until:
                 return SPINS
         if self._memory() > self._allowed:
-            time.sleep(1.0)
+            target.waiter.sleep(1.0)
             if self._memory() > self._allowed:
                 return KEEPS_MUCH
         return None

@@ -183,7 +183,7 @@ class Report(msgspec.Struct):
     trouble: str
     """Why the target could not be tested, or not until the end."""
     keys: list[str] = []
-    """The application's keys that were tested."""
+    """The application's keys of which it had time to read a deviation."""
     members: int = 0
     """Number of members that were played with these keys."""
     live_members: int = 0
@@ -191,7 +191,9 @@ class Report(msgspec.Struct):
     untried: list[str] = []
     """The strategies that got no time."""
     unvaried: list[str] = []
-    """The application's keys, and the parts of their values, that no member has varied."""
+    """The application's keys, and the parts of their values, of which it had time to read none."""
+    seconds_needed: int = 0
+    """About how long a run takes that finishes the planned tests of the application; 0 if this one has."""
 
     @classmethod
     def of(cls, campaign: Campaign, trouble: str = "") -> Report:
@@ -219,4 +221,5 @@ class Report(msgspec.Struct):
             live_members=search.player.live_members if search else 0,
             untried=campaign.untried,
             unvaried=search.unvaried if search else [],
+            seconds_needed=campaign.seconds_needed,
         )

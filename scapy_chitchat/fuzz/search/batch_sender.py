@@ -159,7 +159,9 @@ class BatchSender:
     def _choose(self, names: Sequence[str]) -> tuple[str, int]:
         """Choose one of these strategies for the next batch. Return it, and the most cases for the batch."""
         untried = [name for name in names if self._times_chosen[name] < STRATEGIES[name].single_cases]
-        if untried and self._chooser.chance(UNTRIED_SHARE):
+        if unused := [name for name in names if not self._times_chosen[name]]:
+            strategy = min(unused, key=lambda name: STRATEGIES[name].single_cases)  # traps cost restarts
+        elif untried and self._chooser.chance(UNTRIED_SHARE):
             strategy = self._chooser.pick(untried)
         else:
             strategy = self._chooser.weighted([(self._weights[name], name) for name in names])
@@ -203,7 +205,7 @@ class BatchSender:
         self._progress.failures += 1
         earlier = self._findings.of(failure)
         # another case is only reduced if none was reproducible until now
-        is_settled = earlier and (earlier.confirmed or earlier.cause or earlier.known or earlier.of_crate)
+        is_settled = earlier and (earlier.confirmed or earlier.deviations or earlier.known or earlier.of_crate)
         if earlier and (is_settled or earlier.seen >= MOST_ATTEMPTS or not self._target.command):
             earlier.seen += 1
             self._lower_weight(batch, 0.5 if earlier.of_crate else 0.8)

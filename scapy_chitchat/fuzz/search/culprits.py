@@ -20,7 +20,6 @@ If the campaign had no time for that, ``with_cause`` later searches the stored c
 from __future__ import annotations
 
 import math
-import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
@@ -46,6 +45,9 @@ QUICK_PACE = 0.3
 CONTROL_TIMES, CONTROL_PACE = 10, 0.8
 """How many times as long as a failure took the control has to pass, and the unit in which its pace grows."""
 
+CROWD = 50
+"""The number of plain members among which a request is hardly ever routed to the real node."""
+
 PLAIN_PAIR = (PLAIN, SECOND)
 """They are in every test, so that ``fuzz minimize`` has a control in the case of an unfinished finding."""
 
@@ -67,8 +69,14 @@ class CulpritSearch:
         """The last step of the last test that each deviation has passed."""
         self._controls: list[Test] = []
         """Those that have passed."""
+        self._has_crowd_passed = False
         self._culprits: defaultdict[str, list[Deviation]] = defaultdict(list)
         """By the group of their failure."""
+
+    @property
+    def culprits(self) -> list[Deviation]:
+        """The deviations that are proven to make the application fail."""
+        return [each for some in self._culprits.values() for each in some]
 
     def keys_changed(self) -> None:
         """Forget the controls that have passed, because plain members now have other keys."""
@@ -76,34 +84,57 @@ class CulpritSearch:
 
     def play(self, test: Test) -> FailedTest | None:
         """Play a test together with plain members, and save its failure."""
-        failed = self._player.play(test._replace(deviations=list(dict.fromkeys([*PLAIN_PAIR, *test.deviations]))))
-        if failed:
-            self._findings.progress.failures += 1
-            self._findings.save(self._finding(failed))
-        else:
+        failed = self._play_alone(test._replace(deviations=list(dict.fromkeys([*PLAIN_PAIR, *test.deviations]))))
+        if failed and failed.failure.kind == "check" and self._needs_real_members(failed):
+            return self.play(test)
+        if not failed:
             self._passed.update(dict.fromkeys(test.deviations, test.last))
         return failed
 
-    def explain(self, first: FailedTest) -> None:
-        """Find the cause of a failure: steps 2 to 6 above."""
+    def _play_alone(self, test: Test) -> FailedTest | None:
+        failed = self._player.play(test)
+        if failed:
+            self._findings.progress.failures += 1
+            self._findings.save(self._finding(failed), may_improve=not failed.earlier and PLAIN in test.deviations)
+        return failed
+
+    def _needs_real_members(self, failed: FailedTest) -> bool:
+        """Return True if the user's check also fails while a crowd of plain members lives. Then stop counting that.
+
+        Nothing listens at the addresses of played members, so it is no bug if a request that is routed to one fails.
+        """
+        if failed.test.last is LifeStep.CHECK or self._has_crowd_passed:
+            return False
+        crowd = [PLAIN, *(SECOND._replace(turn=number) for number in range(min(len(failed.members), CROWD)))]
+        again = self._play_alone(Test(crowd, LifeStep.LIVE, max(failed.test.pace, min(failed.waits, waiting.SLOWEST))))
+        self._has_crowd_passed = not (again and again.failure.kind == "check")
+        if self._has_crowd_passed:
+            return False
+        self._player.checks_live = False
+        if finding := self._findings.has(failed.failure.group, with_cause=False):
+            self._findings.withdraw(finding)
+        return True
+
+    def explain(self, first: FailedTest, likely: Sequence[Deviation]) -> None:
+        """Find the cause of a failure: steps 2 to 6 above. ``likely``: the members to bisect at first."""
         failed, members = first, first.test.deviations
+        if first.test.last > self.last_step and self._findings.has(first.failure.group, with_cause=True):
+            return  # plain members have failed in that way meanwhile
         if LifeStep.DEATH <= first.test.last < LifeStep.CHECK and first.test.pace < waiting.SLOWEST:
             # the application may only have been slow to notice an earlier step
             pace = min(2 * first.seconds, waiting.SLOWEST)
             failed = self.play(first.test._replace(last=LifeStep.CHANGE, pace=pace)) or first
         if self._control_fails(failed):
             return
-        if any(self._schedule.put_off(culprit, members) for culprit in self._culprits[failed.failure.group]):
+        if any(self._schedule.put_off(culprit, likely) for culprit in self._culprits[failed.failure.group]):
             return
-        if self._bisect(failed):
+        if self._bisect(failed, likely if failed is first else members):
             return
         suspects = [*self._suspects(first, members), *first.earlier][: self._player.most_members]
         slow = self.play(Test(suspects, LifeStep(self.last_step), waiting.SLOWEST, first.test.least_age, True))
         if slow and (self._control_fails(slow) or self._bisect_slowly(slow)):
             return
-        self._schedule.drop(members)
-        if finding := self._findings.has((slow or first).failure.group, with_cause=False):
-            self._findings.confirm(finding)
+        self._schedule.drop(likely)
 
     # --- the control ---
 
@@ -150,14 +181,14 @@ class CulpritSearch:
         failures = [failed]
 
         def fails(deviations: list[Deviation]) -> bool:
-            again = self._player.play(failed.test._replace(deviations=deviations))
+            again = self._play_alone(failed.test._replace(deviations=deviations))
             if again and again.failure.group == failed.failure.group:
                 failures.append(again)
             return failures[-1] is again
 
         alone = [Deviation(key, value, life="only-key") for key, value in self._player.real.values.items()]
         control = failed.test._replace(deviations=[KEYLESS], pace=waiting.SLOWEST)
-        if self._player.play(control) or not fails(alone):
+        if self._play_alone(control) or not fails(alone):
             return False
         culprit = first_culprit(alone, fails, lambda suspects: self._part_size(suspects, failed))
         if not self._name_cause(self._finding(failures[-1], [culprit])):
@@ -171,7 +202,7 @@ class CulpritSearch:
 
     # --- bisection ---
 
-    def _bisect(self, failed: FailedTest) -> bool:
+    def _bisect(self, failed: FailedTest, members: Sequence[Deviation]) -> bool:
         """Look for a single culprit. Follow a part that fails in another way, too. Return True on success."""
         failures = [failed]
 
@@ -182,7 +213,7 @@ class CulpritSearch:
                 failures.append(again)
             return again is not None
 
-        suspects = self._suspects(failed, failed.test.deviations)
+        suspects = self._suspects(failed, members)
         if not suspects:
             return False
         culprit = first_culprit(suspects, fails, lambda left: self._part_size(left, failures[-1]))
@@ -249,7 +280,7 @@ class CulpritSearch:
         """Return the finding for a failed test. With ``culprits``, its case has only these members."""
         finding = self._findings.new(failed.failure, KEYS, 0, failed.messages, failed.context)
         dies = failed.test.last >= LifeStep.DEATH
-        finding.deviations = {member.id.node_id: member.deviation.described(dies=dies) for member in failed.members}
+        finding.deviations = {member.id.node_id: member.described(dies=dies) for member in failed.members}
         finding.waits, finding.node_keys, finding.unfinished = failed.waits, failed.node_keys, not culprits
         startup = self._target.startup
         finding.startup = Startup(dict(startup.late_keys), max(startup.least_age, failed.test.least_age))
@@ -264,20 +295,16 @@ class CulpritSearch:
 # --- in a stored case ---
 
 
-def with_cause(
-    finding: CampaignFinding, target: Target, seconds: float, tell: Callable[[str], None]
-) -> CampaignFinding:
-    """Return a finding that has just failed with only the members of its cause, or else as small as time allows.
+def with_cause(finding: CampaignFinding, target: Target, tell: Callable[[str], None]) -> CampaignFinding:
+    """Return a finding that has just failed with only the members of its cause, or else as small as time allowed.
 
     It stays ``unfinished`` without the proof: with a plain member for a culprit, the case passes all patient trials.
     """
     plain = plain_members(finding)
-    until, smallest = time.monotonic() + seconds, finding
+    smallest = finding
     finding.unfinished = True
 
     def part_of(names: list[str]) -> CampaignFinding:
-        if time.monotonic() > until:
-            raise TimeUpError
         tell(f"trying {len(names)} of {len(finding.deviations)} members: {finding.title}")
         return with_members(finding, names)
 

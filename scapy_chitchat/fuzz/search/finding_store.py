@@ -15,7 +15,7 @@ from scapy_chitchat.fuzz.findings.finding import CampaignFinding, folder_name, r
 from scapy_chitchat.fuzz.findings.trial import QUICK_SECONDS, confirm_finding, narrow_finding
 from scapy_chitchat.fuzz.search.plan import CampaignProgress, Plan
 from scapy_chitchat.fuzz.strategies.draw import Context
-from scapy_chitchat.fuzz.strategies.registry import CaseMessages
+from scapy_chitchat.fuzz.strategies.registry import STRATEGIES, CaseMessages
 from scapy_chitchat.fuzz.targets.prober import PATIENCE
 from scapy_chitchat.fuzz.targets.target import Target
 
@@ -69,11 +69,6 @@ class Findings:
             timeout=0.0 if target.patience == PATIENCE else target.patience,
         )
 
-    @property
-    def causes(self) -> int:
-        """The number of findings that have a cause."""
-        return sum(bool(finding.cause) for finding in self.progress.findings)
-
     def is_known(self, failure: Failure) -> bool:
         """Return True if the user has listed a failure as known."""
         return self.plan.known.has(failure.group, failure.symptom, failure.release)
@@ -94,10 +89,10 @@ class Findings:
         """Return the listed form of a finding, or None."""
         return next((each for each in self.progress.findings if finding.continues(each)), None)
 
-    def save(self, finding: CampaignFinding, *, is_better: bool = False) -> None:
-        """List a finding and write it. It replaces an earlier form of it if it ``is_better`` or has fewer members."""
+    def save(self, finding: CampaignFinding, *, is_better: bool = False, may_improve: bool = True) -> None:
+        """List a finding and write it. It replaces an earlier form if it ``is_better``, or ``may_improve`` and does."""
         findings, earlier = self.progress.findings, self.same_as(finding)
-        if earlier and not (is_better or finding.improves(earlier)):
+        if earlier and not (is_better or (may_improve and finding.improves(earlier))):
             earlier.seen += 1
             return
         if earlier:
@@ -135,7 +130,14 @@ class Findings:
         """Try a case on fresh nodes: once, or several times if that is quick. Return True if one has failed."""
         is_hurried = self.plan.seconds is not None and not self.plan.stop_on_first
         with self.reducing():
-            confirm_finding(finding, self._target, 0.3 if is_hurried else QUICK_SECONDS, self._show)
+            seconds = 0.0 if finding.unfinished else 0.3 if is_hurried else QUICK_SECONDS
+            others = confirm_finding(finding, self._target, seconds, self._show)
+        for failure in others:
+            other = self.new(failure, finding.strategy, finding.first_case, finding.messages, finding.context)
+            other.deviations, other.node_keys, other.startup = finding.deviations, finding.node_keys, finding.startup
+            other.waits, other.unfinished = finding.waits, True
+            other.tries, other.reproduced = finding.tries, sum(each.group == failure.group for each in others)
+            self.save(other, may_improve=False)
         return finding.reproduced > 0
 
     def confirm(self, finding: CampaignFinding) -> None:
@@ -163,18 +165,20 @@ class Findings:
             return left * LISTED_SHARE
         if self.plan.stop_on_first:
             return max(left, LEAST_SECONDS)
+        if len(self.progress.by_strategy) < len(self.plan.strategies or STRATEGIES):
+            return left * NEW_SHARE  # some strategies still wait for their first case
         return min(left, max(left * NEW_SHARE, LEAST_SECONDS, 1.5 * self._target.start_seconds))
 
     @contextmanager
     def reducing(self) -> Iterator[None]:
-        """Count the time of the block as time for reducing."""
-        started = time.monotonic()
+        """Count the time of the block as time for reducing, also the starts and the other such blocks in it."""
+        started, narrowing, reducing = time.monotonic(), self.progress.narrowing, self.progress.reducing
         try:
             yield
         finally:
             seconds = time.monotonic() - started
-            self.progress.narrowing += seconds
-            self.progress.reducing += seconds
+            self.progress.narrowing = narrowing + seconds
+            self.progress.reducing = reducing + seconds
 
     def is_enough(self) -> bool:
         """Return True if the plan is to stop at the first finding, and there is one."""

@@ -1,13 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Decides which deviations are tested next, and remembers how far each has come.
 
-The first failure of a test hides all others. Deviations like a culprit would mostly show its bug again, so they are
-*put off* until all others are tested.
+The first failure of a test hides all others. So the suspects of a failure are *held* back until it is explained
+(leads.py). Deviations like a culprit would mostly show its bug again, so they are *put off* until all others are
+tested.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from enum import IntEnum
 
 from scapy_chitchat.fuzz.strategies.keys import Deviation
@@ -20,8 +21,10 @@ class Stage(IntEnum):
     """The members only join, which takes no gossip round."""
     QUICK = 1
     """Their whole lives, for an application that reacts at once."""
-    SLOW = 2
-    """Their whole lives, for an application that reads its members on a timer."""
+    TIMER = 2
+    """The same for an application that reads its members every few seconds."""
+    SLOW = 3
+    """The same for the slowest application."""
 
 
 class Schedule:
@@ -43,6 +46,10 @@ class Schedule:
         """The deviations that have not been through all stages, without the random ones."""
         return [each for each in self._waiting if each.part != "drawn"]
 
+    def waiting_for(self, stage: Stage) -> int:
+        """Return how many unfinished deviations have yet to pass a stage."""
+        return sum(self._waiting[each] <= stage for each in self.unfinished) if stage in self._stages else 0
+
     def add(self, deviations: Iterable[Deviation]) -> None:
         """Accept the new ones of these deviations, the likeliest first."""
         for deviation in sorted(deviations, key=lambda each: (each.rank, each.turn, each.is_later)):
@@ -63,28 +70,30 @@ class Schedule:
             if deviation not in self._dropped:
                 self._begin(deviation)
 
-    def next_test(self, most: int, *, goes_on: bool) -> tuple[Stage, list[Deviation]] | None:
+    def next_test(
+        self, most: int, is_held: Callable[[Deviation], bool], *, goes_on: bool
+    ) -> tuple[Stage, list[Deviation]] | None:
         """Return the stage and the members of the next test. ``goes_on``: also retest what was put off."""
         places = {
-            each: (self._likeness(each), stage > Stage.JOINING, each.rank == 2, stage, each.rank, each.turn)
+            each: (self._likeness(each), stage, each.rank, each.turn)
             for each, stage in self._waiting.items()
-            if goes_on or each not in self.sent or not self._likeness(each)
+            if not is_held(each) and (goes_on or each not in self.sent or not self._likeness(each))
         }
         if not places:
             return None
         ordered = sorted(places, key=places.__getitem__)
         likeness, stage = self._likeness(ordered[0]), self._waiting[ordered[0]]
-        stages = (Stage.QUICK, Stage.SLOW) if stage is Stage.SLOW else (stage,)  # a slow test proves as much
-        fitting = [each for each in ordered if self._waiting[each] in stages and places[each][0] == likeness]
+        fitting = [each for each in ordered if places[each][:2] == (likeness, stage)]
         return stage, fitting[:most]
 
     def advance(self, deviations: Iterable[Deviation], passed: Stage) -> None:
         """Move deviations behind the stage that they have passed."""
+        following = next((each for each in self._stages if each > passed), None)
         for deviation in deviations:
-            if passed == self._stages[-1]:
+            if following is None:
                 self._waiting.pop(deviation, None)
             elif deviation in self._waiting:
-                self._waiting[deviation] = Stage(passed + 1)
+                self._waiting[deviation] = following
 
     def drop(self, deviations: Iterable[Deviation]) -> None:
         """Never test these deviations again."""

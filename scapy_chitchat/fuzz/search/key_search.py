@@ -2,33 +2,44 @@
 """Finds the deviations of strategies/keys.py that make an application fail, with few gossip rounds and few restarts.
 
 It tests hundreds of members at once (member_player.py), as key_schedule.py chooses them. If that passes, it takes the
-next ones. If it fails, culprits.py finds the member that is to blame.
+next ones. If it fails, leads.py holds the suspects back, and later culprits.py finds the member that is to blame. This
+module offers these tasks, and scheduler.py decides which one runs.
 
-tests/fuzz/search/test_culprits.py runs all this against model applications under a virtual clock.
+tests/fuzz/search/models.py runs all this against model applications under a virtual clock.
 """
 
 from __future__ import annotations
 
 import math
 from collections.abc import Callable
-from contextlib import suppress
+from functools import partial
 
 import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
+from scapy_chitchat.fuzz.findings.trial import Trial
 from scapy_chitchat.fuzz.search.culprits import QUICK_PACE, CulpritSearch
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.key_schedule import Schedule, Stage
-from scapy_chitchat.fuzz.search.member_player import NewKeysError, Player, Test
+from scapy_chitchat.fuzz.search.leads import Lead, Leads, Topic, topic_of, topics_of
+from scapy_chitchat.fuzz.search.member_player import FailedTest, Player, Test
 from scapy_chitchat.fuzz.search.members import LifeStep, lives_of
 from scapy_chitchat.fuzz.strategies.draw import Context, Draw
 from scapy_chitchat.fuzz.strategies.keys import PLAIN, Deviation
 from scapy_chitchat.fuzz.targets.target import Target
-from scapy_chitchat.fuzz.targets.waiter import TimeUpError
 
 MOST_WITHOUT_RESTART = 200
 """The most deviations for a node that the fuzzer cannot restart: it keeps all members."""
 
 DRAWN = 500
 """How many deviations with random values are added at a time."""
+
+TIMER_PACE = 3.2
+"""Seconds after each step for an application with a usual timer."""
+
+CHEAP = 0.5
+"""Seconds of a failed test, with the start, up to which a whole search costs less than one life of members."""
+
+Task = Callable[[], None]
+"""A piece of work. It may raise TimeUpError and NewKeysError."""
 
 
 class KeySearch:
@@ -41,10 +52,22 @@ class KeySearch:
         self.player = Player(target, start, self._take_keys)
         self.real = self.player.real
         self.is_patient = is_patient
-        stages = [*Stage] if is_patient else [Stage.JOINING, Stage.QUICK]
+        self._is_timed = most is None
+        wanted = {
+            Stage.JOINING: self.player.is_start_quick,  # the members fill the node, so that it needs a restart
+            Stage.QUICK: True,
+            Stage.TIMER: self._is_timed,
+            Stage.SLOW: is_patient,
+        }
+        stages = [stage for stage in Stage if wanted[stage]]
         room = min(math.inf if most is None else most, math.inf if target.command else MOST_WITHOUT_RESTART)
         self.schedule = Schedule(stages if target.command else stages[-1:], room)
         self._target = target
+        self._findings = findings
+        self._leads = Leads()
+        self._explained: set[Topic] = set()
+        self._lags: list[float] = []
+        """How long the application took to fail after its live members had changed."""
         self._draw = Draw(findings.plan.seed, Context())
         self._culprit_search = CulpritSearch(target, self.player, self.schedule, findings)
         self.schedule.add([PLAIN])
@@ -52,13 +75,17 @@ class KeySearch:
 
     @property
     def tested_keys(self) -> list[str]:
-        """The real keys of which a deviation was sent."""
-        return list(dict.fromkeys(each.key for each in self.schedule.sent if each.key))
+        """The real keys of which the application had time to read a deviation."""
+        return list(dict.fromkeys(each.key for each in self._read if each.key))
+
+    @property
+    def _read(self) -> list[Deviation]:
+        return [*self.player.read, *self._culprit_search.culprits]
 
     @property
     def unvaried(self) -> list[str]:
-        """The real keys, and the parts of their values, of which none was."""
-        varied = {each.key + part for each in self.schedule.sent for part in ("", each.part)}
+        """The real keys, and the parts of their values, of which it had time to read none."""
+        varied = {each.key + part for each in self._read for part in ("", each.part)}
         return [each for each in self.real.seen_parts if each not in varied]
 
     def _take_keys(self, deviations: list[Deviation], has_changed: bool) -> None:
@@ -68,37 +95,130 @@ class KeySearch:
             self.schedule.repeat()
         self.schedule.add([*deviations, *lives_of(self._target.context.receiver, self.real.values)])
 
-    def step(self, end: float, last_end: float, *, goes_on: bool) -> bool:
-        """Run the next test until ``end``, and explain its failure until ``last_end``. Return False if there is none.
+    @property
+    def seconds_left(self) -> float:
+        """About how long the planned tests and the open searches would still take, if no further bug shows."""
+        player, seconds = self.player, 0.0
+        for stage in (Stage.QUICK, Stage.TIMER, Stage.SLOW):
+            tests = math.ceil(self.schedule.waiting_for(stage) / player.most_members)
+            seconds += tests * player.seconds_of(self._culprit_search.last_step, _pace_of(stage))
+        for lead in self._leads.open:
+            control = player.seconds_of(lead.failed.test.last, waiting.SLOWEST)
+            seconds += control + (2 + len(lead.suspects).bit_length()) * self._seconds_of(lead)
+        return seconds
 
-        Both are times of the monotonic clock. ``goes_on``: also test what was put off, and random values.
-        """
-        planned = self.schedule.next_test(self.player.most_members, goes_on=goes_on and self.is_patient)
+    # --- the tasks; None if there is none of a kind ---
+
+    def to_find(self) -> Task | None:
+        """Return the test that gets the most topics a second through their likeliest deviations."""
+        tasks: list[tuple[float, Task]] = [
+            (len(lead.topics) / 2 / self._seconds_of(lead), partial(self._halve, lead))
+            for lead in self._leads.open
+            if len(lead.topics) > 1
+        ]
+        if planned := self._next_test(goes_on=False):
+            stage, test = planned
+            new = set(topics_of(each for each in test.deviations if each.rank < 2)) - self._explained
+            if stage is Stage.JOINING:
+                return partial(self._run, stage, test)
+            if stage is Stage.QUICK and new:
+                seconds = self.player.seconds_of(test.last, test.pace)
+                # a test that finds something ends halfway, on average
+                tasks.append((2 * len(new) / max(seconds, CHEAP), partial(self._run, stage, test)))
+        return max(tasks, key=lambda each: each[0])[1] if tasks else None
+
+    def to_confirm(self) -> Task | None:
+        """Return the first try of a finding on a fresh node, the quickest first."""
+        untried = [each for each in self._findings.progress.findings if each.deviations and not each.tries]
+        if not (untried and self._target.command):
+            return None
+        quickest = min(untried, key=lambda each: (each.known, Trial(self._target, each).seconds))
+        return partial(self._findings.confirm, quickest)
+
+    def to_explain(self, longest: float = math.inf) -> Task | None:
+        """Return the search for a cause whose tests take at most ``longest`` seconds. New failures come first."""
+
+        def order(lead: Lead) -> tuple[bool, float]:
+            return bool(self._findings.has(lead.failed.failure.group, with_cause=True)), self._seconds_of(lead)
+
+        leads = [lead for lead in self._leads.open if self._seconds_of(lead) <= longest]
+        return partial(self._explain, min(leads, key=order)) if leads else None
+
+    def to_continue(self, *, goes_on: bool) -> Task | None:
+        """Return any other planned test. ``goes_on``: also test what was put off, and random values."""
+        planned = self._next_test(goes_on=goes_on and self.is_patient)
         if planned is None and goes_on and self.real.values:
             self.schedule.add(self.real.drawn(self._draw) for _ in range(DRAWN))
-            planned = self.schedule.next_test(self.player.most_members, goes_on=False)
-        last_step = self._culprit_search.last_step
+            planned = self._next_test(goes_on=False)
+        return partial(self._run, *planned) if planned else None
+
+    # --- their work ---
+
+    def _seconds_of(self, lead: Lead) -> float:
+        test = lead.failed.test
+        return max(
+            0.01, min(self._target.start_seconds + lead.failed.seconds, self.player.seconds_of(test.last, test.pace))
+        )
+
+    @property
+    def _first_pace(self) -> float:
+        """The pace of a deviation's first life: for a usual timer, until failures show a quicker application."""
+        if not (self._is_timed and self.real.values):
+            return QUICK_PACE
+        return min(max(QUICK_PACE, 2 * max(self._lags, default=math.inf)), _pace_of(Stage.TIMER))
+
+    def _next_test(self, *, goes_on: bool) -> tuple[Stage, Test] | None:
+        held, last_step = self._leads.held(), self._culprit_search.last_step
+        planned = self.schedule.next_test(
+            self.player.most_members, lambda each: topic_of(each) in held, goes_on=goes_on
+        )
         if planned is None or last_step < 0:
-            return False
+            return None
         stage, deviations = planned
-        if stage is Stage.QUICK and not self.player.is_start_quick:
-            # each step of a bisection costs a start, so the few unusual lives are tested apart
-            deviations = [each for each in deviations if each.life] or deviations
         last = LifeStep.JOIN if stage is Stage.JOINING else LifeStep(last_step)
-        pace = {Stage.JOINING: 0.0, Stage.QUICK: QUICK_PACE, Stage.SLOW: waiting.SLOWEST}[stage]
-        test = Test(deviations, last, pace, needs_fresh_node=stage is Stage.SLOW)
-        self.player.learns_keys = True
-        with suppress(TimeUpError, NewKeysError):
-            with self._target.waiter.until(end if self.schedule.sent else math.inf):
-                self.schedule.sent.update(dict.fromkeys(deviations))
-                failed = self._culprit_search.play(test)
-            if failed is None:
-                self.schedule.advance(deviations, stage)
-            elif self._target.command:
-                self.player.learns_keys = False
-                with self._target.waiter.until(last_end):
-                    self._culprit_search.explain(failed)
+        pace = self._first_pace if stage is Stage.QUICK else _pace_of(stage)
+        return stage, Test(deviations, last, pace, needs_fresh_node=stage is Stage.SLOW)
+
+    def _run(self, stage: Stage, test: Test) -> None:
+        self.schedule.sent.update(dict.fromkeys(test.deviations))
+        if failed := self._play(test):
+            if self._target.command:
+                self._leads.add(failed)
             else:
-                self.schedule.drop(deviations)
+                self.schedule.drop(test.deviations)
                 self._target.start()
-        return True
+        elif stage is Stage.SLOW and not self._is_timed:
+            self.schedule.drop(self.schedule.sent)  # counted cases wait only once, with the likeliest deviations
+        else:
+            is_slower = stage is Stage.QUICK and test.pace >= _pace_of(Stage.TIMER)
+            self.schedule.advance(test.deviations, Stage.TIMER if is_slower else stage)
+
+    def _halve(self, lead: Lead) -> None:
+        first, second = lead.halves()
+        test = lead.failed.test
+        pace = max(self._first_pace if test.last > LifeStep.JOIN else 0.0, min(2 * lead.failed.lag, test.pace))
+        if failed := self._play(Test(first.suspects, test.last, pace)):
+            self._leads.close(lead)  # if this is another failure, the lead's own will show again
+            self._leads.add(failed)
+        else:
+            lead.topics = second.topics
+
+    def _play(self, test: Test) -> FailedTest | None:
+        self.player.learns_keys = True
+        failed = self._culprit_search.play(test)
+        if failed and LifeStep.JOIN < failed.test.last < LifeStep.CHECK:
+            self._lags.append(failed.lag)
+        return failed
+
+    def _explain(self, lead: Lead) -> None:
+        self.player.learns_keys = False
+        with self._findings.reducing():
+            self._culprit_search.explain(lead.failed, lead.suspects)
+        if len(lead.topics) == 1:
+            self._explained.update(lead.topics)
+        self._leads.close(lead)
+
+
+def _pace_of(stage: Stage) -> float:
+    paces = {Stage.JOINING: 0.0, Stage.QUICK: QUICK_PACE, Stage.TIMER: min(TIMER_PACE, waiting.SLOWEST)}
+    return paces.get(stage, waiting.SLOWEST)

@@ -6,6 +6,7 @@ A test goes through the steps of members.py up to its ``last`` one. In each step
 1. Send the messages of all members for that step.
 2. Wait until the node's failure detector has noticed: for its next gossip round, and before that for a death.
 3. Give the application the seconds of the test's ``pace``, and then ask whether the node has failed.
+4. Run the user's check.
 
 Each test gets a fresh node. Only a node that starts slowly is used until it fails or is full, if the test allows that.
 """
@@ -20,7 +21,14 @@ import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
 from scapy_chitchat.fuzz.failures.catalogue import RESTARTED
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.oracles.delayed_failures import CostWatch, await_failure, await_round
-from scapy_chitchat.fuzz.search.members import Cast, LifeStep, generations_of, messages_of, seconds_until_dead
+from scapy_chitchat.fuzz.search.members import (
+    Cast,
+    LifeStep,
+    first_step,
+    generations_of,
+    messages_of,
+    seconds_until_dead,
+)
 from scapy_chitchat.fuzz.strategies.draw import Context
 from scapy_chitchat.fuzz.strategies.keys import Deviation, MadeUpMember, RealKeys, keys_in
 from scapy_chitchat.fuzz.strategies.messages import entry
@@ -29,6 +37,7 @@ from scapy_chitchat.fuzz.strategies.registry import CaseMessages
 from scapy_chitchat.fuzz.targets.prober import OBSERVER
 from scapy_chitchat.fuzz.targets.readiness import LONGEST_START, StartupWatch, translator
 from scapy_chitchat.fuzz.targets.target import Target
+from scapy_chitchat.fuzz.targets.waiter import TimeUpError
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.wire.protocol import MAX_U64
@@ -42,8 +51,8 @@ QUICK_START = 1.0
 SETTLING = 6.0
 """The most seconds for which the first node is watched for further keys after its check has passed."""
 
-AT_A_TIME = 25
-"""The number of messages after which the node has to answer. Each may cost it an answer with all that it holds."""
+REPEAT_PATIENCE = 1.0
+"""Seconds after which a silence or a failing check counts, once one has lasted for the whole patience."""
 
 MOST_REPEATS = 4
 """How often late keys make the tests begin again. Some nodes have keys that look new in each start."""
@@ -112,7 +121,12 @@ class Player:
         """The number of members that were played."""
         self.live_members = 0
         """The number of them that the node held with three heartbeats for a round, which makes them live."""
+        self.read: dict[Deviation, None] = {}
+        """The deviations that a live member has shown for the whole pace of a test."""
         self.checks_costs = True
+        self.checks_live = True
+        """False if the user's check fails whenever members live, as it does if requests are routed to them."""
+        self._kinds_seen: set[str] = set()
         self.learns_keys = True
         """False while a failure is explained: its control and its bisection need the keys with which it occurred."""
         self._target = target
@@ -178,6 +192,13 @@ class Player:
         """True if a fresh node costs little time."""
         return self._target.start_seconds < QUICK_START
 
+    def seconds_of(self, last: int, pace: float) -> float:
+        """Return about how long a test up to a step takes on a fresh node, if it passes."""
+        steps = min(last, LifeStep.LAST_DEATH if self._target.check else LifeStep.RETURN)
+        deaths = (steps >= LifeStep.DEATH) + (steps >= LifeStep.LAST_DEATH)
+        dying = seconds_until_dead(self.most_members, 2 * pace)
+        return self._target.start_seconds + steps * (self._longest_round + pace) + deaths * dying
+
     # --- a test ---
 
     def play(self, test: Test) -> FailedTest | None:
@@ -194,6 +215,8 @@ class Player:
         finally:
             target.probe_digest = ()
         self._is_spent = failed is not None
+        if failed:
+            self._kinds_seen.add(failed.failure.kind)
         self._played += test.deviations
         return failed
 
@@ -230,34 +253,55 @@ class Player:
         for step in LifeStep:
             if step > test.last or (step >= LifeStep.LAST_DEATH and not target.check):
                 break
-            if step is LifeStep.CHECK:
-                failure, lag = target.classifier.check_failure(), 0.0
-            elif (messages := messages_of(step, members)) or step is test.last:
-                if messages:
-                    sent += [Pause(round(waits * 1000)), *messages] if step > LifeStep.LIVE else messages
-                    waits = 0.0
-                    self._send(messages)
-                failure, for_detector = self._await_detector(step, members, time.monotonic() - started)
-                pace = max(test.pace if step > LifeStep.JOIN or step is test.last else 0.0, self._at_once)
-                failure, lag = (failure, 0.0) if failure else self._await_application(pace)
-                if step > LifeStep.JOIN or step is test.last:
-                    failure = failure or self._hidden_failure(costs)
-                waits += for_detector + pace + 0.15
-            else:
+            if messages := messages_of(step, members):
+                sent += [Pause(round(waits * 1000)), *messages] if step > LifeStep.LIVE else messages
+                waits = 0.0
+                self.messages += len(messages)
+                target.play(messages)
+            elif step is not test.last:
                 continue
+            failure, lag, needed = self._watch_step(step, test, members, costs, time.monotonic() - started)
+            waits += needed
             if failure:
                 so_far, seconds = test._replace(last=step, least_age=age), time.monotonic() - started
                 case = members, tuple(sent), waits
                 return FailedTest(failure, so_far, *case, seconds, lag, [*self._played], target.context, node_keys)
+            self.read.update((each, None) for each in test.deviations if first_step(each) <= step)
         return None
 
-    def _send(self, messages: CaseMessages) -> None:
-        """Send messages, and wait until the node has read them."""
-        self.messages += len(messages)
-        for first in range(0, len(messages), AT_A_TIME):
-            self._target.send(messages[first : first + AT_A_TIME])
-            if len(messages) > AT_A_TIME and self._target.failure():
-                return
+    def _watch_step(
+        self, step: LifeStep, test: Test, members: list[MadeUpMember], costs: CostWatch, lived: float
+    ) -> tuple[Failure | None, float, float]:
+        """Return the node's failure after a step, its lag, and the seconds that a repeat of the step has to wait."""
+        if step is LifeStep.CHECK:
+            return self._check_failure(step), 0.0, 0.0
+        is_judged = step > LifeStep.JOIN or step is test.last
+        pace, started = max(test.pace if is_judged else 0.0, self._at_once), time.monotonic()
+        try:
+            failure, for_detector = self._await_detector(step, members, lived)
+            failure, lag = (failure, 0.0) if failure else self._await_application(pace)
+        except TimeUpError:
+            if failure := self._target.failure() or self._check_failure(step):
+                return failure, pace, time.monotonic() - started + pace
+            raise
+        if is_judged:
+            failure = failure or self._hidden_failure(costs) or self._check_failure(step)
+        return failure, lag, for_detector + pace + 0.15
+
+    def _check_failure(self, step: LifeStep) -> Failure | None:
+        classifier = self._target.classifier
+        if not self._target.check or step is LifeStep.JOIN:
+            return None
+        if self.checks_live or step is LifeStep.CHECK:
+            return classifier.check_failure(self._patience("check"))
+        return classifier.request_failure()
+
+    def _patience(self, kind: str) -> float:
+        """Return how long a failure of this kind has to last. Each try of a finding has the whole patience again."""
+        target = self._target
+        short = max(REPEAT_PATIENCE, 4 * target.slowest)
+        is_repeat = kind in self._kinds_seen and target.command and (kind != "check" or self.checks_live)
+        return min(short, target.patience) if is_repeat else target.patience
 
     @property
     def _at_once(self) -> float:
@@ -272,13 +316,13 @@ class Player:
             return None, 0.0
         target = self._target
         dying = seconds_until_dead(len(members), lived) if step in (LifeStep.DEATH, LifeStep.LAST_DEATH) else 0.0
-        failure, started = await_failure(target, dying), time.monotonic()
-        failure = failure or await_round(target)
+        failure, started = await_failure(target, dying, self._patience("silence")), time.monotonic()
+        failure = failure or await_round(target, self._patience("silence"))
         if not (failure and failure.kind == "silence"):
             self._longest_round = max(self._longest_round, time.monotonic() - started)
         if step is LifeStep.LIVE:
             held = (target.view.generations.get(member.id) for member in members)
-            self.live_members += sum(each is not None and each.heartbeat >= 3 for each in held)
+            self.live_members += sum(each is not None and each.heartbeat > 2 for each in held)
         return failure, dying + 1.2 * self._longest_round
 
     def _await_application(self, seconds: float) -> tuple[Failure | None, float]:
@@ -287,7 +331,7 @@ class Player:
         while (left := started + seconds - time.monotonic()) > 0:
             target.waiter.sleep(min(left, LOOK_EVERY))
             lag = time.monotonic() - started
-            if failure := target.failure():
+            if failure := target.failure(self._patience("silence")):
                 return failure, lag
             if self.learns_keys and self.learn() and target.command:
                 raise NewKeysError

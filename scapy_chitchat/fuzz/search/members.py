@@ -11,11 +11,10 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from enum import IntEnum
 from itertools import count
 
+from scapy_chitchat.fuzz.strategies.heartbeats import heartbeat_message
 from scapy_chitchat.fuzz.strategies.keys import Deviation, MadeUpMember, changes_of, joining_of, member_ids
-from scapy_chitchat.fuzz.strategies.messages import entry, syn_ack
 from scapy_chitchat.fuzz.strategies.registry import CaseMessages
 from scapy_chitchat.net.addresses import split_address
-from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.wire.protocol import MAX_U64
 
@@ -37,7 +36,7 @@ class LifeStep(IntEnum):
     """It comes back, or a new generation does."""
     LAST_DEATH = 5
     CHECK = 6
-    """The user's command says whether the application still works."""
+    """The user's command says whether the application still works when all members are dead."""
 
 
 def lives_of(node: ChitchatId, keys: Mapping[str, str]) -> list[Deviation]:
@@ -52,6 +51,13 @@ def lives_of(node: ChitchatId, keys: Mapping[str, str]) -> list[Deviation]:
         Deviation(life="returns"),
         Deviation(life="gossip-address"),
     ]
+
+
+def first_step(deviation: Deviation) -> LifeStep:
+    """Return the step in which a live member begins to differ from a plain one."""
+    if deviation.life in ("returns", "restarts"):
+        return LifeStep.RETURN
+    return LifeStep.CHANGE if deviation.is_later or deviation.life in ("twin", "late") else LifeStep.LIVE
 
 
 def _word(text: str) -> re.Pattern[str]:
@@ -144,8 +150,8 @@ def _follower(
 def dying_heartbeats(members: int) -> int:
     """Return how many quick heartbeats so many members send before they fall silent.
 
-    A node considers a member dead after eight times the mean interval of its heartbeats. That mean starts from five
-    intervals of 5 s, so without these heartbeats a member would stay live for half a minute.
+    By default, a node considers a member dead after eight times the mean interval of its heartbeats. That mean starts
+    from five intervals of 5 s, so without these heartbeats a young member would stay live for up to half a minute.
     """
     return 200 if members <= 50 else 100
 
@@ -189,6 +195,6 @@ def _successors(members: Sequence[MadeUpMember], life: str) -> list[MadeUpMember
 
 
 def _heartbeats(members: Sequence[MadeUpMember], first: int, last: int) -> CaseMessages:
-    """Return SynAcks with the members' heartbeats from ``first`` to ``last``. They ask for none of their keys."""
-    digests = ([entry(member.id, heartbeat, 0, MAX_U64) for member in members] for heartbeat in range(first, last + 1))
-    return tuple(encode(syn_ack(digest, ())) for digest in digests) if members else ()
+    """Return SynAcks with the members' heartbeats from ``first`` to ``last``."""
+    ids = [member.id for member in members]
+    return tuple(heartbeat_message(ids, heartbeat) for heartbeat in range(first, last + 1)) if ids else ()

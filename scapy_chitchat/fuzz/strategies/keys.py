@@ -17,6 +17,7 @@ from itertools import chain, count
 from operator import itemgetter
 from typing import Literal, NamedTuple
 
+from scapy_chitchat.fuzz.strategies.differences import difference, quoted
 from scapy_chitchat.fuzz.strategies.draw import Draw
 from scapy_chitchat.fuzz.strategies.messages import entry, section, syn_ack
 from scapy_chitchat.fuzz.strategies.pause import Pause
@@ -27,7 +28,6 @@ from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.codec import DecodeError, decode, encode
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.records.sections import delta_of
-from scapy_chitchat.util.text import without_middle
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 
 MOST_KEYS, MOST_ALIKE, MOST_BYTES = 64, 16, 32 * 1024
@@ -83,7 +83,7 @@ class Deviation(NamedTuple):
 
     def __str__(self) -> str:
         """Return what the member does, as a sentence without its full stop."""
-        key, value = _quoted(self.name or self.key, 300), _quoted(self.value or "", 60)
+        key, value = quoted(self.name or self.key, 300), quoted(self.value or "")
         if self.life in _LIVES:
             return _LIVES[self.life]
         if self.life == "node-address":
@@ -98,26 +98,25 @@ class Deviation(NamedTuple):
             return f"a member changes the key {key} to {value}"
         return f"a member joins with the {'further ' if self.name else ''}key {key} = {value}"
 
-    def described(self, *, dies: bool) -> str:
-        """Return what the member does. ``dies``: the node failed only after the member's death."""
-        return f"{self}, and dies" if dies and self.life not in ("returns", "restarts") else str(self)
+    def described(self, *, dies: bool, real: str = "") -> str:
+        """Return what the member does. ``dies``: the node failed only after its death. ``real``: its key's value."""
+        text = str(self)
+        if self.value and not (self.life or self.name) and (change := difference(real, self.value)):
+            key = quoted(self.key, 300)
+            does = f"changes the key {key}, so that" if self.is_later else f"joins with the key {key}, in which"
+            text = f"a member {does} {change}"
+        return f"{text}, and dies" if dies and self.life not in ("returns", "restarts") else text
 
     @property
     def subject(self) -> str:
         """What the deviation is about, in words that are the same at each start of the node."""
-        return f"key {_quoted(kind_of(self.key, '*'), 300)}" if self.key else _SUBJECTS.get(self.life, "")
+        return f"key {quoted(kind_of(self.key, '*'), 300)}" if self.key else _SUBJECTS.get(self.life, "")
 
 
 PLAIN = Deviation()
 """No deviation: a member with just the real keys."""
 SECOND, LATE, KEYLESS = Deviation(life="second"), Deviation(life="late"), Deviation(life="only-key")
 """Further members for controls: another plain one, one that joins when others change a key, and one without keys."""
-
-
-def _quoted(text: str, most: int) -> str:
-    quote = "'" if '"' in text else '"'
-    size = f" ({len(text.encode()):,} bytes)" if len(text) > most else ""
-    return f"{quote}{without_middle(text, most)}{quote}{size}"
 
 
 def kind_of(key: str, number: str = "0") -> str:
@@ -267,6 +266,10 @@ class MadeUpMember(NamedTuple):
     id: ChitchatId
     keys: Mapping[str, str]
     deviation: Deviation
+
+    def described(self, *, dies: bool) -> str:
+        """Return what the member does. ``dies``: the node failed only after its death."""
+        return self.deviation.described(dies=dies, real=self.keys.get(self.deviation.key, ""))
 
 
 def _first_keys(member: MadeUpMember) -> list[KeyValueOp]:

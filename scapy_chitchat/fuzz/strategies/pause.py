@@ -33,6 +33,21 @@ def pause_seconds(messages: Iterable[bytes]) -> float:
     return sum(item.seconds for item in messages if isinstance(item, Pause))
 
 
+def steps_of(messages: Iterable[bytes]) -> Iterator[tuple[CaseMessages, float]]:
+    """Yield each row of messages without a pause, and the seconds until the next one."""
+    step: list[bytes] = []
+    seconds = 0.0
+    for message in messages:
+        if isinstance(message, Pause):
+            seconds += message.seconds
+            continue
+        if seconds:
+            yield tuple(step), seconds
+            step, seconds = [], 0.0
+        step.append(message)
+    yield tuple(step), seconds
+
+
 def with_times(messages: Iterable[bytes], start: int) -> Iterator[tuple[int, bytes]]:
     """Yield each message with its time in nanoseconds. The first has the time ``start``. Pauses delay the next ones."""
     for message in messages:

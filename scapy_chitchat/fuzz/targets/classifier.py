@@ -13,7 +13,7 @@ from scapy_chitchat.fuzz.failures.catalogue import CHECK_FAILS, PANICKED, PANICK
 from scapy_chitchat.fuzz.failures.crate_bugs import TOO_LARGE, vendored_release
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.failures.titles import with_reason
-from scapy_chitchat.fuzz.log import Panic, crash_reason, find_panic, is_in_rusts_library
+from scapy_chitchat.fuzz.log import Panic, crash_reason, find_panic
 from scapy_chitchat.fuzz.process import Process, describe_exit
 from scapy_chitchat.fuzz.targets.launcher import CHECK_AGAIN, Launcher
 from scapy_chitchat.fuzz.targets.prober import Prober
@@ -48,9 +48,9 @@ class Classifier:
         """Return the panic that the node has logged since the test began, or None. No probe is needed for this."""
         return self._classify(answered=True) if self._launcher.has_panicked() else None
 
-    def check_failure(self) -> Failure | None:
+    def check_failure(self, patience: float | None = None) -> Failure | None:
         """Run the user's check. Return a failure if it fails twice or more, and for as long as the patience."""
-        launcher, patience = self._launcher, self._prober.patience
+        launcher, patience = self._launcher, patience or self._prober.patience
         if not launcher.check:
             return None
         until = time.monotonic() + patience
@@ -64,6 +64,12 @@ class Classifier:
                 return replace(CHECK_FAILS, stderr=log.lstrip())
             time.sleep(CHECK_AGAIN)
         return None
+
+    def request_failure(self) -> Failure | None:
+        """Run the user's check once, only as a request. Return how the node has failed, whatever the check says."""
+        if self._launcher.check:
+            self._launcher.run_check(self._prober.patience)
+        return self.failure()
 
     def _classify(self, *, answered: bool) -> Failure:
         """Return the first failure that fits: a panic explains an exit, and both explain a silence."""
@@ -81,10 +87,12 @@ class Classifier:
         return self._silence(log)
 
     def _await_panic_text(self, process: Process) -> None:
-        """Wait until the log has the whole panic. For one in Rust's library, only the backtrace shows the caller."""
+        """Wait until the log has the whole panic. Rust takes a while from the heading of a backtrace to its frames."""
         process.wait(PANIC_SECONDS)
-        panic = find_panic(process.stderr()) if self._launcher.backtraces else None
-        if panic and is_in_rusts_library(panic.path):
+        if self._launcher.backtraces and process.exit_code is None:
+            until = time.monotonic() + BACKTRACE_SECONDS
+            while process.stderr().rstrip().endswith("stack backtrace:") and time.monotonic() < until:
+                time.sleep(PANIC_SECONDS)
             process.log.await_quiet(BACKTRACE_SECONDS)
 
     def _silence(self, log: str) -> Failure:

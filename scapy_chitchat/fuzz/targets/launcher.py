@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from scapy_chitchat.fuzz.log import Panic, find_panic, last_words
 from scapy_chitchat.fuzz.process import (
@@ -22,14 +22,16 @@ from scapy_chitchat.net.udp import Address
 START_SECONDS = 20.0
 """The longest time that a started node may take to answer, by default."""
 
-CHECK_AGAIN = 0.25
+CHECK_AGAIN = 0.1
 """Seconds between two runs of a check that fails."""
 
 
 class Launcher:
     """Owns the process of the node at ``address``. Without a ``command``, the node runs already, and there is none."""
 
-    def __init__(self, address: Address, command: str, name: str) -> None:
+    def __init__(self, address: Address, command: str, name: str, meanwhile: Callable[[], None] = lambda: None) -> None:
+        """``meanwhile``: is called again and again while the check runs."""
+        self._meanwhile = meanwhile
         self.address = address
         self.command = command
         self.name = name
@@ -127,4 +129,4 @@ class Launcher:
     def run_check(self, seconds: float) -> str:
         """Run the check once, for at most ``seconds``. Return why it has failed, or an empty text if it has passed."""
         command = fill_placeholders(self.check, self.address_text, self.name, self.address_text)
-        return run_check(command, seconds)
+        return run_check(command, seconds, self._meanwhile)

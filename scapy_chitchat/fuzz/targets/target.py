@@ -5,7 +5,7 @@
 - ``prober`` asks the node who it is and what it holds.
 - ``starter`` uses these three to bring a node up.
 - ``classifier`` decides from the process and the probes whether the node has stopped working, and how.
-- ``waiter`` sleeps until a crash or a deadline.
+- ``waiter`` sleeps until a crash or a deadline, and ``pulse`` keeps played members alive meanwhile.
 
 Each part has a module of its name, and none knows the Target. The Target itself keeps the neighbours and the oracles.
 """
@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from itertools import islice
 from operator import attrgetter
 from typing import Any, Protocol
 
@@ -27,6 +28,7 @@ from scapy_chitchat.fuzz.strategies.pause import Pause
 from scapy_chitchat.fuzz.targets.classifier import Classifier
 from scapy_chitchat.fuzz.targets.launcher import Launcher
 from scapy_chitchat.fuzz.targets.prober import PATIENCE, Prober
+from scapy_chitchat.fuzz.targets.pulse import Pulse
 from scapy_chitchat.fuzz.targets.readiness import Startup
 from scapy_chitchat.fuzz.targets.sockets import QUEUE_BYTES, QUEUE_MESSAGES, TargetSockets
 from scapy_chitchat.fuzz.targets.starter import Starter
@@ -36,6 +38,9 @@ from scapy_chitchat.net.udp import Address
 from scapy_chitchat.records.classes import NodeDigest
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.replay.remote_addresses import names_elsewhere
+
+AT_A_TIME = 25
+"""The number of messages of members after which the node has to answer. Each may cost it a large answer."""
 
 Wanted = Callable[[str], bool]
 """Gets a group's name. Returns True if oracles should look for its failures: for others, they can skip slow checks."""
@@ -113,12 +118,13 @@ class Target(TargetLook):
         addresses of other machines, to which it then sends gossip. ``neighbours``: the other nodes to start, which join
         the target. ``name``: the node_id, for the placeholder ``{node_id}`` in the command.
         """
-        self.launcher = Launcher(address, command, name)
+        self.pulse = Pulse(self.tell)
+        self.launcher = Launcher(address, command, name, self.pulse.beat)
         self.sockets = TargetSockets(address)
         self.prober = Prober(self.sockets, cluster_id, patience, self.launcher.has_crashed, allow_remote=allow_remote)
         self.starter = Starter(self.launcher, self.sockets, self.prober)
         self.classifier = Classifier(self.launcher, self.prober)
-        self.waiter = Waiter(self.launcher.has_crashed)
+        self.waiter = Waiter(self.launcher.has_crashed, self.pulse.beat)
         self.oracles = oracles
         self.neighbours = neighbours
         """Nodes that join the target after each start, and get no cases."""
@@ -180,6 +186,7 @@ class Target(TargetLook):
         for neighbour in self.neighbours:
             neighbour.end()
         self.launcher.end()
+        self.pulse.stop()
 
     def close(self) -> None:
         """End the same nodes as ``end``, and close the sockets. The target cannot be used any more."""
@@ -216,6 +223,15 @@ class Target(TargetLook):
             waiting += 1
             size += len(message)
         self.sockets.discard_answers()
+
+    def play(self, messages: Sequence[bytes]) -> None:
+        """Send messages of played members, without pauses. The members live on until a later call ends their lives."""
+        current = self.pulse.follow(messages)
+        while some := tuple(islice(current, AT_A_TIME)):
+            self.send(some)
+            self.pulse.beat()
+            if len(some) == AT_A_TIME and self.prober.ask(self.patience) is None:
+                return
 
     def tell(self, data: bytes) -> None:
         """Send one datagram. Answers to it are ignored."""

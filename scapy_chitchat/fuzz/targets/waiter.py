@@ -22,7 +22,9 @@ class TimeUpError(Exception):
 class Waiter:
     """Sleeps until a crash or a deadline. ``has_crashed``: returns True if the node has panicked or ended."""
 
-    def __init__(self, has_crashed: Callable[[], bool]) -> None:
+    def __init__(self, has_crashed: Callable[[], bool], meanwhile: Callable[[], None] = lambda: None) -> None:
+        """``meanwhile``: is called again and again during each sleep."""
+        self._meanwhile = meanwhile
         self._has_crashed = has_crashed
         self._deadline = math.inf
 
@@ -46,4 +48,5 @@ class Waiter:
         while (left := until - time.monotonic()) > 0 and not self._has_crashed():
             if left > LONG_WAIT:
                 self.require_time()
+            self._meanwhile()
             time.sleep(min(left, POLL))

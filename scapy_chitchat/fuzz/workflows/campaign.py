@@ -1,10 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Divides a run between the application (search/key_search.py) and chitchat itself (search/batch_sender.py).
 
-The application comes first, and gets four fifths of the time at most, or all while it keeps failing. It leaves the rest
-to chitchat as soon as its planned tests are done, unless the crate's failures are accepted: then it uses its whole
-share, for random values. A run without an end repeats this every five minutes, and a run of counted cases gives the
-application up to half of them.
+The application comes first, for as long as search/scheduler.py allows. It leaves the rest to chitchat as soon as its
+planned tests are done, unless the crate's failures are accepted: then it uses its whole share, for random values. A run
+without an end repeats this every five minutes, and a run of counted cases gives the application up to half of them.
 """
 
 from __future__ import annotations
@@ -27,15 +26,13 @@ from scapy_chitchat.fuzz.search.batches import BatchQueue, CaseBatch
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.key_search import KeySearch
 from scapy_chitchat.fuzz.search.plan import CampaignProgress, Plan
+from scapy_chitchat.fuzz.search.scheduler import Scheduler
 from scapy_chitchat.fuzz.strategies.registry import KEYS, STRATEGIES, Case
 from scapy_chitchat.fuzz.strategies.variation import on_loopback, with_captured
 from scapy_chitchat.fuzz.targets.port import is_reachable
 from scapy_chitchat.fuzz.targets.target import Target
 
 __all__ = ["Campaign", "CampaignProgress", "Plan"]
-
-APPLICATION_SHARE = 4 / 5
-"""The largest share of the time that the application gets."""
 
 CYCLE = 300.0
 """The seconds that are divided at a time if a run has no end."""
@@ -69,6 +66,7 @@ class Campaign:
         """The search of the strategy ``keys``, once it has begun."""
         self.is_patient = False
         """True to wait for the application's timers also if the cases are counted or given."""
+        self._scheduler: Scheduler | None = None
         self._watch = watch
         self._warn = warn
         self._captured = captured
@@ -83,16 +81,24 @@ class Campaign:
         """The strategies of the plan that have sent no case."""
         return [name for name in self._names if not self.progress.by_strategy.get(name)]
 
+    @property
+    def seconds_needed(self) -> int:
+        """About how long a run has to be to finish the planned tests of the application; 0 if this one has."""
+        if not (self.keys and self._scheduler and (left := self.keys.seconds_left)):
+            return 0
+        return 10 * math.ceil((self.progress.seconds + left / self._scheduler.share) / 10)
+
     def run(self) -> None:
         """Send cases until the plan is done, or until the first finding if the plan says so. Raises TargetDownError."""
         self._begin()
         with ExitStack() as opened:
             queue = None
+            if self._others and self.plan.cases is None:  # its process starts while the application is tested
+                queue = opened.enter_context(closing(self._sender.queue(sys.maxsize)))
             while self.plan.cases != 0 and not (self.progress.cases and self._is_over()):
                 start, length = self.progress.seconds, self._period()
                 if KEYS in self._names:
-                    share = APPLICATION_SHARE if self._others else 1
-                    self._test_application(start + length * share, self.plan.seconds or math.inf)
+                    self._test_application(start + length)
                 if not self._others and (self.plan.seconds or self.progress.seconds < start + length):
                     break
                 if self._others and not (self.progress.cases and self._is_over()):
@@ -142,8 +148,8 @@ class Campaign:
         is_time_up = plan.seconds is not None and progress.seconds >= plan.seconds
         return is_time_up or self._findings.is_enough() or (plan.cases is not None and progress.cases >= plan.cases)
 
-    def _test_application(self, end: float, last_end: float) -> None:
-        """Run the tests of the strategy ``keys`` until the campaign's time ``end``, or ``last_end`` for failures."""
+    def _test_application(self, end: float) -> None:
+        """Run the tests of the strategy ``keys`` in its share of the campaign's time up to ``end``."""
         plan, progress = self.plan, self.progress
         if self.keys is None:
             most = plan.cases // 2 if plan.cases is not None and self._others else plan.cases
@@ -151,17 +157,19 @@ class Campaign:
             self.keys = KeySearch(self.target, start, self._findings, most, is_patient=self.is_patient or most is None)
         search, sent = self.keys, self.keys.schedule.sent
         goes_on = not self._others or (CRATE in plan.known.patterns and plan.cases is None)
-        has_tested, until = True, end
-        while has_tested and (progress.seconds < until or not sent) and not self._findings.is_enough():
+        self._scheduler = Scheduler(
+            search, self.target, self._findings, end - progress.seconds, is_alone=not self._others
+        )
+        has_tested = True
+        while has_tested:
             self._show(KEYS)
-            tested, messages, causes = len(sent), search.player.messages, self._findings.causes
+            tested, messages = len(sent), search.player.messages
             try:
-                has_tested = search.step(progress.started + until, progress.started + last_end, goes_on=goes_on)
+                has_tested = self._scheduler.step(goes_on=goes_on)
             finally:
                 progress.cases += len(sent) - tested
                 progress.messages += search.player.messages - messages
                 progress.by_strategy += {KEYS: len(sent) - tested}
-            until = last_end if self._findings.causes > causes else end  # one bug may have hidden the next
 
     def _test_crate(self, queue: BatchQueue, end: float) -> None:
         """Send batches until the campaign has run for ``end`` seconds, and at least one case in all."""

@@ -3,14 +3,27 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
+from contextlib import suppress
 from copy import copy
 from pathlib import Path
 
+from msgspec import structs
+
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding, write_finding
-from scapy_chitchat.fuzz.findings.trial import CONFIRM_SECONDS, Trial, confirm_finding, failing_form, narrow_finding
+from scapy_chitchat.fuzz.findings.trial import (
+    CONFIRM_SECONDS,
+    Trial,
+    confirm_finding,
+    failing_form,
+    narrow_finding,
+    patient_trials,
+)
+from scapy_chitchat.fuzz.process import TargetDownError
 from scapy_chitchat.fuzz.search.culprits import plain_members, with_cause
 from scapy_chitchat.fuzz.targets.target import Target
+from scapy_chitchat.fuzz.targets.waiter import TimeUpError
 
 
 class Minimization:
@@ -24,26 +37,41 @@ class Minimization:
         self._target = target
 
     def run(self, seconds: float, tell: Callable[[str], None]) -> None:
-        """Reduce the case for at most ``seconds``. ``tell``: gets what is being done. Raises TargetDownError."""
-        target = self._target
+        """Reduce the case for ``seconds``, or one try. ``tell``: gets what is being done. Raises TargetDownError."""
+        target, started = self._target, time.monotonic()
         trial = Trial(target, self.finding)
         trial.start()
         trial.require_check()
+        deadline = started + seconds
         tell("waiting for timers of the application")
-        failing = failing_form(target, self.finding)
-        self.finding = failing or self.finding
+        try:
+            first_try = next(patient_trials(target, self.finding)).seconds + target.patience
+            with target.waiter.until(max(deadline, time.monotonic() + first_try)):
+                failing = failing_form(target, self.finding)
+        except TimeUpError:
+            raise TargetDownError("the time ran out before the case failed or passed: give more --seconds") from None
+        if failing:
+            self.finding = structs.replace(failing, reproduced=1, tries=1, unfinished=not failing.cause)
         if not self.finding.deviations:
-            narrow_finding(self.finding, target, (), seconds, tell)
+            left = max(deadline - time.monotonic(), 0.0)
+            narrow_finding(self.finding, target, (), left, tell, left + CONFIRM_SECONDS + target.start_seconds)
         elif failing:
-            if not failing.cause:
-                self.finding = with_cause(failing, target, seconds, tell)
-            confirm_finding(self.finding, target, CONFIRM_SECONDS, tell)
+            with suppress(TimeUpError), target.waiter.until(deadline):
+                self._find_cause(tell)
         else:
             self.finding.reproduced = 0
             self.finding.tries = 1
         self.finding.spawn = target.command
         self.finding.check = target.check
         self.finding.to = target.address_text
+
+    def _find_cause(self, tell: Callable[[str], None]) -> None:
+        if not self.finding.cause:
+            self.finding = with_cause(self.finding, self._target, tell)
+        counted = copy(self.finding)  # if the time runs out, the failure that was just seen still counts
+        confirm_finding(counted, self._target, CONFIRM_SECONDS, tell)
+        if counted.reproduced:
+            self.finding = counted
 
     @property
     def lacks_control(self) -> bool:

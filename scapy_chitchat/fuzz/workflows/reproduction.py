@@ -3,16 +3,20 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
-from scapy_chitchat.fuzz.findings.trial import Trial, patient_trials
+from scapy_chitchat.fuzz.findings.trial import FIRM_TRIES, Trial, patient_trials
 from scapy_chitchat.fuzz.oracles import watched_target
 from scapy_chitchat.fuzz.targets.prober import PATIENCE
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.net.udp import Address
+
+MINUTE = 60.0
+"""The seconds after which a case that keeps passing is not tried again, unless more than the usual tries are wanted."""
 
 
 def target_for(
@@ -37,6 +41,11 @@ def target_for(
     return target
 
 
+def seconds_to_pass(target: Target, finding: CampaignFinding) -> float:
+    """Return about how long the first try takes if the bug is fixed, without the starts of the node."""
+    return sum(trial.seconds for trial in patient_trials(target, finding))
+
+
 def try_again(
     target: Target, finding: CampaignFinding, tries: int, on_trial: Callable[[], None]
 ) -> Iterator[Failure | None]:
@@ -47,6 +56,9 @@ def try_again(
     """
     trials = list(patient_trials(target, finding))
     failing_trial = None
+    is_flaky = 0 < finding.reproduced < finding.tries
+    may_stop = bool(finding.deviations) and tries <= FIRM_TRIES and not is_flaky
+    until = time.monotonic() + MINUTE
     for _ in range(tries):
         failure = None
         for trial in trials:
@@ -58,3 +70,5 @@ def try_again(
             trial.require_check()
         yield failure
         trials = [failing_trial or Trial(target, finding)]
+        if may_stop and not failing_trial and time.monotonic() + trials[0].seconds > until:
+            return

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Applications with one bug each, made from a seed, and a target that runs them under a virtual clock.
+"""Applications with one or several bugs, made from a seed, and a target that runs them under a virtual clock.
 
 The fuzzer's own code sends its real messages to the model. The model has chitchat's gossip rounds and failure detector.
 """
@@ -7,19 +7,26 @@ The fuzzer's own code sends its real messages to the model. The model has chitch
 from __future__ import annotations
 
 import heapq
+import io
 import json
 import random
 import sys
 from collections import ChainMap
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager, redirect_stdout
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
+from pathlib import Path
+from tempfile import TemporaryDirectory
 from types import SimpleNamespace
 from unittest import mock
 
 from scapy_chitchat import decode, encode
+from scapy_chitchat.cli.commands.fuzz import reproduce
+from scapy_chitchat.fuzz import Campaign, Plan, TargetDownError, read_finding
 from scapy_chitchat.fuzz.failures.catalogue import SILENCE
 from scapy_chitchat.fuzz.failures.failure import Failure
+from scapy_chitchat.fuzz.findings.finding import write_finding
+from scapy_chitchat.fuzz.search import finding_store, key_search
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.targets.waiter import Waiter
 from scapy_chitchat.records.classes import KeyValueOp, SynAck
@@ -27,9 +34,13 @@ from scapy_chitchat.records.identity import ChitchatId, id_of
 from scapy_chitchat.records.sections import delta_of, digest_of, sections
 
 NODE = ChitchatId("node-1", 1, "127.0.0.1:7280")
-KEYS = {"slots": "4", "meta": '{"cores":2,"tags":[]}'}
 ANSWER = encode(SynAck())
+KEYS = {"slots": "4", "meta": '{"cores":2,"tags":[]}'}
+MORE_KEYS = {"url": "http://127.0.0.1:8080", "role": "worker", "zone": "north"}
 TRIGGERS = ("any member", "key", "field", "change", "death", "death with a key", "two members", "two keys")
+"""The triggers of a single bug."""
+SEVERAL = ("key", "field", "url", "no role", "long zone", "change", "death with a key", "restart", "twin")
+"""The triggers of bugs that share an application. Each can be met without meeting another."""
 
 
 class Clock:
@@ -76,55 +87,44 @@ def has_bad_field(keys, name):
 
 
 @dataclass(frozen=True)
-class Application:
-    """What triggers the bug, when it shows and how."""
+class Bug:
+    """What triggers a bug, and how it shows: ``panic``, ``hang``, ``check``, or ``request`` for a panic in one."""
 
     trigger: str
-    field: str
-    timer: float
-    """Seconds between two looks at the live members; 0 to look in each gossip round."""
-    delay: float
-    """The most seconds from the trigger to the failure."""
     symptom: str
-    interval: float
-    start: float
-    """Seconds that a start takes."""
-    is_punctual: bool
-    """True if its timer has the same phase in each start."""
+    field: str = "cores"
+    key: str = "slots"
+    """The key that is deleted, or that the dying member has a bad value for."""
 
-    @classmethod
-    def of(cls, seed):
-        pick = random.Random(seed)
-        when, seconds = pick.choice(["at once", "delay", "timer"]), round(pick.uniform(0.2, 10), 1)
-        return cls(
-            trigger=pick.choice(TRIGGERS),
-            field=pick.choice(["cores", "tags"]),
-            timer=seconds if when == "timer" else 0,
-            delay=seconds if when == "delay" else 0,
-            symptom=pick.choice(["panic", "hang", "check"]),
-            interval=pick.choice([0.1, 1.0]),
-            start=pick.choice([0.05, 0.05, 5.0]),
-            is_punctual=pick.random() < 0.5,
-        )
-
-    def is_triggered(self, before, now):
-        """``before``, ``now``: the keys of the live members at the last look, and at this one."""
+    def is_triggered(self, before, now, ever):
+        """``before``, ``now``: the keys of the live members at the last look and at this one. ``ever``: all so far."""
         gone, bad_field = before.keys() - now.keys(), lambda keys: has_bad_field(keys, self.field)
+        is_twice = lambda among: any(each._replace(generation_id=each.generation_id - 1) in among for each in now)  # noqa: E731
         return {
             "any member": lambda: bool(now),
             "key": lambda: any(map(has_no_slots, now.values())),
             "field": lambda: any(map(bad_field, now.values())),
-            "change": lambda: any("slots" in before.get(each, ()) and "slots" not in now[each] for each in now),
+            "url": lambda: any("://" not in keys.get("url", "://") for keys in now.values()),
+            "no role": lambda: any("role" not in keys for keys in now.values()),
+            "long zone": lambda: any(len(keys.get("zone", "")) > 255 for keys in now.values()),
+            "change": lambda: any(self.key in before.get(each, ()) and self.key not in now[each] for each in now),
             "death": lambda: bool(gone),
-            "death with a key": lambda: any(has_no_slots(before[each]) for each in gone),
+            "death with a key": lambda: any(before[each].get(self.key) == self._fatal_value for each in gone),
+            "restart": lambda: is_twice(ever - now.keys()),
+            "twin": lambda: is_twice(now),
             "two members": lambda: len(now) > 1,
             "two keys": lambda: any(map(has_no_slots, now.values())) and any(map(bad_field, now.values())),
         }[self.trigger]()
 
+    @property
+    def _fatal_value(self):
+        return "0" if self.key == "slots" else ""
+
     def is_true(self, cause):
         """Return whether a cause names what the bug needs, and no key that it does not need."""
-        field = '"cores":0' if self.field == "cores" else '"tags":[""]'
-        slots = '"slots" = "0"' in cause or '"slots" to "0"' in cause
+        cause = cause.replace('" to "', '" = "')
+        field = ".cores is 0 instead of 2" if self.field == "cores" else '.tags is [""] instead of []'
+        slots = '"slots" = "0"' in cause
         members = cause.count("; and ") + 1
         if "; and a second" in cause or self.trigger == "two members":
             return self.trigger == "two members" and (members == 2 or "two generations" in cause) and '"' not in cause
@@ -132,27 +132,97 @@ class Application:
             "any member": '"' not in cause and "same keys" in cause,
             "key": slots,
             "field": field in cause,
-            "change": 'deletes the key "slots"' in cause,
+            "url": '"url" =' in cause and "://" not in cause,
+            "no role": 'without the key "role"' in cause or 'deletes the key "role"' in cause,
+            "long zone": '"zone"' in cause and "bytes" in cause,
+            "change": f'deletes the key "{self.key}"' in cause,
             "death": '"' not in cause and "same keys" in cause and "dies" in cause,
-            "death with a key": slots and "dies" in cause,
+            "death with a key": f'"{self.key}" = "{self._fatal_value}"' in cause and "dies" in cause,
+            "restart": "a new generation" in cause,
+            "twin": "two generations" in cause,
             "two keys": slots and field in cause,
         }
         return needs[self.trigger] and members == (2 if self.trigger == "two keys" else 1)
 
 
-@dataclass
+@dataclass(frozen=True)
+class Application:
+    """Its bugs, and when it notices what triggers them."""
+
+    bugs: tuple[Bug, ...]
+    keys: dict
+    timer: float = 0
+    """Seconds between two looks at the live members; 0 to look in each gossip round."""
+    delay: float = 0
+    """The most seconds from the trigger to the failure."""
+    interval: float = 0.1
+    start: float = 0.05
+    """Seconds that a start takes."""
+    is_punctual: bool = False
+    """True if its timer has the same phase in each start."""
+    initial_interval: float = 5.0
+    """The setting of its failure detector."""
+
+    @classmethod
+    def of(cls, seed):
+        """An application with one bug, which may take 10 s to show."""
+        pick = random.Random(seed)
+        when, seconds = pick.choice(["at once", "delay", "timer"]), round(pick.uniform(0.2, 10), 1)
+        trigger, field = pick.choice(TRIGGERS), pick.choice(["cores", "tags"])
+        return cls(
+            bugs=(Bug(trigger, pick.choice(["panic", "hang", "check"]), field),),
+            keys=KEYS,
+            timer=seconds if when == "timer" else 0,
+            delay=seconds if when == "delay" else 0,
+            interval=pick.choice([0.1, 1.0]),
+            start=pick.choice([0.05, 0.05, 5.0]),
+            is_punctual=pick.random() < 0.5,
+            initial_interval=pick.choice([5.0, 0.4]),
+        )
+
+    @classmethod
+    def with_four_bugs(cls, seed):
+        """An application that starts in 2 s. It has at most one hang and one failing check, since those look alike."""
+        pick = random.Random(seed)
+        symptoms = pick.sample(["panic"] * 4 + ["request", "hang", "check"], 4)
+        bugs = [
+            Bug(trigger, symptom, pick.choice(["cores", "tags"]), pick.choice(["meta", "zone"]))
+            for trigger, symptom in zip(pick.sample(SEVERAL, 4), symptoms, strict=True)
+        ]
+        return cls(
+            bugs=tuple(bugs),
+            keys=dict(pick.sample([*KEYS.items(), *MORE_KEYS.items()], 5)),
+            timer=pick.choice([0, 1, 1]) * round(pick.uniform(0.2, 3), 1),
+            interval=pick.choice([0.1, 0.5, 1.0]),
+            start=2.0,
+            is_punctual=pick.random() < 0.5,
+            initial_interval=pick.choice([5.0, 1.0, 0.4]),
+        )
+
+    def bug_of(self, finding):
+        if finding.kind == "panic":
+            return self.bugs[int(finding.group.rpartition(":")[2]) - 1]
+        return next(bug for bug in self.bugs if bug.symptom == {"silence": "hang"}.get(finding.kind, finding.kind))
+
+
+@dataclass(slots=True)
 class Member:
     heartbeat: int = 0
     last: float = 0.0
-    intervals: list = field(default_factory=list)
+    intervals: int = 0
+    seconds: float = 0.0
+    """The sum of the intervals between its heartbeats."""
     keys: dict = field(default_factory=dict)
 
-    def is_live(self, now):
-        mean = (25 + sum(self.intervals)) / (5 + len(self.intervals))
-        return bool(self.intervals) and now - self.last <= 8 * mean
+    def judge(self, now, initial_interval):
+        """Return whether it is live. As in chitchat's failure_detector.rs, a dead member loses its intervals."""
+        mean = (5 * initial_interval + self.seconds) / (5 + self.intervals)
+        if now - self.last > 8 * mean:
+            self.intervals, self.seconds = 0, 0.0
+        return self.intervals > 0
 
 
-@lru_cache(maxsize=2000)
+@lru_cache(maxsize=200)
 def contents(data):
     message = decode(data)
     changes = [(id_of(section.node), section.changes) for section in sections(delta_of(message))]
@@ -164,8 +234,11 @@ class Node:
 
     def __init__(self, application, now, pick, has_bug):
         self.application, self.pick, self.has_bug = application, pick, has_bug
-        self.members, self.live, self.seen = {}, [], {}
-        self.heartbeat, self.fails_at = 1, float("inf")
+        self.members, self.live, self.seen, self.ever = {}, [], {}, set()
+        self.heartbeat = 1
+        self.fails_at = {}
+        self.breaks_requests = None
+        """The bug that a request would meet now."""
         self.events = [(now + application.interval - pick.uniform(0, 0.02), "round")]
         if application.timer:
             phase = 1 - pick.uniform(0, 0.01) if application.is_punctual else pick.random()
@@ -180,24 +253,39 @@ class Node:
             )
             if event == "round":
                 self.heartbeat += 1
-                self.live = [name for name, member in self.members.items() if member.is_live(time)]
+                self.live = [
+                    name for name, member in self.members.items() if member.judge(time, application.initial_interval)
+                ]
             if event == "timer" or not application.timer:
                 self.look(time)
 
     def look(self, time):
         now = {name: self.members[name].keys for name in self.live}
-        is_news = self.has_bug and self.fails_at == float("inf") and now != self.seen
-        if is_news and self.application.is_triggered(self.seen, now):
-            self.fails_at = time + self.pick.uniform(0, self.application.delay)
+        if self.has_bug and now != self.seen:
+            self.breaks_requests = None
+            for bug in self.application.bugs:
+                if bug.is_triggered(self.seen, now, self.ever):
+                    if bug.symptom == "request":
+                        self.breaks_requests = bug
+                    else:
+                        self.fails_at.setdefault(bug, time + self.pick.uniform(0, self.application.delay))
+            self.ever.update(now)
         self.seen = now
+
+    def fatal_bug(self, now):
+        """The first bug that has ended the node's gossip. It hides all others."""
+        fatal = (bug for bug, time in self.fails_at.items() if time <= now and bug.symptom != "check")
+        return min(fatal, key=self.fails_at.get, default=None)
 
     def receive(self, data, now):
         heartbeats, changes = contents(data)
+        self.heartbeat += 1
         for name, heartbeat in heartbeats:
             member = self.members.get(name) or self.members.setdefault(name, Member())
             if heartbeat > member.heartbeat:
                 if member.last and now - member.last <= 10:
-                    member.intervals.append(now - member.last)
+                    member.intervals += 1
+                    member.seconds += now - member.last
                 member.last, member.heartbeat = now if member.heartbeat else 0.0, heartbeat
         for name, ops in changes:
             keys = {**self.members[name].keys, **{op.key: None if op.status == "Delete" else op.value for op in ops}}
@@ -207,13 +295,12 @@ class Node:
 class ModelTarget(Target):
     """A target whose node is a model. ``has_bug``: False for the build in which the bug is fixed."""
 
-    OWN = {key: KeyValueOp(key, value, 1, "Set") for key, value in KEYS.items()}
-
     def __init__(self, application, clock, seed, has_bug=True):
         super().__init__(("127.0.0.1", 7280), "model", "c")
         self.application, self.clock, self.has_bug = application, clock, has_bug
         self.pick = random.Random(seed)
-        self.check = sys.executable if application.symptom == "check" else ""
+        self.own = {key: KeyValueOp(key, value, 1, "Set") for key, value in application.keys.items()}
+        self.check = sys.executable if {bug.symptom for bug in application.bugs} & {"check", "request"} else ""
         self.context = replace(self.context, receiver=NODE)
         # the model takes the place of the process and of the network
         self.launcher.launch = self._launch
@@ -222,7 +309,7 @@ class ModelTarget(Target):
         self.sockets.discard_answers = lambda: None
         self.prober.ask = self._ask
         self.classifier._classify = self._classify
-        self.waiter = Waiter(self._has_crashed)
+        self.waiter = Waiter(self._has_crashed, self.pulse.beat)
 
     def _launch(self, seed):
         self.clock.sleep(self.application.start)
@@ -230,7 +317,8 @@ class ModelTarget(Target):
 
     def _shows(self, symptom):
         self.node.run_until(self.clock.now)
-        return self.application.symptom == symptom and self.clock.now >= self.node.fails_at
+        bug = self.node.fatal_bug(self.clock.now)
+        return bug is not None and (bug.symptom == "hang") == (symptom == "hang")
 
     def tell(self, data):
         self.node.run_until(self.clock.now)
@@ -243,7 +331,7 @@ class ModelTarget(Target):
             return None
         self.node.heartbeat += 1
         own = SimpleNamespace(heartbeat=self.node.heartbeat)
-        self.view = SimpleNamespace(generations=ChainMap({NODE: own}, self.node.members), keys=lambda _: self.OWN)
+        self.view = SimpleNamespace(generations=ChainMap({NODE: own}, self.node.members), keys=lambda _: self.own)
         return ANSWER
 
     def _has_crashed(self):
@@ -251,12 +339,42 @@ class ModelTarget(Target):
 
     def _classify(self, *, answered):
         if self._shows("panic"):
-            return Failure("panicked: bug", "src/app.rs:7", kind="panic", path="src/app.rs")
+            line = self.application.bugs.index(self.node.fatal_bug(self.clock.now)) + 1
+            return Failure("panicked: bug", f"src/app.rs:{line}", kind="panic", path="src/app.rs")
         return SILENCE
 
     def _run_check(self, seconds):
+        self.pulse.beat()
         self.clock.sleep(0.01)
-        return "it is broken" if self._shows("check") else ""
+        node, now = self.node, self.clock.now
+        node.run_until(now)
+        if node.breaks_requests:
+            node.fails_at.setdefault(node.breaks_requests, now)
+        return "it is broken" if any(time <= now for time in node.fails_at.values()) else ""
 
     def may_send(self, messages):
         return True
+
+
+def findings_of(application, clock, seed, seconds, stop_on_first=False):
+    """Run a campaign as far as its planned tests go, and return its findings as they are read from their folders."""
+    with (
+        closing(ModelTarget(application, clock, seed)) as target,
+        TemporaryDirectory() as folder,
+        mock.patch.object(key_search, "DRAWN", 0),
+    ):
+        campaign = Campaign(target, Plan(seed, ("keys",), seconds=seconds, stop_on_first=stop_on_first), Path(folder))
+        campaign.progress.started = clock.now
+        with mock.patch.object(finding_store, "write_finding"), mock.patch.object(finding_store, "remove_finding"):
+            campaign.run()
+        for finding in campaign.progress.findings:
+            write_finding(finding, Path(folder))
+            yield read_finding(Path(folder))
+
+
+def outcome_of_reproduce(application, clock, seed, finding, has_bug=True):
+    with closing(ModelTarget(application, clock, -seed, has_bug)) as target, redirect_stdout(io.StringIO()):
+        try:
+            return "fails" if reproduce._fails(target, finding, 1) else "passes"
+        except TargetDownError:
+            return "cannot tell"

@@ -6,57 +6,24 @@
 
 from __future__ import annotations
 
-import io
 import sys
 from collections import Counter
-from contextlib import closing, redirect_stdout
-from pathlib import Path
-from tempfile import TemporaryDirectory
-from unittest import mock
+from contextlib import closing
 
 import pytest
 
-from scapy_chitchat.cli.commands.fuzz import reproduce
-from scapy_chitchat.fuzz import Campaign, Plan, read_finding
-from scapy_chitchat.fuzz.findings.finding import write_finding
 from scapy_chitchat.fuzz.findings.trial import Trial, confirm_finding, failing_form
-from scapy_chitchat.fuzz.process import TargetDownError
-from scapy_chitchat.fuzz.search import finding_store, key_search
 from scapy_chitchat.fuzz.search.culprits import CulpritSearch, with_cause
 from scapy_chitchat.fuzz.workflows import reproduction
-from tests.fuzz.search.models import Application, ModelTarget, virtual_time
+from tests.fuzz.search.models import Application, ModelTarget, findings_of, outcome_of_reproduce, virtual_time
 
 SECONDS = 1800
-
-
-def findings_of(application, clock, seed, seconds=SECONDS):
-    """Run a campaign as far as its planned tests go, and return its findings as they are read from their folders."""
-    with (
-        closing(ModelTarget(application, clock, seed)) as target,
-        TemporaryDirectory() as folder,
-        mock.patch.object(key_search, "DRAWN", 0),
-    ):
-        campaign = Campaign(target, Plan(seed, ("keys",), seconds=seconds, stop_on_first=seed % 2 == 0), Path(folder))
-        campaign.progress.started = clock.now
-        with mock.patch.object(finding_store, "write_finding"), mock.patch.object(finding_store, "remove_finding"):
-            campaign.run()
-        for finding in campaign.progress.findings:
-            write_finding(finding, Path(folder))
-            yield read_finding(Path(folder))
-
-
-def outcome_of_reproduce(application, clock, seed, finding, has_bug=True):
-    with closing(ModelTarget(application, clock, -seed, has_bug)) as target, redirect_stdout(io.StringIO()):
-        try:
-            return "fails" if reproduce._fails(target, finding, 1) else "passes"
-        except TargetDownError:
-            return "cannot tell"
 
 
 def minimized(application, clock, seed, finding):
     with closing(ModelTarget(application, clock, seed)) as target:
         if failing := failing_form(target, finding):
-            finding = with_cause(failing, target, SECONDS, lambda _: None)
+            finding = with_cause(failing, target, lambda _: None)
             confirm_finding(finding, target, 3, lambda _: None)
     return finding
 
@@ -65,13 +32,17 @@ def judge(seed, seconds=SECONDS):
     """Return the verdicts about the campaign against one application. A short one is finished by minimizing."""
     application, verdicts = Application.of(seed), set()
     with virtual_time() as clock:
-        for finding in findings_of(application, clock, seed, seconds):
+        for finding in findings_of(application, clock, seed, seconds, stop_on_first=seed % 2 == 0):
             if (outcome := outcome_of_reproduce(application, clock, seed, finding)) != "fails":
                 verdicts.add(f"unfixed bug {outcome}")
             if not finding.cause and seconds < SECONDS:
                 finding = minimized(application, clock, seed, finding)
             if finding.cause:
-                verdicts.add("true cause" if application.is_true(finding.cause) else f"wrong cause: {finding.cause}")
+                verdicts.add(
+                    "true cause"
+                    if application.bug_of(finding).is_true(finding.cause)
+                    else f"wrong cause: {finding.cause}"
+                )
             elif "cause unknown" not in finding.title:
                 verdicts.add("wrong title")
             verdicts.add("found")
@@ -92,7 +63,7 @@ def test_minimizing_finishes_a_short_campaign(seed):
 def test_a_fixed_bug_passes_only_if_its_case_has_failed_before():
     application = Application.of(1)
     with virtual_time() as clock:
-        (finding,) = findings_of(application, clock, 1)
+        (finding,) = findings_of(application, clock, 1, SECONDS)
         assert outcome_of_reproduce(application, clock, 1, finding, has_bug=False) == "passes"
         finding.reproduced = 0
         assert outcome_of_reproduce(application, clock, 1, finding, has_bug=False) == "cannot tell"

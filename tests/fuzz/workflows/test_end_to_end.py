@@ -19,7 +19,8 @@ from scapy_chitchat import decode, encode
 from scapy_chitchat.fuzz import Case, Context, case
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.findings import trial
-from scapy_chitchat.fuzz.findings.finding import CampaignFinding, as_python, evaluate, read_finding, write_finding
+from scapy_chitchat.fuzz.findings.finding import CampaignFinding, read_finding, write_finding
+from scapy_chitchat.fuzz.findings.script import as_python, evaluate
 from scapy_chitchat.fuzz.findings.trial import narrow_finding
 from scapy_chitchat.fuzz.process import Process, TargetDownError
 from scapy_chitchat.fuzz.strategies.draw import FAKE_NODES

@@ -3,6 +3,8 @@
 
 from __future__ import annotations
 
+import sys
+import time
 from typing import Annotated
 
 from scapy_chitchat.cli.commands.fuzz.options import (
@@ -12,13 +14,16 @@ from scapy_chitchat.cli.commands.fuzz.options import (
     RetryOptions,
     with_own_exit_code,
 )
-from scapy_chitchat.cli.common import BAD_INPUT, INTERRUPTED, MOST, StatusLine, WrongUsage, counted
+from scapy_chitchat.cli.common import BAD_INPUT, INTERRUPTED, MOST, StatusLine, WrongUsage, complain, counted
 from scapy_chitchat.cli.declarations import Command, Option
 from scapy_chitchat.fuzz.findings.trial import (
     require_reproduced,
 )
 from scapy_chitchat.fuzz.workflows.minimization import Minimization
 from scapy_chitchat.util.text import printable
+
+LOG_EVERY = 5.0
+"""The seconds between two lines of progress if standard error is no terminal."""
 
 
 @with_own_exit_code
@@ -36,13 +41,16 @@ def minimize(
         target.close()
         raise WrongUsage("each try needs a fresh node: give the command that starts it with --spawn")
     minimization = Minimization(finding, target)
-    activity = ""
+    activity, logged = "", time.monotonic()
     status = StatusLine(lambda: printable(activity))
 
     def show(text: str) -> None:
-        nonlocal activity
+        nonlocal activity, logged
         activity = text
         status.update()
+        if not sys.stderr.isatty() and time.monotonic() - logged >= LOG_EVERY:
+            logged = time.monotonic()
+            complain(printable(text))
 
     code = 0
     try:

@@ -19,12 +19,12 @@ from scapy_chitchat.cli.common import BAD_INPUT, MOST, NO_TARGET, StatusLine, Wr
 from scapy_chitchat.cli.declarations import Argument, Command, Option
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.failures.titles import title_of
-from scapy_chitchat.fuzz.findings.finding import CampaignFinding, finding_folders
+from scapy_chitchat.fuzz.findings.finding import CampaignFinding, finding_folders, store_reproduced
 from scapy_chitchat.fuzz.findings.trial import require_reproduced
 from scapy_chitchat.fuzz.log import last_lines
 from scapy_chitchat.fuzz.process import TargetDownError
 from scapy_chitchat.fuzz.targets.target import Target
-from scapy_chitchat.fuzz.workflows.reproduction import try_again
+from scapy_chitchat.fuzz.workflows.reproduction import MINUTE, seconds_to_pass, try_again
 from scapy_chitchat.util.text import one_line, printable
 
 
@@ -78,7 +78,9 @@ def _findings_in(folder: Path, options: RetryOptions) -> list[CampaignFinding]:
 def _fails(target: Target, finding: CampaignFinding, tries: int) -> bool:
     """Try a finding's case, and print each result. Raises TargetDownError if passing proves nothing."""
     status = StatusLine(lambda: "  waiting for timers of the application")
-    failed = 0
+    if (seconds := seconds_to_pass(target, finding)) > MINUTE:
+        print(f"  passing takes about {round(seconds, -1):.0f} s, because timers get 10 s after each step", flush=True)
+    failed = alike = number = 0
     log = ""
     for number, failure in enumerate(try_again(target, finding, tries, status.update), 1):
         status.clear()
@@ -86,12 +88,25 @@ def _fails(target: Target, finding: CampaignFinding, tries: int) -> bool:
         if failure:
             failed += 1
             log = failure.stderr
-    print(f"  failed {failed} of {counted(tries, 'time')}", flush=True)
+            alike += finding.is_like(failure.group)
+        if alike and target.command and not finding.reproduced:
+            _remember(finding, alike, number)
+    if number < tries:
+        print(f"  {counted(tries - number, 'repeat')} skipped after a minute: --tries 6 or more runs all", flush=True)
+    print(f"  failed {failed} of {counted(number, 'time')}", flush=True)
     if log.strip():
         print("  the node's log:", *(f"    {printable(line)}" for line in last_lines(log)), sep="\n", flush=True)
     if not failed:
         require_reproduced(finding)
     return bool(failed)
+
+
+def _remember(finding: CampaignFinding, failed: int, tries: int) -> None:
+    """Store that a case has failed, so that passing it later proves a fix."""
+    try:
+        store_reproduced(finding, failed, tries)
+    except (OSError, ValueError) as error:
+        complain(f"the failure could not be stored, so a later pass will prove no fix: {printable(error)}")
 
 
 def _describe_try(failure: Failure | None, finding: CampaignFinding, target: Target) -> str:

@@ -60,13 +60,13 @@ def _about_target(campaign: Campaign) -> Iterable[str]:
         where = f" at {one_line(panic.place)}" if panic.place else ""
         yield f"  the node panicked{where} before it got any case: the task that ended there was not tested"
     if campaign.keys and target.is_node:
-        yield from _about_application(campaign.keys)
+        yield from _about_application(campaign.keys, campaign.seconds_needed)
     if target.command:
         yield f"  the node was started {counted(target.starts, 'time')}, the last time in {target.start_seconds:.2f} s"
     yield f"  the slowest answer took {target.slowest:.2f} s"
 
 
-def _about_application(search: KeySearch) -> Iterable[str]:
+def _about_application(search: KeySearch, seconds_needed: int) -> Iterable[str]:
     """Yield what was tested of the application, so that a reader sees what was not."""
     player = search.player
     if search.tested_keys:
@@ -74,15 +74,15 @@ def _about_application(search: KeySearch) -> Iterable[str]:
     elif not search.real.values:
         yield "  the node has set no keys; if its application reads those of others, give --capture"
     if search.unvaried:
-        yield f"  not varied: {_some(search.unvaried)}"
+        yield f"  not tested: {_some(search.unvaried)}"
     live = (
         f"{player.live_members:,} of them as live"
         if player.live_members
         else "none as live, so only listeners saw them"
     )
     yield f"  {counted(player.members, 'member')} played; the node took {live}"
-    if left := len(search.schedule.unfinished):
-        yield f"  the time ran out before {counted(left, 'member')} with unusual keys or lives had been fully tested"
+    if seconds_needed:
+        yield f"  tests of the application are left: a run with all of them takes about --seconds {seconds_needed}"
     if not search.is_patient:
         yield "  no test waited for timers of the application: that needs --seconds in place of --count"
 

@@ -1,0 +1,156 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Writes a case as the Python program ``case.py``, which builds its messages from Scapy layers."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Iterator
+
+from scapy.packet import Packet
+
+from scapy_chitchat.fuzz.findings.reducer import grows
+from scapy_chitchat.fuzz.strategies.heartbeats import PULSE, Heartbeats, with_grouped_heartbeats
+from scapy_chitchat.fuzz.strategies.pause import Pause, steps_of
+from scapy_chitchat.fuzz.strategies.registry import CaseMessages
+from scapy_chitchat.net.addresses import split_address
+from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.util.text import one_line
+from scapy_chitchat.wire import layers
+from scapy_chitchat.wire.conditions import ABSENT
+from scapy_chitchat.wire.packet import Malformed, NotDissected
+
+_PROGRAM = """\
+{comments}
+
+from scapy_chitchat import *
+
+MESSAGES = [
+{items}
+]
+
+if __name__ == "__main__":
+    for message in MESSAGES:
+        print(bytes(message).hex())
+"""
+
+_PROGRAM_WITH_MEMBERS = '''\
+{comments}
+
+import itertools
+import time
+
+from scapy_chitchat import *
+
+HEARTBEATS = itertools.count(2)
+
+
+def heartbeats(members, times, pause=0.0):
+    """Yield messages that raise the heartbeats of the members, each followed by a pause."""
+    for heartbeat in itertools.islice(HEARTBEATS, times):
+        digest = [NodeDigest(**member, heartbeat=heartbeat, max_version=2**64 - 1) for member in members]
+        yield Chitchat() / ChitchatSynAck(digest=digest)
+        yield pause
+
+
+{groups}
+
+# A number is a pause in seconds.
+CASE = [
+{items}
+]
+MESSAGES = [item for item in CASE if not isinstance(item, float)]
+
+if __name__ == "__main__":
+    for item in [item if isinstance(item, float) else bytes(item) for item in CASE]:
+        if isinstance(item, float):
+            time.sleep(item)
+        else:
+            print(item.hex(), flush=True)
+'''
+
+
+def as_python(messages: CaseMessages, *comments: str) -> str:
+    """Return a Python program that builds messages and prints them in hex. It begins with the comments."""
+    items = (f"    {_python_item(message, as_layers=len(messages) <= MOST_READABLE)}" for message in messages)
+    return _PROGRAM.format(comments=_comment(comments), items="\n".join(items))
+
+
+def members_as_python(messages: CaseMessages, waits: float, *comments: str) -> str:
+    """Return the same for played members, with their pauses and heartbeats. ``waits``: the seconds after the case."""
+    names: dict[tuple[ChitchatId, ...], str] = {}
+    items = [f"    {item}" for item in _items_of_members((*messages, Pause(round(1000 * waits))), names)]
+    groups = (f"{name} = [\n{''.join(map(_member_line, members))}]" for members, name in names.items())
+    return _PROGRAM_WITH_MEMBERS.format(comments=_comment(comments), groups="\n".join(groups), items="\n".join(items))
+
+
+def _items_of_members(messages: CaseMessages, names: dict[tuple[ChitchatId, ...], str]) -> Iterator[str]:
+    """Yield the items of the list ``CASE``, and add a variable name to ``names`` for each group of members."""
+
+    def name_of(members: tuple[ChitchatId, ...]) -> str:
+        return names.setdefault(members, f"MEMBERS_{len(names) + 1}")
+
+    live: tuple[ChitchatId, ...] = ()
+    for step, seconds in steps_of(messages):
+        for item in with_grouped_heartbeats(step):
+            if isinstance(item, Heartbeats):
+                live = item.live_after(live)
+                effect = "they die soon after such a burst" if item.are_last else "they become live"
+                yield f"*heartbeats({name_of(item.members)}, {item.times}),  # {effect}"
+            else:
+                yield _python_item(item, as_layers=True)
+        if live and seconds:
+            yield f"*heartbeats({name_of(live)}, {math.ceil(seconds / PULSE)}, pause={PULSE}),  # they stay live"
+        elif seconds:
+            yield f"{seconds:.3f},"
+
+
+def _member_line(member: ChitchatId) -> str:
+    ip, port = split_address(member.gossip_advertise_addr)
+    return f"    dict(node_id={member.node_id!a}, generation_id={member.generation_id}, ip={ip!r}, port={port}),\n"
+
+
+def _comment(lines: tuple[str, ...]) -> str:
+    return "\n".join(f"# {one_line(line)}" for line in lines)
+
+
+def _python_item(message: bytes, *, as_layers: bool) -> str:
+    """Return a message as an item of a Python list: as layers, or as bytes if it is too large or odd for layers.
+
+    ``as_layers``: False to always write bytes, which takes less time. A pause becomes a comment.
+    """
+    if isinstance(message, Pause):
+        return f"# {message.seconds} s later:"
+    if as_layers and not grows(message, LARGEST_READABLE):
+        text = layers_as_text(layers.Chitchat(message))
+        if evaluate(text) == message:
+            return f"{text},"
+    return f"bytes.fromhex({message.hex()!r}),"
+
+
+MOST_READABLE, LARGEST_READABLE = 12, 32 * 1024
+"""The most messages of a case, and bytes of a stream, that are written as layers. More would take seconds to write."""
+
+_NAMES = {
+    "ABSENT": ABSENT,
+    "Malformed": Malformed,
+    "NotDissected": NotDissected,
+    **{name: getattr(layers, name) for name in layers.__all__},
+}
+"""The names that an expression may use."""
+
+
+def evaluate(text: str) -> bytes:
+    """Return the message that a Python expression of Scapy layers builds, or no bytes for an invalid expression."""
+    try:
+        return bytes(eval(text, {"__builtins__": {}}, _NAMES))
+    except Exception:
+        return b""
+
+
+def layers_as_text(packet: Packet) -> str:
+    """Return a Python expression that builds the packet. Each item of a list is on a line of its own."""
+    text: str = packet.command()
+    for item in ("NodeDigest(", "NodeOp(", "KeyValueOp(", "SetMaxVersionOp(", "Block("):
+        text = re.sub(rf"(?<=[\[,]) ?{re.escape(item)}", f"\n            {item}", text)
+    return re.sub(r" +\n", "\n", text)

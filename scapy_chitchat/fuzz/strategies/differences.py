@@ -1,0 +1,63 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Says in which place a wrong value differs from the real one."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+from scapy_chitchat.util.text import without_middle
+
+LONGEST = 60
+"""The number of characters up to which a value is shown whole."""
+
+_CONTEXT = 12
+_MISSING = object()
+
+
+def quoted(text: str, most: int = LONGEST) -> str:
+    """Return a text in quotes. One of more than ``most`` characters loses its middle, and gets its size."""
+    quote = "'" if '"' in text else '"'
+    size = f" ({len(text.encode()):,} bytes)" if len(text) > most else ""
+    return f"{quote}{without_middle(text, most)}{quote}{size}"
+
+
+def difference(real: str, wrong: str) -> str:
+    """Return a clause such as ``.disk.slots is 0 instead of 4``; empty if the whole value says as much."""
+    try:
+        path, old, new = _changed_field(json.loads(real), json.loads(wrong))
+    except (ValueError, RecursionError):
+        path = ""
+    if path:
+        return f"{path} is {_shown(new)} instead of {_shown(old)}"
+    start = max(0, _equal_length(real, wrong) - _CONTEXT)
+    if min(len(real), len(wrong)) <= LONGEST or not start:
+        return ""
+    end = max(0, _equal_length(real[start:][::-1], wrong[start:][::-1]) - _CONTEXT)
+    return f"{quoted(wrong[start : len(wrong) - end])} replaces {quoted(real[start : len(real) - end])}"
+
+
+def _equal_length(one: str, other: str) -> int:
+    """Return the number of characters with which both texts begin."""
+    length = min(len(one), len(other))
+    return next((index for index in range(length) if one[index] != other[index]), length)
+
+
+def _changed_field(old: Any, new: Any, path: str = "") -> tuple[str, Any, Any]:
+    """Return the path of the smallest part that has all differences, as jq writes it, and both of its values."""
+    parts = []
+    if isinstance(old, dict) and isinstance(new, dict):
+        for name in {**old, **new}:
+            step = f".{name if name.isidentifier() else json.dumps(name)}"
+            parts.append((old.get(name, _MISSING), new.get(name, _MISSING), path + step))
+    elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
+        parts = [(old[index], new[index], f"{path or '.'}[{index}]") for index in range(len(old))]
+    changed = [part for part in parts if repr(part[0]) != repr(part[1])]  # in Python, 0 equals False
+    return _changed_field(*changed[0]) if len(changed) == 1 else (path, old, new)
+
+
+def _shown(value: Any) -> str:
+    if value is _MISSING:
+        return "absent"
+    text = json.dumps(value, separators=(",", ":"), ensure_ascii=False)
+    return text if len(text) <= LONGEST else f"{without_middle(text, LONGEST)} ({len(text.encode()):,} bytes)"

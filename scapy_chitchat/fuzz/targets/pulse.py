@@ -1,0 +1,44 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Keeps played members alive: sends their heartbeats through every wait, until their case ends their lives."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator, Sequence
+
+from scapy_chitchat.fuzz.strategies.heartbeats import PULSE, Heartbeats, heartbeat_message, with_grouped_heartbeats
+from scapy_chitchat.records.identity import ChitchatId
+
+
+class Pulse:
+    """The live members of the present node. ``tell``: sends a datagram to it."""
+
+    def __init__(self, tell: Callable[[bytes], None]) -> None:
+        self.live: tuple[ChitchatId, ...] = ()
+        self.heartbeat = 1
+        """The last heartbeat that any member had. It rises by one for each message with heartbeats."""
+        self._tell = tell
+        self._due = 0.0
+
+    def follow(self, messages: Sequence[bytes]) -> Iterator[bytes]:
+        """Yield the messages of a case to send, with current heartbeats, and note whose lives they begin and end."""
+        for item in with_grouped_heartbeats(messages):
+            if isinstance(item, Heartbeats):
+                self.live = item.live_after(self.live)
+                yield from (self._next_message(item.members) for _ in range(item.times))
+            else:
+                yield item
+
+    def beat(self) -> None:
+        """Send a heartbeat of the live members if one is due. Call this often during every wait."""
+        if self.live and time.monotonic() >= self._due:
+            self._due = time.monotonic() + PULSE
+            self._tell(self._next_message(self.live))
+
+    def stop(self) -> None:
+        """Forget all members, because their node has ended."""
+        self.live = ()
+
+    def _next_message(self, members: Sequence[ChitchatId]) -> bytes:
+        self.heartbeat += 1
+        return heartbeat_message(members, self.heartbeat)

@@ -1,0 +1,48 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The fuzzer finds most bugs of an application in a minute, although each hides the others.
+
+``python -m tests.fuzz.search.test_first_minute FIRST LAST [SECONDS]`` judges any seeds.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections import Counter
+from concurrent.futures import ProcessPoolExecutor
+from functools import partial
+
+import pytest
+
+from tests.fuzz.search.models import Application, findings_of, outcome_of_reproduce, virtual_time
+
+
+def judge(seed, seconds=60):
+    """Count the bugs that a run finds in an application with four, and what becomes of its findings."""
+    application, counts, found = Application.with_four_bugs(seed), Counter(bugs=4), set()
+    with virtual_time() as clock:
+        for finding in findings_of(application, clock, seed, seconds):
+            bug = application.bug_of(finding)
+            found.add(bug)
+            counts["confirmed"] += finding.reproduced > 0
+            if finding.cause:
+                counts["true cause" if bug.is_true(finding.cause) else "wrong cause"] += 1
+            counts[f"reproduce: {outcome_of_reproduce(application, clock, seed, finding)}"] += 1
+    return counts + Counter(found=len(found))
+
+
+@pytest.mark.long
+def test_three_quarters_are_found_and_none_passes():
+    counts = sum(map(judge, range(1, 16)), Counter())
+    assert 4 * counts["found"] >= 3 * counts["bugs"]
+    assert counts["wrong cause"] == counts["reproduce: passes"] == 0
+
+
+if __name__ == "__main__":
+    first, last, seconds, *_ = *map(int, sys.argv[1:]), 60
+    total, seeds = Counter(), range(first, last + 1)
+    with ProcessPoolExecutor() as pool:
+        for seed, counts in zip(seeds, pool.map(partial(judge, seconds=seconds), seeds), strict=True):
+            total += counts
+            if counts["wrong cause"] or counts["reproduce: passes"]:
+                print(seed, dict(counts), flush=True)
+    print(", ".join(f"{name} {count}" for name, count in total.most_common()))
