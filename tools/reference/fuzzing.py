@@ -87,19 +87,32 @@ def page() -> Iterator[str]:
     )
     yield "## How the time is divided"
     yield paragraph(
-        """The strategy `keys`, which tests the application, runs first. With `--seconds`, it uses up to 4/5 of the
-        time, and the rest too while it keeps finding bugs. When its planned tests are done, the strategies that
-        test chitchat get the rest. With `--known crate`, `keys` instead uses its whole share, and continues with random
-        values."""
+        """The strategy `keys`, which tests the application, runs first. With `--seconds`, it uses up to 3/5 of the
+        time, 9/10 once the application has failed, and 1/5 if the node has no keys. It works in this order:"""
     )
     yield paragraph(
-        """`keys` first tests quickly, and then with 10 s after each step, for applications with a timer. With
-        `--count`, it leaves out the slow tests, and gets at most half of the cases. Without either option, the fuzzer
-        repeats the plan of a five-minute run until you stop it."""
+        """1. **Find.** Each key gets its likeliest deviations. The keys that may have caused a failure are held back,
+        so that it hides no other bug. Only a failure that repeats within half a second gets its cause at once."""
     )
     yield paragraph(
-        """Minimizing a new finding takes up to a third of the remaining time. `--seconds` counts from the end
-        of the first start, and a quick test that has begun is finished. The report has the whole time."""
+        """2. **Confirm.** Each finding is tried once on a fresh node. After the first minute and half of the run, this
+        comes first."""
+    )
+    yield paragraph("""3. **Explain.** Each finding gets its cause.""")
+    yield paragraph("""4. The less likely deviations follow, and then tests with 10 s after each step.""")
+    yield paragraph(
+        """A key counts as tested once a live member has shown a deviation of it for 5 s. That wait is shorter with
+        `--count`, and if failures show that the application reacts sooner."""
+    )
+    yield paragraph(
+        """The strategies that test chitchat get the rest, each in turn at first. Minimizing one of their findings takes
+        up to a third of the remaining time. With `--known crate`, `keys` uses its whole share, and continues with
+        random values. With `--count`, it leaves out the slow tests, and gets at most half of the cases. Without either
+        option, the fuzzer repeats the plan of a five-minute run until you stop it."""
+    )
+    yield paragraph(
+        """`--seconds` counts from the end of the first start. A run may overrun it by one try, such as the `--timeout`
+        for a node that has just fallen silent. The report has the whole time."""
     )
     yield "## What a seed fixes"
     yield table(("Command", "What the same `--seed` repeats"), FIXED)

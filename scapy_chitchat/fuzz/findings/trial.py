@@ -49,6 +49,9 @@ AHEAD = 1000
 LONGEST_WAIT, LEAST_WAIT, WAIT_TIMES = 1.5, 0.1, 6
 """Seconds to wait for a target that does not fail at once: somewhat more than six times its delay."""
 
+LOOK_EVERY = 2.0
+"""Seconds between two probes during the wait after a case."""
+
 NARROW_PATIENCE, PANIC_PATIENCE = 1.0, 0.4
 """Seconds without an answer after which a fresh target has failed: less for panics and exits, which show at once."""
 
@@ -335,12 +338,10 @@ class Trial:
         costs = CostWatch(target, len(finding.deviations)) if finding.deviations else None
         failure = self._send(messages, patience)
         sent = time.monotonic()
-        failure = failure or (self._wait(self.waits, patience) if self.waits else None)
+        failure = failure or self._wait_at_end(messages, patience)
         self.waited = time.monotonic() - sent
         if failure is None and costs and finding.kind in COST_KINDS:
             failure = costs.failure()
-        if failure is None and finding.kind == "check":
-            failure = target.classifier.check_failure()
         verdicts = [] if failure or not self._checks_state else target.verdicts(finding.is_like)
         failure = failure or target.seen_panic() or next(iter(verdicts), None)
         self.took = time.monotonic() - started
@@ -356,6 +357,20 @@ class Trial:
             if failure := self._wait(seconds, patience):
                 return failure
         return None
+
+    def _wait_at_end(self, messages: CaseMessages, patience: float | None) -> Failure | None:
+        """Wait for a failure after the case, and look every few seconds: a hang or a failing check shows no earlier."""
+        until = time.monotonic() + self.waits
+        # a check may need the members to be dead
+        seconds = waiting.LONGEST_DYING if self.finding.deviations and ends_lives(messages) else LOOK_EVERY
+        while True:
+            left = max(until - time.monotonic(), 0.0)
+            failure = self._wait(min(seconds, left), patience) if self.waits else None
+            if failure is None and self.finding.kind == "check":
+                failure = self.target.classifier.check_failure()
+            if failure or left <= seconds:
+                return failure
+            seconds = LOOK_EVERY
 
     def _wait(self, seconds: float, patience: float | None) -> Failure | None:
         """Give the target time to fail. As in a campaign, the user's check then makes a request to the application."""

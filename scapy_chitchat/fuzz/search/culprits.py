@@ -31,9 +31,10 @@ from scapy_chitchat.fuzz.findings.trial import Trial, failing_form, with_members
 from scapy_chitchat.fuzz.search.bisection import fewest, first_culprit
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.key_schedule import Schedule
-from scapy_chitchat.fuzz.search.member_player import FailedTest, Player, Test
+from scapy_chitchat.fuzz.search.member_player import TIMER_PACE, FailedTest, Player, Test
 from scapy_chitchat.fuzz.search.members import LifeStep
 from scapy_chitchat.fuzz.strategies.keys import KEYLESS, LATE, PLAIN, SECOND, Deviation
+from scapy_chitchat.fuzz.strategies.pause import pause_seconds
 from scapy_chitchat.fuzz.strategies.registry import KEYS
 from scapy_chitchat.fuzz.targets.readiness import Startup
 from scapy_chitchat.fuzz.targets.target import Target
@@ -69,7 +70,7 @@ class CulpritSearch:
         """The last step of the last test that each deviation has passed."""
         self._controls: list[Test] = []
         """Those that have passed."""
-        self._has_crowd_passed = False
+        self._is_check_understood = False
         self._culprits: defaultdict[str, list[Deviation]] = defaultdict(list)
         """By the group of their failure."""
 
@@ -99,21 +100,26 @@ class CulpritSearch:
         return failed
 
     def _needs_real_members(self, failed: FailedTest) -> bool:
-        """Return True if the user's check also fails while a crowd of plain members lives. Then stop counting that.
+        """Return True if the user's check fails while plain members live, and passes after. Then stop counting that.
 
         Nothing listens at the addresses of played members, so it is no bug if a request that is routed to one fails.
         """
-        if failed.test.last is LifeStep.CHECK or self._has_crowd_passed:
+        has_passed_live = failed.test.last >= LifeStep.DEATH and failed.test.pace >= TIMER_PACE
+        if failed.test.last is LifeStep.CHECK or has_passed_live or self._is_check_understood:
             return False
         crowd = [PLAIN, *(SECOND._replace(turn=number) for number in range(min(len(failed.members), CROWD)))]
-        again = self._play_alone(Test(crowd, LifeStep.LIVE, max(failed.test.pace, min(failed.waits, waiting.SLOWEST))))
-        self._has_crowd_passed = not (again and again.failure.kind == "check")
-        if self._has_crowd_passed:
-            return False
-        self._player.checks_live = False
-        if finding := self._findings.has(failed.failure.group, with_cause=False):
+        lived = min(pause_seconds(failed.messages) + failed.waits, waiting.SLOWEST)
+        again = self._play_alone(Test(crowd, LifeStep.LIVE, lived))
+        is_harmless = again is not None and again.failure.kind == "check"
+        try:
+            self._player.checks_live = False
+            is_harmless = is_harmless and self._play_alone(Test(crowd, LifeStep.CHECK, lived)) is None
+        finally:
+            self._player.checks_live = True
+        self._is_check_understood, self._player.checks_live = True, not is_harmless
+        if is_harmless and (finding := self._findings.has(failed.failure.group, with_cause=False)):
             self._findings.withdraw(finding)
-        return True
+        return is_harmless
 
     def explain(self, first: FailedTest, likely: Sequence[Deviation]) -> None:
         """Find the cause of a failure: steps 2 to 6 above. ``likely``: the members to bisect at first."""

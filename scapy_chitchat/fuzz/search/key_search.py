@@ -5,7 +5,7 @@ It tests hundreds of members at once (member_player.py), as key_schedule.py choo
 next ones. If it fails, leads.py holds the suspects back, and later culprits.py finds the member that is to blame. This
 module offers these tasks, and scheduler.py decides which one runs.
 
-tests/fuzz/search/models.py runs all this against model applications under a virtual clock.
+tests/support/model_applications.py runs all this against model applications under a virtual clock.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from scapy_chitchat.fuzz.search.culprits import QUICK_PACE, CulpritSearch
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.key_schedule import Schedule, Stage
 from scapy_chitchat.fuzz.search.leads import Lead, Leads, Topic, topic_of, topics_of
-from scapy_chitchat.fuzz.search.member_player import FailedTest, Player, Test
+from scapy_chitchat.fuzz.search.member_player import TIMER_PACE, FailedTest, Player, Test
 from scapy_chitchat.fuzz.search.members import LifeStep, lives_of
 from scapy_chitchat.fuzz.strategies.draw import Context, Draw
 from scapy_chitchat.fuzz.strategies.keys import PLAIN, Deviation
@@ -31,9 +31,6 @@ MOST_WITHOUT_RESTART = 200
 
 DRAWN = 500
 """How many deviations with random values are added at a time."""
-
-TIMER_PACE = 3.2
-"""Seconds after each step for an application with a usual timer."""
 
 CHEAP = 0.5
 """Seconds of a failed test, with the start, up to which a whole search costs less than one life of members."""

@@ -51,6 +51,10 @@ QUICK_START = 1.0
 SETTLING = 6.0
 """The most seconds for which the first node is watched for further keys after its check has passed."""
 
+TIMER_PACE, TIMER_JOINING = 3.2, 5.2
+"""Seconds for an application with a usual timer: after each step, and after members have become live. That is enough
+for a timer of 5 s, because what the later steps change stays visible during the next one."""
+
 REPEAT_PATIENCE = 1.0
 """Seconds after which a silence or a failing check counts, once one has lasted for the whole patience."""
 
@@ -76,6 +80,10 @@ class Test(NamedTuple):
     """How long the node has to have run before."""
     needs_fresh_node: bool = False
     """True if no member of an earlier test may be in the node, even if a start is slow."""
+
+    def pace_after(self, step: LifeStep) -> float:
+        """Return the seconds that the application gets after a step."""
+        return max(self.pace, TIMER_JOINING) if step is LifeStep.LIVE and self.pace >= TIMER_PACE else self.pace
 
     def covers(self, other: Test) -> bool:
         """Return True if this test gives a bug at least the chances that the other does."""
@@ -276,7 +284,7 @@ class Player:
         if step is LifeStep.CHECK:
             return self._check_failure(step), 0.0, 0.0
         is_judged = step > LifeStep.JOIN or step is test.last
-        pace, started = max(test.pace if is_judged else 0.0, self._at_once), time.monotonic()
+        pace, started = max(test.pace_after(step) if is_judged else 0.0, self._at_once), time.monotonic()
         try:
             failure, for_detector = self._await_detector(step, members, lived)
             failure, lag = (failure, 0.0) if failure else self._await_application(pace)

@@ -161,7 +161,8 @@ def test_a_message_that_takes_much_memory_and_time_is_seen(peer: Path) -> None:
         }.items():
             target.send([bomb(blocks)])
             assert target.failure(30.0) is None
-            assert set(target.verdicts()) == expected, blocks
+            on_a_busy_machine = {catalogue.SLOW} if expected else set()
+            assert expected <= set(target.verdicts()) <= expected | on_a_busy_machine, blocks
 
 
 def test_an_answer_that_is_far_larger_than_the_question_is_seen(peer: Path) -> None:

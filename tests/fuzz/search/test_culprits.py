@@ -15,7 +15,7 @@ import pytest
 from scapy_chitchat.fuzz.findings.trial import Trial, confirm_finding, failing_form
 from scapy_chitchat.fuzz.search.culprits import CulpritSearch, with_cause
 from scapy_chitchat.fuzz.workflows import reproduction
-from tests.fuzz.search.models import Application, ModelTarget, findings_of, outcome_of_reproduce, virtual_time
+from tests.support.model_applications import Application, ModelTarget, findings_of, outcome_of_reproduce, virtual_time
 
 SECONDS = 1800
 

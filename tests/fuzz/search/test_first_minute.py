@@ -13,7 +13,7 @@ from functools import partial
 
 import pytest
 
-from tests.fuzz.search.models import Application, findings_of, outcome_of_reproduce, virtual_time
+from tests.support.model_applications import KEYS, Application, Bug, findings_of, outcome_of_reproduce, virtual_time
 
 
 def judge(seed, seconds=60):
@@ -35,6 +35,30 @@ def test_three_quarters_are_found_and_none_passes():
     counts = sum(map(judge, range(1, 16)), Counter())
     assert 4 * counts["found"] >= 3 * counts["bugs"]
     assert counts["wrong cause"] == counts["reproduce: passes"] == 0
+
+
+def first_findings(seconds, *bugs, **settings):
+    with virtual_time() as clock:
+        return list(findings_of(Application(bugs, KEYS, **settings), clock, 1, seconds, stop_on_first=True))
+
+
+@pytest.mark.parametrize("symptom", ["panic", "request"])
+def test_members_outlive_a_quick_failure_detector_until_a_timer_sees_them(symptom):
+    application = Application((Bug("key", symptom),), KEYS, timer=5, is_punctual=True, initial_interval=0.1)
+    with virtual_time() as clock:
+        (finding,) = findings_of(application, clock, 1, 20, stop_on_first=True)
+        assert finding.reproduced == 1
+        assert outcome_of_reproduce(application, clock, 1, finding) == "fails"
+
+
+def test_a_check_that_needs_reachable_members_counts_only_after_their_death():
+    assert first_findings(60, Bug("url", "check"), routes_requests=True) == [], "it has no such key"
+    (finding,) = first_findings(600, Bug("twin", "check"), routes_requests=True)
+    assert "two generations" in finding.cause
+
+
+def test_a_failure_is_reported_although_the_time_ends_its_test():
+    assert [each.kind for each in first_findings(2, Bug("key", "check"))] == ["check"]
 
 
 if __name__ == "__main__":

@@ -11,6 +11,7 @@ import pytest
 
 from scapy_chitchat import encode, read_messages
 from scapy_chitchat.fuzz import Context, cases, read_finding
+from scapy_chitchat.fuzz.strategies.differences import difference
 from scapy_chitchat.fuzz.strategies.draw import FAKE_NODES
 from scapy_chitchat.fuzz.strategies.keys import RealKeys, keys_in
 from scapy_chitchat.fuzz.strategies.messages import ack, section
@@ -81,6 +82,26 @@ def test_each_field_gets_its_likeliest_values_before_any_gets_further_ones():
     deviations = RealKeys().learn([KeyValueOp("meta", value, 1, "Set")])
     likely = {each.part for each in deviations if each.rank < 2 and ":0" in (each.value or "")}
     assert likely >= {f"/field{number}" for number in range(40)}
+
+
+@pytest.mark.parametrize(
+    ("real", "wrong", "said"),
+    [
+        ('{"a": {"b": [1, 2]}}', '{"a":{"b":[1,0]}}', ".a.b[1] is 0 instead of 2"),
+        ('{"a b": false, "c": 1}', '{"a b":0,"c":1}', '."a b" is 0 instead of false'),
+        ('{"a": 1, "b": 2}', '{"b":2}', ".a is absent instead of 1"),
+        ("4", "0", ""),
+        ('{"a": 1}', "[" * 10_000, ""),
+        (
+            f"{'x' * 50}4{'y' * 50}",
+            f"{'x' * 50}0{'y' * 50}",
+            f'"{"x" * 12}0{"y" * 12}" replaces "{"x" * 12}4{"y" * 12}"',
+        ),
+    ],
+    ids=["nested", "another type", "absent", "short", "no JSON", "long text"],
+)
+def test_a_cause_shows_what_has_changed(real, wrong, said):
+    assert difference(real, wrong) == said
 
 
 def test_generated_cases_of_keys_keep_their_bytes():
@@ -176,3 +197,11 @@ def test_the_application_fails_in_pytest_with_its_cause(peer, tmp_path):
         pytest.raises(AssertionError, match=r"(?s)job-runner\.rs.*cause: a member"),
     ):
         node.assert_survives(500, known="crate")
+
+
+@pytest.mark.long
+def test_pytest_takes_keys_from_a_capture(peer, tmp_path):
+    command = f"{peer} node --version 0.13 --node-id n --cluster-id c --listen {{listen}} --interval 50"
+    with NodeUnderTest(command, findings=tmp_path) as node:
+        progress = node.assert_survives(40, strategies=["keys"], capture=PCAPS / "quickwit-rolling-restart.pcap.gz")
+    assert progress.cases == 40, "a node without keys has only six"

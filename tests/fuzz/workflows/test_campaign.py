@@ -106,6 +106,16 @@ def test_a_strategy_that_only_makes_a_known_failure_is_taken_seldom_but_goes_on(
         assert share_of(name, tmp_path / "fails", failing=True) == pytest.approx(least, abs=0.05)
 
 
+def test_each_strategy_sends_a_case_before_any_sends_a_second(tmp_path: Path) -> None:
+    names, batches = tuple(name for name in STRATEGIES if name != "keys"), []
+    target = QuietTarget(lambda _: batches.append(running.progress.doing))
+    running = Campaign(target, Plan(strategies=names), tmp_path, watch=lambda: enough(Counter(batches), len(names)))
+    with pytest.raises(EnoughError):
+        running.run()
+    target.close()
+    assert running.untried == []
+
+
 def test_each_trap_has_its_turn_early(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A run of a few minutes has some hundred batches, because what is found is narrowed in between."""
     monkeypatch.setattr("scapy_chitchat.fuzz.oracles.delayed_failures.SLOWEST", 0.0)

@@ -79,7 +79,7 @@ def _fails(target: Target, finding: CampaignFinding, tries: int) -> bool:
     """Try a finding's case, and print each result. Raises TargetDownError if passing proves nothing."""
     status = StatusLine(lambda: "  waiting for timers of the application")
     if (seconds := seconds_to_pass(target, finding)) > MINUTE:
-        print(f"  passing takes about {round(seconds, -1):.0f} s, because timers get 10 s after each step", flush=True)
+        complain(f"passing takes about {round(seconds, -1):.0f} s, because timers get 10 s after each step")
     failed = alike = number = 0
     log = ""
     for number, failure in enumerate(try_again(target, finding, tries, status.update), 1):
@@ -93,9 +93,10 @@ def _fails(target: Target, finding: CampaignFinding, tries: int) -> bool:
             _remember(finding, alike, number)
     if number < tries:
         print(f"  {counted(tries - number, 'repeat')} skipped after a minute: --tries 6 or more runs all", flush=True)
-    print(f"  failed {failed} of {counted(number, 'time')}", flush=True)
+    lines = [f"  failed {failed} of {counted(number, 'time')}"]
     if log.strip():
-        print("  the node's log:", *(f"    {printable(line)}" for line in last_lines(log)), sep="\n", flush=True)
+        lines += ["  the node's log:", *(f"    {printable(line)}" for line in last_lines(log))]
+    print("".join(f"{line}\n" for line in lines), end="", flush=True)
     if not failed:
         require_reproduced(finding)
     return bool(failed)

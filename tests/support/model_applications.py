@@ -12,7 +12,7 @@ import json
 import random
 import sys
 from collections import ChainMap
-from contextlib import ExitStack, closing, contextmanager, redirect_stdout
+from contextlib import ExitStack, closing, contextmanager, redirect_stderr, redirect_stdout
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from pathlib import Path
@@ -162,6 +162,8 @@ class Application:
     """True if its timer has the same phase in each start."""
     initial_interval: float = 5.0
     """The setting of its failure detector."""
+    routes_requests: bool = False
+    """True if its check fails while any played member lives, as nothing listens at their addresses."""
 
     @classmethod
     def of(cls, seed):
@@ -350,6 +352,8 @@ class ModelTarget(Target):
         node.run_until(now)
         if node.breaks_requests:
             node.fails_at.setdefault(node.breaks_requests, now)
+        if self.application.routes_requests and node.seen:
+            return "connection refused"
         return "it is broken" if any(time <= now for time in node.fails_at.values()) else ""
 
     def may_send(self, messages):
@@ -373,7 +377,11 @@ def findings_of(application, clock, seed, seconds, stop_on_first=False):
 
 
 def outcome_of_reproduce(application, clock, seed, finding, has_bug=True):
-    with closing(ModelTarget(application, clock, -seed, has_bug)) as target, redirect_stdout(io.StringIO()):
+    with (
+        closing(ModelTarget(application, clock, -seed, has_bug)) as target,
+        redirect_stdout(io.StringIO()),
+        redirect_stderr(io.StringIO()),
+    ):
         try:
             return "fails" if reproduce._fails(target, finding, 1) else "passes"
         except TargetDownError:
