@@ -91,14 +91,14 @@ def page() -> Iterator[str]:
         time, 9/10 once the application has failed, and 1/5 if the node has no keys. It works in this order:"""
     )
     yield paragraph(
-        """1. **Find.** Each key gets its likeliest deviations. The keys that may have caused a failure are held back,
+        """1. Find: each key gets its likeliest deviations. The keys that may have caused a failure are held back,
         so that it hides no other bug. Only a failure that repeats within half a second gets its cause at once."""
     )
     yield paragraph(
-        """2. **Confirm.** Each finding is tried once on a fresh node. After the first minute and half of the run, this
+        """2. Confirm: each finding is tried once on a fresh node. After the first minute and half of the run, this
         comes first."""
     )
-    yield paragraph("""3. **Explain.** Each finding gets its cause.""")
+    yield paragraph("""3. Explain: each finding gets its cause.""")
     yield paragraph("""4. The less likely deviations follow, and then tests with 10 s after each step.""")
     yield paragraph(
         """A key counts as tested once a live member has shown a deviation of it for 5 s. That wait is shorter with

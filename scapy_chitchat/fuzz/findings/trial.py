@@ -170,13 +170,20 @@ def require_reproduced(finding: CampaignFinding) -> None:
         )
 
 
-def failing_form(target: Target, finding: CampaignFinding) -> CampaignFinding | None:
-    """Return a finding with the times at which it has just failed, or None if it passes all patient trials."""
+def failing_form(
+    target: Target, finding: CampaignFinding, others: list[Failure] | None = None
+) -> CampaignFinding | None:
+    """Return a finding with the times at which it has just failed in a patient trial, or None.
+
+    ``others``: gets the failures that were not like the finding.
+    """
     for trial in patient_trials(target, finding):
         if trial.fails(trial.finding.messages, target.patience):
             waits = min(trial.waits, max(finding.waits, trial.waited * WAIT_TIMES + LEAST_WAIT))
             waits = waits if trial.waited > LEAST_WAIT else finding.waits
             return structs.replace(trial.finding, waits=waits, stderr=trial.stderr)
+        if others is not None:
+            others += trial.other_failures
     return None
 
 
@@ -365,7 +372,10 @@ class Trial:
         seconds = waiting.LONGEST_DYING if self.finding.deviations and ends_lives(messages) else LOOK_EVERY
         while True:
             left = max(until - time.monotonic(), 0.0)
-            failure = self._wait(min(seconds, left), patience) if self.waits else None
+            if left > seconds:  # an early request might meet another bug first
+                failure = await_failure(self.target, seconds, patience)
+            else:
+                failure = self._wait(left, patience) if self.waits else None
             if failure is None and self.finding.kind == "check":
                 failure = self.target.classifier.check_failure()
             if failure or left <= seconds:

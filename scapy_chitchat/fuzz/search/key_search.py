@@ -11,7 +11,7 @@ tests/support/model_applications.py runs all this against model applications und
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from functools import partial
 
 import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
@@ -107,9 +107,14 @@ class KeySearch:
     # --- the tasks; None if there is none of a kind ---
 
     def to_find(self) -> Task | None:
-        """Return the test that gets the most topics a second through their likeliest deviations."""
-        tasks: list[tuple[float, Task]] = [
-            (len(lead.topics) / 2 / self._seconds_of(lead), partial(self._halve, lead))
+        """Return the test that gets the most topics a second through their likeliest deviations, unread keys first."""
+        read = set(map(topic_of, self.player.read))
+
+        def worth(topics: Collection[Topic], seconds: float) -> tuple[bool, float]:
+            return any(key and (key, field) not in read for key, field in topics), len(topics) / seconds
+
+        tasks: list[tuple[tuple[bool, float], Task]] = [
+            (worth(lead.topics, 2 * self._seconds_of(lead)), partial(self._halve, lead))
             for lead in self._leads.open
             if len(lead.topics) > 1
         ]
@@ -119,9 +124,9 @@ class KeySearch:
             if stage is Stage.JOINING:
                 return partial(self._run, stage, test)
             if stage is Stage.QUICK and new:
-                seconds = self.player.seconds_of(test.last, test.pace)
                 # a test that finds something ends halfway, on average
-                tasks.append((2 * len(new) / max(seconds, CHEAP), partial(self._run, stage, test)))
+                seconds = max(self.player.seconds_of(test.last, test.pace), CHEAP) / 2
+                tasks.append((worth(new, seconds), partial(self._run, stage, test)))
         return max(tasks, key=lambda each: each[0])[1] if tasks else None
 
     def to_confirm(self) -> Task | None:

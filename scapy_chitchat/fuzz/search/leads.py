@@ -69,7 +69,8 @@ class Leads:
         acting = [each for each in members if first_step(each) == step]
         topics = topics_of(acting or [each for each in members if first_step(each) <= step] or members or [PLAIN])
         # a bug in parsing a key shows with each of its fields
-        of_group = ({key for key, _ in lead.topics} for lead in self.open if lead.failed.failure.group == group)
+        at_step = (lead for lead in self.open if lead.failed.test.last == failed.test.last)
+        of_group = ({key for key, _ in lead.topics} for lead in at_step if lead.failed.failure.group == group)
         keys = {key for some in of_group if len(some) == 1 for key in some if key}
         if repeats := [topic for topic in topics if topic[0] in keys]:
             self._repeats.update(dict.fromkeys(repeats, group))

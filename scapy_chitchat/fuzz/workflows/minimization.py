@@ -11,6 +11,8 @@ from pathlib import Path
 
 from msgspec import structs
 
+from scapy_chitchat.fuzz.failures.failure import Failure
+from scapy_chitchat.fuzz.failures.titles import title_of
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding, write_finding
 from scapy_chitchat.fuzz.findings.trial import (
     CONFIRM_SECONDS,
@@ -44,12 +46,15 @@ class Minimization:
         trial.require_check()
         deadline = started + seconds
         tell("waiting for timers of the application")
+        others: list[Failure] = []
         try:
             first_try = next(patient_trials(target, self.finding)).seconds + target.patience
             with target.waiter.until(max(deadline, time.monotonic() + first_try)):
-                failing = failing_form(target, self.finding)
+                failing = failing_form(target, self.finding, others)
         except TimeUpError:
             raise TargetDownError("the time ran out before the case failed or passed: give more --seconds") from None
+        if others and not failing:
+            raise TargetDownError(f"another failure hides this one, so fix that first: {title_of(others[0].group)}")
         if failing:
             self.finding = structs.replace(failing, reproduced=1, tries=1, unfinished=not failing.cause)
         if not self.finding.deviations:

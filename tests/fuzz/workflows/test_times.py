@@ -8,7 +8,7 @@ from contextlib import closing
 
 import pytest
 
-from scapy_chitchat.fuzz import Campaign, Plan, Report, read_finding
+from scapy_chitchat.fuzz import Campaign, Plan, Report, TargetDownError, read_finding
 from scapy_chitchat.fuzz.workflows.minimization import Minimization
 from scapy_chitchat.fuzz.workflows.reproduction import try_again
 from tests.support.model_applications import KEYS, Application, Bug, ModelTarget, outcome_of_reproduce, virtual_time
@@ -60,6 +60,13 @@ def test_minimize_stops_in_time_and_keeps_what_it_has_reached(clock, tmp_path):
     assert clock.now - started < 33
     assert len(minimization.finding.deviations) < len(minimization.stored.deviations)
     assert (minimization.finding.reproduced, minimization.finding.cause) == (1, "")
+
+
+def test_minimize_does_not_pass_a_case_that_fails_in_another_way(clock, tmp_path):
+    (reported,) = report_of(clock, tmp_path, 30).findings
+    other = Application((Bug("any member", "hang"),), KEYS)
+    with closing(ModelTarget(other, clock, 1)) as target, pytest.raises(TargetDownError, match="another failure"):
+        Minimization(read_finding(tmp_path / reported.folder), target).run(120, lambda _: None)
 
 
 @pytest.mark.parametrize("trigger", ["change", "death with a key"])
