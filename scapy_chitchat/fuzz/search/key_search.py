@@ -18,6 +18,7 @@ import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
 from scapy_chitchat.fuzz.findings.trial import Trial
 from scapy_chitchat.fuzz.search.culprits import QUICK_PACE, CulpritSearch
 from scapy_chitchat.fuzz.search.finding_store import Findings
+from scapy_chitchat.fuzz.search.key_learner import KeyLearner
 from scapy_chitchat.fuzz.search.key_schedule import Schedule, Stage
 from scapy_chitchat.fuzz.search.leads import Lead, Leads, Topic, topic_of, topics_of
 from scapy_chitchat.fuzz.search.member_player import TIMER_PACE, FailedTest, Player, Test
@@ -46,7 +47,8 @@ class KeySearch:
         self, target: Target, start: Callable[[], None], findings: Findings, most: int | None, *, is_patient: bool
     ) -> None:
         """``start``: starts a fresh target. ``most``: the number of deviations. ``is_patient``: run slow tests, too."""
-        self.player = Player(target, start, self._take_keys)
+        learner = KeyLearner(target, self._take_keys)
+        self.player = Player(target, start, learner)
         self.real = self.player.real
         self.is_patient = is_patient
         self._is_timed = most is None
@@ -68,7 +70,7 @@ class KeySearch:
         self._draw = Draw(findings.plan.seed, Context())
         self._culprit_search = CulpritSearch(target, self.player, self.schedule, findings)
         self.schedule.add([PLAIN])
-        self.player.begin()
+        learner.begin(is_start_quick=self.player.is_start_quick)
 
     @property
     def tested_keys(self) -> list[str]:

@@ -21,6 +21,7 @@ import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
 from scapy_chitchat.fuzz.failures.catalogue import RESTARTED
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.oracles.delayed_failures import CostWatch, await_failure, await_round
+from scapy_chitchat.fuzz.search.key_learner import KeyLearner
 from scapy_chitchat.fuzz.search.members import (
     Cast,
     LifeStep,
@@ -30,15 +31,13 @@ from scapy_chitchat.fuzz.search.members import (
     seconds_until_dead,
 )
 from scapy_chitchat.fuzz.strategies.draw import Context
-from scapy_chitchat.fuzz.strategies.keys import Deviation, MadeUpMember, RealKeys, keys_in
+from scapy_chitchat.fuzz.strategies.keys import Deviation, MadeUpMember
 from scapy_chitchat.fuzz.strategies.messages import entry
 from scapy_chitchat.fuzz.strategies.pause import Pause
 from scapy_chitchat.fuzz.strategies.registry import CaseMessages
-from scapy_chitchat.fuzz.targets.prober import OBSERVER
-from scapy_chitchat.fuzz.targets.readiness import LONGEST_START, StartupWatch, translator
+from scapy_chitchat.fuzz.targets.readiness import LONGEST_START
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.targets.waiter import TimeUpError
-from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.wire.protocol import MAX_U64
 
@@ -48,18 +47,12 @@ DIGEST_BYTES, KEY_BYTES = 44_000, 2**21
 QUICK_START = 1.0
 """Seconds up to which a start costs less than a doubt about which member made the node fail."""
 
-SETTLING = 6.0
-"""The most seconds for which the first node is watched for further keys after its check has passed."""
-
 TIMER_PACE, TIMER_JOINING = 3.2, 5.2
 """Seconds for an application with a usual timer: after each step, and after members have become live. That is enough
 for a timer of 5 s, because what the later steps change stays visible during the next one."""
 
 REPEAT_PATIENCE = 1.0
 """Seconds after which a silence or a failing check counts, once one has lasted for the whole patience."""
-
-MOST_REPEATS = 4
-"""How often late keys make the tests begin again. Some nodes have keys that look new in each start."""
 
 LOOK_EVERY = 0.25
 """Seconds between two probes while the application has its time."""
@@ -117,13 +110,12 @@ class FailedTest(NamedTuple):
 
 
 class Player:
-    """Learns the real keys from a node, and plays members to it."""
+    """Plays members with the real keys to a node."""
 
-    def __init__(
-        self, target: Target, start: Callable[[], None], on_keys: Callable[[list[Deviation], bool], None]
-    ) -> None:
-        """``start``: starts a fresh node. ``on_keys``: gets the deviations from new keys, and whether they are late."""
-        self.real = RealKeys()
+    def __init__(self, target: Target, start: Callable[[], None], learner: KeyLearner) -> None:
+        """``start``: starts a fresh node."""
+        self._learner = learner
+        self.real = learner.real
         self.messages = 0
         self.members = 0
         """The number of members that were played."""
@@ -139,12 +131,6 @@ class Player:
         """False while a failure is explained: its control and its bisection need the keys with which it occurred."""
         self._target = target
         self._start = start
-        self._on_keys = on_keys
-        self._captured = list({op.key: op for op in keys_in(target.context.captured)}.values())
-        self._others = [member for member in target.view.generations if not _is_forged(member)]
-        self._first_keys = target.prober.own_keys()
-        """The node's keys with the ids that they had when they were first seen, which ``real`` has too."""
-        self._watch = StartupWatch(target.startup, self._first_keys)
         self._cast = Cast(target.context.receiver, target.view.generations)
         self._held: list[ChitchatId] = []
         self._played: list[Deviation] = []
@@ -153,37 +139,6 @@ class Player:
         self._is_spent = False
         """True if the last test has failed or was interrupted."""
         self._longest_round = 0.1
-        self._repeats = 0
-
-    # --- the real keys ---
-
-    def learn(self) -> bool:
-        """Learn the keys that real members have set by now. Return True if the node has only now got some."""
-        target = self._target
-        own = target.prober.own_keys()
-        has_changed = self._watch.see(own, target.age)
-        as_first = translator(own, self._first_keys)
-        own = {as_first(key): as_first(value) for key, value in own.items()}
-        self._first_keys.update((key, own[key]) for key in list(own)[:1000] if key in self.real.values or has_changed)
-        others = (member for member in (*target.context.members, *self._others) if not _is_forged(member))
-        ops = [op for member in others if member != target.context.receiver for op in target.view.keys(member).values()]
-        own_ops = [KeyValueOp(key, value, 1, "Set") for key, value in own.items()]
-        captured, self._captured = [op for op in self._captured if op.key not in own], []
-        self._repeats += has_changed
-        has_changed = has_changed and self._repeats <= MOST_REPEATS
-        # the node's own values count more than the capture's
-        self._on_keys(self.real.learn([*own_ops, *ops, *captured, *own_ops]), has_changed)
-        return has_changed
-
-    def begin(self) -> None:
-        """Learn the first keys. Watch a node that has started slowly a little longer, before members influence it."""
-        target = self._target
-        if target.check and not self.is_start_quick:
-            self._watch.longest = target.ready_age + min(target.start_seconds, SETTLING)
-            while target.age < self._watch.longest and not await_failure(target, LOOK_EVERY):
-                self.learn()
-            self._watch.longest = self._repeats = 0
-        self.learn()
 
     @property
     def most_members(self) -> int:
@@ -213,7 +168,7 @@ class Player:
         """Play the members of a test. Return how the node failed, if it did. Raises TimeUpError and NewKeysError."""
         self._prepare(test)
         target, node_keys = self._target, self._target.prober.own_keys()
-        members = self._members_of(test, node_keys)
+        members = self._cast.members(*self._learner.for_node(node_keys, test.deviations))
         self._held += generations_of(members)
         self.members += len(members)
         target.probe_digest = [entry(member, 0, 0, MAX_U64) for member in self._held]
@@ -236,21 +191,11 @@ class Player:
         is_worth_a_start = bool(self._held) and (self.is_start_quick or test.needs_fresh_node)
         if target.command and (self._is_spent or is_full or is_worth_a_start or target.starts != self._start_number):
             self._start()
-            self._watch.restart(target.prober.own_keys())
+            self._learner.node_restarted()
             self._cast = Cast(target.context.receiver, target.view.generations)
             self._held, self._played, self._start_number = [], [], target.starts
         if test.least_age > target.age:
             await_failure(target, test.least_age - target.age)
-
-    def _members_of(self, test: Test, node_keys: dict[str, str]) -> list[MadeUpMember]:
-        """Return the members of a test, with the ids in the keys of the present node."""
-        renewed = translator(self._first_keys, node_keys)
-        keys = {renewed(key): renewed(value) for key, value in self.real.values.items()}
-        deviations = [
-            each._replace(key=renewed(each.key), name=renewed(each.name), value=each.value and renewed(each.value))
-            for each in test.deviations
-        ]
-        return self._cast.members(keys, deviations)
 
     def _play_steps(self, test: Test, members: list[MadeUpMember], node_keys: dict[str, str]) -> FailedTest | None:
         target, started = self._target, time.monotonic()
@@ -341,7 +286,7 @@ class Player:
             lag = time.monotonic() - started
             if failure := target.failure(self._patience("silence")):
                 return failure, lag
-            if self.learns_keys and self.learn() and target.command:
+            if self.learns_keys and self._learner.learn() and target.command:
                 raise NewKeysError
             if lag > 1:
                 target.waiter.require_time()
@@ -353,8 +298,3 @@ class Player:
         if not target.command:
             return next(iter(target.verdicts(lambda group: group == RESTARTED.group)), None)
         return (costs.failure() if self.checks_costs else None) or target.seen_panic()
-
-
-def _is_forged(member: ChitchatId) -> bool:
-    """Return True if a member is one of the fuzzer's, maybe of an earlier campaign."""
-    return member.node_id == OBSERVER or member.gossip_advertise_addr.startswith(("127.66.", "127.67."))
