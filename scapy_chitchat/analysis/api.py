@@ -13,11 +13,12 @@ from scapy_chitchat.analysis.reader import EngineReader
 from scapy_chitchat.analysis.source import MessageSource
 from scapy_chitchat.analysis.verdict import Part
 from scapy_chitchat.capture import CaptureSet, Unwrap
+from scapy_chitchat.capture.inputs import Captures, capture_names
 from scapy_chitchat.capture.settings import ReadingSettings
 from scapy_chitchat.cluster import Cluster, ClusterState, Settings
 from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.util import shell
-from scapy_chitchat.util.arguments import Paths, check_type, path_list
+from scapy_chitchat.util.arguments import check_type
 
 _LEAST_NANOSECONDS = 10**10
 """A smaller number is surely meant as seconds."""
@@ -45,7 +46,7 @@ class Analysis:
 
 
 def analyze_captures(
-    captures: Paths,
+    captures: Captures,
     *,
     until: str | int | datetime | None = None,
     cluster_id: str | None = None,
@@ -56,7 +57,8 @@ def analyze_captures(
 ) -> Analysis:
     """Return the states and the problems of the clusters in captures, or why they cannot be judged.
 
-    ``captures``: a file, a folder or a pattern, or a list of these. Give those of several hosts together.
+    ``captures``: a file, a folder, a pattern, packets or messages as for ``read_messages``, or a list of these.
+    Give those of several hosts together.
     ``until``: a time as for ``--until``, such as "+30", a datetime, or nanoseconds since 1970, as an event has them.
     The result has the states at that time, and the problems that had begun by then; later messages show their end.
     ``cluster_id``: only this cluster. ``settings``: settings of the nodes that messages do not show.
@@ -64,7 +66,7 @@ def analyze_captures(
 
     Raises TypeError or ValueError for a wrong argument, and CaptureError if a capture cannot be opened.
     """
-    paths, end = path_list("captures", captures), _time_text(until)
+    paths, end = capture_names("captures", captures, by_capture=True), _time_text(until)
     check_type("cluster_id", cluster_id, str | None, "a text")
     check_type("settings", settings, Settings | None, "a Settings")
     reading = ReadingSettings(ports, unwrap=unwrap, skip_bytes=skip_bytes)

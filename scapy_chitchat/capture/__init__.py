@@ -3,7 +3,8 @@
 
 Read messages.py first. A message takes this way:
 
-1. files/ reads the frames of a file, and capture_set.py reads several files as one. sniffing/ yields live frames.
+1. files/ reads the frames of a file, and capture_set.py reads several files as one. sniffing/ yields live frames,
+   and inputs.py those of the packets and messages that a program has in memory.
 2. datagrams.py finds the UDP datagram in a frame. For that, headers/ skips link layers and tunnels, reassembly.py
    reassembles IP fragments, duplicates.py drops copies, and gro.py splits what Linux has coalesced.
 3. messages.py selects the datagrams that are messages, and decode_cache.py decodes each different one once.

@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from functools import partial
+from math import inf
 from os import PathLike, fspath
 
 from scapy_chitchat.capture.counters import Counters
@@ -46,6 +47,8 @@ class CaptureSet:
         """Gets the number of bytes that were read, from time to time."""
         self.before_waiting: Callable[[], None] | None = None
         """Called before each read of a pipe, so that output does not lag behind a live capture."""
+        self.deadline = inf
+        """When the reading of pipes ends, as in CaptureFile."""
         self._bytes_read = 0
         self._reported: set[str] = set()
         self._opened: set[Source] = set()
@@ -113,7 +116,7 @@ class CaptureSet:
             if file in self._opened and is_pipe(file):
                 raise CaptureError(f"{name_of(file)}: a pipe cannot be read again: save the capture to a file")
             self._opened.add(file)
-            with CaptureFile(file, before_waiting or self.before_waiting) as frames:
+            with CaptureFile(file, before_waiting or self.before_waiting, deadline=self.deadline) as frames:
                 position = 0
                 for frame in frames:
                     unreadable = counters.unreadable

@@ -16,13 +16,13 @@ from typing import Any, NamedTuple, TypeAlias
 
 from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.duplicates import Duplicates, Sight
-from scapy_chitchat.capture.files.frame import Frame
+from scapy_chitchat.capture.files.frame import RAW_IP, Frame
 from scapy_chitchat.capture.gro import joined_size
 from scapy_chitchat.capture.headers.ethertypes import MOST_STEPS, Opener, ip, unknown
 from scapy_chitchat.capture.headers.link_types import LINKS, USUAL_HEADERS
 from scapy_chitchat.capture.headers.tunnels import OVER_IPV4, OVER_IPV6, PORTS, VXLAN_START, vxlan_on_any_port
 from scapy_chitchat.capture.reassembly import Piece, Reassembler
-from scapy_chitchat.net.addresses import address_text
+from scapy_chitchat.net.addresses import address_bytes, address_text
 from scapy_chitchat.net.packets import PROTOCOL_UDP, UDP_HEADER_SIZE
 from scapy_chitchat.wire.protocol import MAGIC
 
@@ -62,6 +62,21 @@ class Datagram(NamedTuple):
     def nanoseconds(self) -> int:
         """The time of capture in nanoseconds since 1970."""
         return int(self.time * 10**9 // 10**self.decimals)
+
+
+class DatagramFrame(Frame):
+    """A frame without bytes, which stands for a datagram that a program has in memory."""
+
+    datagram: Datagram
+    is_message: bool
+    """Whether the program has it as a chitchat message, so that it counts as one even without a valid header."""
+
+    @classmethod
+    def of(cls, datagram: Datagram, *, is_message: bool) -> DatagramFrame:
+        """Return the frame for a datagram."""
+        frame = cls(datagram.frame, datagram.time, datagram.decimals, RAW_IP, b"", 0, datagram.interface)
+        frame.datagram, frame.is_message = datagram, is_message
+        return frame
 
 
 class _Way(NamedTuple):
@@ -205,6 +220,12 @@ class DatagramReader:
                         "",
                     ),
                 )
+        if type(frame) is DatagramFrame:
+            given = frame.datagram
+            sender, receiver = address_bytes(given.source), address_bytes(given.destination)
+            ends = sender, given.source_port, receiver, given.destination_port
+            counters.cut_frames += bool(given.cut)
+            return self._datagram(frame, ends, given.data, given.cut, 0, _Way(given.tunnel, given.network))
         if length_sent > size:
             counters.cut_frames += 1
         try:

@@ -7,7 +7,6 @@ nothing on the node except its own heartbeat.
 
 from __future__ import annotations
 
-import select
 import socket
 import time
 from collections.abc import Callable, Iterable
@@ -18,6 +17,7 @@ from scapy_chitchat.net.udp import LARGEST_DATAGRAM, Address, Line
 from scapy_chitchat.records.classes import NodeDigest, Syn, SynAck
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.identity import ChitchatId, id_of
+from scapy_chitchat.util.waiting import wait_until_ready
 from scapy_chitchat.wire.protocol import ProtocolVersion
 
 VERSIONS = tuple(sorted(ProtocolVersion))
@@ -66,7 +66,7 @@ def ask(
     send(line, question)
     deadline = time.monotonic() + seconds
     while (left := deadline - time.monotonic()) > 0 and not (give_up and give_up()):
-        select.select([line], [], [], min(left, LOOK_UP) if give_up else left)
+        wait_until_ready(line.fileno(), min(left, LOOK_UP) if give_up else left)
         received = line.receive()
         found = wanted(*received) if received else None
         if found is not None:
@@ -81,7 +81,7 @@ def send(line: Line | socket.socket, data: bytes) -> None:
             line.send(data)
             return
         except BlockingIOError:
-            select.select([], [line], [], LOOK_UP)
+            wait_until_ready(line.fileno(), LOOK_UP, to_write=True)
 
 
 def next_datagram(opened: socket.socket, until: float) -> bytes | None:

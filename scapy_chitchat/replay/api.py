@@ -3,25 +3,24 @@
 
 from __future__ import annotations
 
-import gc
 import warnings
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from math import inf
 
 from scapy_chitchat.capture import CaptureSet, Unwrap
+from scapy_chitchat.capture.inputs import Captures, capture_names
 from scapy_chitchat.capture.settings import ReadingSettings
 from scapy_chitchat.net.targets import NoSuchHostError, TargetError, address_of
 from scapy_chitchat.net.udp import Address
 from scapy_chitchat.records.classes import Syn
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.replay.pace import Pace
-from scapy_chitchat.replay.player import play
 from scapy_chitchat.replay.rewrite import UNCHANGED, Rewriting, canonical_address, with_loopback
 from scapy_chitchat.replay.runs import NodeReplay, ReplayPlan, ReplayResult
 from scapy_chitchat.replay.selection import Choice
 from scapy_chitchat.replay.tally import REFUSED
-from scapy_chitchat.util.arguments import Paths, check_number, check_type, path_list
+from scapy_chitchat.util.arguments import check_number, check_type
 from scapy_chitchat.wire.protocol import UDP_PORTS, MessageType, ProtocolVersion
 
 _SLOWEST = 0.001
@@ -29,7 +28,7 @@ _SLOWEST = 0.001
 
 
 def replay_captures(
-    captures: Paths,
+    captures: Captures,
     to: str,
     *,
     cluster_id: str | None = None,
@@ -56,7 +55,7 @@ def replay_captures(
     The node keeps the members and keys, so use one that you can throw away. As in the command ``replay``, messages of
     another cluster are skipped, and so are those that would make the node gossip to other machines.
 
-    ``captures``: a file, a folder or a pattern, or a list of these.
+    ``captures``: a file, a folder, a pattern, packets or messages as for ``read_messages``, or a list of these.
     ``cluster_id``: the node's cluster, if the captures are of another one.
     ``to_loopback``: move the members to 127.0.0.0/8. Addresses in values stay; a UserWarning says so beforehand.
     ``fill_gaps``: let the node take the keys that follow versions which the captures lack.
@@ -89,7 +88,7 @@ def replay_captures(
         warnings.warn_explicit(text, UserWarning, "replay_captures", 1)  # the depth of the caller varies
 
     plan = ReplayPlan(
-        captures=CaptureSet(path_list("captures", captures), report=unread.append),
+        captures=CaptureSet(capture_names("captures", captures), report=unread.append),
         reading=reading,
         choice=choice,
         rewriting=rewriting,
@@ -104,12 +103,7 @@ def replay_captures(
         raise ValueError("loop: with this rewriting, each pass reads the captures again, so they cannot be pipes")
 
     replay = NodeReplay(plan, address, verify=verify)
-    was_frozen = gc.get_freeze_count() > 0
-    try:
-        play(replay.messages, replay.channel, seconds=seconds or inf)
-    finally:
-        if not was_frozen:
-            gc.unfreeze()  # play has frozen the caller's objects, too
+    replay.play(seconds or inf)
     result = replay.result()
     if plan.captures.failed and not unread:
         unread.append("a capture has no frame that can be read")

@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import select
 import socket
 import time
 from collections.abc import Callable
@@ -21,6 +20,7 @@ from scapy_chitchat.node.cluster_guard import ClusterGuard
 from scapy_chitchat.replay.messages import Outgoing
 from scapy_chitchat.replay.rewrite import UNCHANGED, Rewriting
 from scapy_chitchat.replay.tally import Tally
+from scapy_chitchat.util.waiting import wait_until_ready
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 
 LONGEST_SLEEP = 0.5
@@ -84,7 +84,7 @@ class ToNode:
         """Send one message to the node, as one datagram."""
         if self._window and self._stuck_at != self.tally.answers.total():
             self._wait_for_room(SMALL + 2 * len(message.data))
-        for _ in range(2):
+        while True:
             try:
                 requests.send(self.socket, message.data)
                 break
@@ -132,8 +132,7 @@ class ToNode:
         if not seconds:
             self._take_answers()
         while (left := until - time.perf_counter()) > 0:
-            readable, _, _ = select.select([self.socket], [], [], min(left, LONGEST_SLEEP))
-            if readable:
+            if wait_until_ready(self.socket.fileno(), min(left, LONGEST_SLEEP)):
                 self._take_answers()
 
     def _take_answers(self) -> None:

@@ -13,6 +13,7 @@ from scapy_chitchat.capture.cluster_ids import with_clusters
 from scapy_chitchat.capture.decode_cache import RECENT
 from scapy_chitchat.net.hosts import has_other_host
 from scapy_chitchat.records.classes import KeyValueOp, Message
+from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.records.sections import delta_of
 from scapy_chitchat.replay.remote_addresses import any_elsewhere, named_nodes, node_may_read_on, tells_elsewhere
 from scapy_chitchat.replay.rewrite import Rewriter
@@ -27,6 +28,9 @@ UNREAD_BLOCK = "with a compressed block that cannot be checked for addresses"
 
 NOT_ITS_CLUSTER = "not known to be of the node's cluster"
 """Why a SynAck or Ack is skipped that could give a node the members and keys of another cluster."""
+
+GUARD_REASONS = NAMES_ELSEWHERE, UNREAD_BLOCK, NOT_ITS_CLUSTER
+"""All reasons for which a guard skips a message."""
 
 
 class ReplayGuards:
@@ -44,6 +48,14 @@ class ReplayGuards:
         self._allows = allows
         self._limit = limit
         self._on_remote_value: Callable[[KeyValueOp], None] | None = None
+        self.passed: set[ChitchatId] = set()
+        """The members, as rewritten, in the messages that have passed a guard."""
+        self._stopped: set[ChitchatId] = set()
+
+    @property
+    def held_back(self) -> set[ChitchatId]:
+        """The members that were only in messages which a guard has skipped."""
+        return self._stopped - self.passed
 
     def report_first_remote_value(self, report: Callable[[KeyValueOp], None]) -> None:
         """Let ``report`` get the first key-value that passes with the address of another machine."""
@@ -58,23 +70,29 @@ class ReplayGuards:
 
     def check(self, selected: Selected, cluster_id: str | None) -> None:
         """Raise SkipError if a message must not be sent."""
-        if self._keep_to is not None:
-            self._check_addresses(selected, self._keep_to)
-        if self._allows and selected.may_have_keys and not self._allows(selected.datagram, cluster_id):
-            raise SkipError(NOT_ITS_CLUSTER)
+        if self._keep_to is not None or self._allows:
+            nodes = list(map(self._rewriter.new_id, named_nodes(selected.message)))
+            if reason := self._why_held_back(selected, nodes, cluster_id):
+                self._stopped.update(nodes)
+                raise SkipError(reason)
+            self.passed.update(nodes)
         if self._on_remote_value and (op := _remote_value(selected.message)):
             report, self._on_remote_value = self._on_remote_value, None
             report(op)
 
-    def _check_addresses(self, selected: Selected, receiver: str) -> None:
-        nodes = [self._rewriter.new_id(node) for node in named_nodes(selected.message)]
-        if any_elsewhere(nodes, receiver):
-            raise SkipError(NAMES_ELSEWHERE)
-        if selected.message is None and (error := RECENT[selected.datagram.data, self._limit].refusal):
-            if node_may_read_on(error):
-                raise SkipError(UNREAD_BLOCK)
-            if tells_elsewhere(error, receiver):
-                raise SkipError(NAMES_ELSEWHERE)
+    def _why_held_back(self, selected: Selected, nodes: list[ChitchatId], cluster_id: str | None) -> str:
+        """Return why a message that names these ``nodes`` must not be sent; empty if it may."""
+        if (receiver := self._keep_to) is not None:
+            if any_elsewhere(nodes, receiver):
+                return NAMES_ELSEWHERE
+            if selected.message is None and (error := RECENT[selected.datagram.data, self._limit].refusal):
+                if node_may_read_on(error):
+                    return UNREAD_BLOCK
+                if tells_elsewhere(error, receiver):
+                    return NAMES_ELSEWHERE
+        if self._allows and selected.may_have_keys and not self._allows(selected.datagram, cluster_id):
+            return NOT_ITS_CLUSTER
+        return ""
 
 
 def _remote_value(message: Message | None) -> KeyValueOp | None:

@@ -7,19 +7,19 @@ messages before they are due, because encoding a message of 60 KB takes longer t
 
 from __future__ import annotations
 
-import gc
 import time
 from collections import deque
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from math import inf
 from typing import Protocol
 
 from scapy_chitchat.capture import (
     CaptureError,
 )
+from scapy_chitchat.capture.files.sources import TimeIsUp
 from scapy_chitchat.replay.messages import Messages, Outgoing
 from scapy_chitchat.replay.tally import Tally
-from scapy_chitchat.util.signals import next_within
 
 READY_SECONDS, READY_MESSAGES, READY_BYTES = 0.02, 2048, 16 * 1024 * 1024
 """Messages are prepared ahead, up to this number and size, as long as the next one is not due within these seconds."""
@@ -72,7 +72,7 @@ def play(
             if watch and number % _WATCH_EVERY == 0:
                 watch()
     except BaseException:
-        patience = 0.0
+        patience, tally.ended_early = 0.0, True
         raise
     finally:
         tally.seconds = time.perf_counter() - started
@@ -85,14 +85,15 @@ _WATCH_EVERY = 16
 
 def _within(seconds: float, messages: Messages) -> Iterator[Outgoing]:
     """Yield the messages that are read and due within ``seconds``. On Unix, a silent pipe ends in time, too."""
-    source, end = iter(messages), time.perf_counter() + seconds
-    may_block = messages.captures.has_pipes
-    while (left := end - time.perf_counter()) > 0:
-        # only the reading is cut short, so that no message is counted without being sent
-        message = next_within(source, left) if may_block else next(source, None)
-        if message is None or message.due >= seconds:
+    end = messages.captures.deadline = time.perf_counter() + seconds
+    with suppress(TimeIsUp):
+        for message in messages:
+            if message.due >= seconds or time.perf_counter() >= end:
+                break
+            yield message
+        else:
             return
-        yield message
+    messages.tally.ended_early = True
 
 
 def _when_due(
@@ -125,7 +126,6 @@ def _when_due(
                 raise failure
             return
         if start is None:
-            gc.freeze()  # a collection that checks all objects of Scapy would take longer than many a gap
             start = now()
         message = ready.popleft()
         size -= len(message.data)

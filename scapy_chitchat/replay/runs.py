@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import errno
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
@@ -17,16 +18,19 @@ from scapy_chitchat.replay.channels import ToFile, ToInterface, ToNode, guard_of
 from scapy_chitchat.replay.gaps import GapFinder
 from scapy_chitchat.replay.messages import Messages
 from scapy_chitchat.replay.pace import Pace
-from scapy_chitchat.replay.player import Channel
+from scapy_chitchat.replay.player import Channel, play
 from scapy_chitchat.replay.rewrite import Rewriting
 from scapy_chitchat.replay.selection import Choice
-from scapy_chitchat.replay.summary import failures_of, ignored_deltas, remarks, remote_value
+from scapy_chitchat.replay.summary import failures_of, ignored_deltas, remarks, remote_value, second_copies
 from scapy_chitchat.replay.tally import Tally
 from scapy_chitchat.replay.verify import RecordingChannel
 from scapy_chitchat.util.text import counted
 
 _MOST_DIFFERENCES = 20
 """How many differences are listed among the failures."""
+
+_OUTPUT_ERRORS = errno.EPIPE, errno.EIO, errno.ENOSPC, errno.EDQUOT, errno.EFBIG
+"""Errors that come from printing the answers, and not from a socket."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -40,7 +44,7 @@ class ReplayResult:
     warnings: list[str]
     """What you may not have expected, such as messages that the address guard has skipped."""
     verified: bool = False
-    """Whether the node was asked afterwards, and had all members and keys that were sent."""
+    """Whether the node was asked afterwards, and had all members and keys that were sent, and there were some."""
     members: int = 0
     """The number of sent members that the verification looked for."""
     keys: int = 0
@@ -103,13 +107,29 @@ class ReplayPlan:
 
 
 class Replay:
-    """Messages, and the open channel to their destination. Pass both to ``play``, and then ask for the result."""
+    """Messages, and the open channel to their destination. Call ``play``, and then ask for the result."""
 
     def __init__(self, messages: Messages, channel: Channel) -> None:
         self.messages = messages
         self.channel = channel
         if messages.captures.has_pipes and isinstance(channel, ToNode | ToInterface):
             messages.is_echo = channel.is_echo
+        self._send_error = ""
+
+    def play(
+        self, seconds: float, watch: Callable[[], None] | None = None, pauses: Callable[[float], None] = lambda _: None
+    ) -> None:
+        """Send the messages, as the function ``play`` does. An error of the network becomes a failure of the result."""
+        try:
+            play(self.messages, self.channel, watch=watch, pauses=pauses, seconds=seconds)
+        except OSError as error:
+            if isinstance(self.channel, ToFile) or error.errno in _OUTPUT_ERRORS:
+                raise
+            self._note_send_error(error)
+
+    def _note_send_error(self, error: OSError) -> None:
+        sent = counted(self.messages.tally.sent.total(), "message")
+        self._send_error = f"sending failed after {sent}: {error.strerror or error}; check the firewall and the route"
 
     def warnings(self) -> list[str]:
         """Return what the user may not have expected. This is also right after an interruption."""
@@ -117,7 +137,7 @@ class Replay:
 
     def result(self) -> ReplayResult:
         """Return the result of the finished replay."""
-        failures = list(failures_of(self.messages, None))
+        failures = [self._send_error] if self._send_error else list(failures_of(self.messages, None))
         return ReplayResult(tally=self.messages.tally, failures=failures, warnings=self.warnings())
 
 
@@ -155,9 +175,17 @@ class NodeReplay(Replay):
 
     def result(self) -> ReplayResult:
         """Ask the node whether it still runs and has what was sent, and return the result."""
+        if not self._send_error:
+            try:
+                return self._ask_for_result()
+            except OSError as error:
+                self._note_send_error(error)
+        return super().result()
+
+    def _ask_for_result(self) -> ReplayResult:
         failures = list(failures_of(self.messages, self._guard))
         result = ReplayResult(tally=self.messages.tally, failures=failures, warnings=self.warnings())
-        if self._recording and result.tally.sent:
+        if self._recording and self._recording.members:
             differences, troubles = self._verify(self._recording)
             result = replace(
                 result,
@@ -167,6 +195,13 @@ class NodeReplay(Replay):
                 keys=self._recording.keys,
                 differences=tuple(differences),
             )
+        elif self._recording and result.tally.sent:
+            if result.tally.skipped:
+                result.failures.append("nothing was verified: no member was sent, because messages were skipped")
+            else:
+                result.warnings.append("nothing was verified: the sent messages name no member")
+        if copies := second_copies(self.messages, self._guard):
+            result.warnings.append(copies)
         if self._gaps and (advice := ignored_deltas(self._gaps, self._guard)):
             (result.failures if result.differences else result.warnings).append(advice)
         return result

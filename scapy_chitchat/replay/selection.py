@@ -27,7 +27,7 @@ class Choice:
     """Selects captured messages by their type, their sender and their time."""
 
     types: frozenset[str] = frozenset()
-    """Names of message types, such as "Syn"; empty for all."""
+    """Names of message types, such as "Syn", as the header states them; empty for all."""
     sender: Patterns = ""
     """The node_id, the address, or the address and port of the sender, or a list of these. Wildcards are allowed."""
     in_time: Callable[[int], bool] | None = None
@@ -39,7 +39,7 @@ class Selected(NamedTuple):
 
     datagram: Datagram
     message: Message | None
-    """None if it cannot be decoded, or if nothing needs its contents."""
+    """None if it cannot be decoded."""
     kind: str
     """The message's type, or REFUSED."""
 
@@ -56,15 +56,18 @@ class SkipError(Exception):
 class Selector:
     """Applies a ``Choice`` to datagrams, and skips those that cannot be sent as they were captured."""
 
-    def __init__(self, choice: Choice, *, decodes: bool, skip_refused: bool = False, limit: int = STREAM_LIMIT) -> None:
-        """Prepare the choice. ``decodes``: the caller needs the messages' contents. ``limit``: as for ``decode``."""
+    def __init__(self, choice: Choice, *, skip_refused: bool = False, limit: int = STREAM_LIMIT) -> None:
+        """Prepare the choice. ``limit``: as for ``decode``."""
         self.sender = End(choice.sender)
         self.senders: set[str] = set()
         """The node_ids and addresses of all senders so far, if the choice names a sender."""
         self._choice = choice
-        self._decodes = decodes or skip_refused or bool(choice.sender)
         self._skip_refused = skip_refused
         self._limit = limit
+
+    def rewind(self) -> None:
+        """Forget the sender's addresses, so that each reading of the captures selects the same messages."""
+        self.sender = End(self._choice.sender)
 
     def select(self, datagram: Datagram, *, is_echo: bool = False) -> Selected | None:
         """Return the message in a datagram, or None if the user does not want it. Raises SkipError."""
@@ -73,20 +76,17 @@ class Selector:
             return None
         if is_echo:
             raise SkipError(ECHO)
+        captured = CapturedMessage(datagram, self._limit)
+        message, stated = captured.message, kind_of(datagram.data)
+        kind = REFUSED if message is None and captured.error else stated
         if datagram.cut:
             raise SkipError("cut by the capture")
+        if self.sender.patterns and not self._is_from_sender(captured):
+            return None
+        if choice.types and kind not in choice.types and stated not in choice.types:
+            return None
         if len(datagram.data) > MAX_DATAGRAM:
             raise SkipError("too large for a datagram of IPv4")
-        if self._decodes:
-            captured = CapturedMessage(datagram, self._limit)
-            if self.sender.patterns and not self._is_from_sender(captured):
-                return None
-            message = captured.message
-            kind = REFUSED if message is None else message.type
-        else:
-            message, kind = None, kind_of(datagram.data)
-        if choice.types and kind not in choice.types:
-            return None
         if kind == REFUSED and self._skip_refused:
             raise SkipError("refused by nodes")
         return Selected(datagram, message, kind)

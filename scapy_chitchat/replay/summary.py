@@ -13,7 +13,7 @@ from scapy_chitchat.node.cluster_guard import ClusterGuard
 from scapy_chitchat.records.classes import KeyValueOp, Syn
 from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.replay.gaps import GapFinder
-from scapy_chitchat.replay.guards import NAMES_ELSEWHERE, NOT_ITS_CLUSTER, UNREAD_BLOCK
+from scapy_chitchat.replay.guards import GUARD_REASONS, NAMES_ELSEWHERE, NOT_ITS_CLUSTER, UNREAD_BLOCK
 from scapy_chitchat.replay.messages import Messages
 from scapy_chitchat.replay.restarts import digest_in, has_restarted
 from scapy_chitchat.replay.tally import REFUSED, Tally
@@ -34,8 +34,14 @@ def summary(tally: Tally, *, to_file: bool, to_node: bool, is_timed: bool) -> It
     speed = f", {sent / tally.seconds:,.0f} per second" if tally.seconds and not to_file else ""
     yield f"{verb:<11} {counted(sent, 'message')}, {counted(tally.bytes, 'byte')} in {tally.seconds:.2f} s{speed}"
     yield f"            {_counts(tally.sent)}"
+    if tally.added:
+        yield f"added       {tally.added:,} of them, to fill gaps"
     if tally.skipped and sent:
-        yield f"skipped     {tally.skipped.total():,}: {_counts(tally.skipped)}"
+        yield f"skipped     {_counts(tally.skipped)}"
+    if tally.not_selected:
+        yield f"unselected  {_counts(tally.not_selected)}"
+    if tally.ended_early:
+        yield "stopped     before the end of the input"
     if to_node:
         expect = "expects" if tally.wanted == 1 else "expect"
         yield f"answered    {tally.answered:,} of {tally.wanted:,} that {expect} an answer"
@@ -47,6 +53,16 @@ def summary(tally: Tally, *, to_file: bool, to_node: bool, is_timed: bool) -> It
             yield f"refused     {counted(tally.answers[REFUSED], 'answer')} that no node would accept"
     if is_timed and not to_file:
         yield f"delay       at most {tally.late * 1000:.1f} ms"
+
+
+def verified(messages: Messages, members: int, keys: int) -> str:
+    """Return the line for a verification that has found all of these members and keys."""
+    line = f"verified    the node has all that was sent: {counted(members, 'member')}, {counted(keys, 'key')}"
+    if skipped := sum(messages.tally.skipped[reason] for reason in GUARD_REASONS):
+        line += f"; the guards held back {counted(skipped, 'message')}"
+    if others := len(messages.guards.held_back):
+        line += f" and {counted(others, 'other member')}"
+    return line
 
 
 def _counts(counter: Counter[str]) -> str:
@@ -100,6 +116,21 @@ def ignored_deltas(gaps: GapFinder, guard: ClusterGuard) -> str:
     if digest:
         return f"the node ignored {what}: add --fill-gaps"
     return f"a node ignores {what}, unless it has them already: add --fill-gaps"
+
+
+def second_copies(messages: Messages, guard: ClusterGuard) -> str:
+    """Return a line about the sent members that the node also has at other addresses. Call it after ``failures_of``."""
+    held = (digest_in(guard.last_answer) or digest_in(messages.tally.first_syn_ack)).keys()
+    sent = {(member.node_id, member.generation_id): member for member in sorted(held & messages.guards.passed)}
+    twins = sorted(each for each in held - messages.guards.passed if (each.node_id, each.generation_id) in sent)
+    if not twins:
+        return ""
+    node_id, generation_id, old = twins[0]
+    new = sent[node_id, generation_id].gossip_advertise_addr
+    return (
+        f"the node now has second copies of {counted(len({each[:2] for each in twins}), 'member')} at other addresses, "
+        f"such as {printable(node_id)} at {old} and {new}: use a fresh node, or keep the addresses with --map-addr"
+    )
 
 
 def failures_of(messages: Messages, guard: ClusterGuard | None) -> Iterator[str]:

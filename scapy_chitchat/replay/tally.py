@@ -21,7 +21,10 @@ def kind_of(data: bytes) -> str:
 
 @dataclass
 class Tally:
-    """Counts messages that were sent, skipped and answered. Gossip has no transaction ids to pair them by."""
+    """Counts messages that were sent, skipped and answered. Gossip has no transaction ids to pair them by.
+
+    ``sent``, ``skipped`` and ``not_selected`` add up to the UDP datagrams of all passes, plus the ``added`` messages.
+    """
 
     sent: Counter[str] = field(default_factory=Counter)
     """Number of messages by type. Those that nodes refuse count as "refused"."""
@@ -43,6 +46,12 @@ class Tally:
     """The node's first answer to a Syn of its cluster."""
     answered_syn: builtins.bytes = field(default=b"", repr=False)
     """The last Syn that was sent before this answer."""
+    not_selected: Counter[str] = field(default_factory=Counter)
+    """Number of datagrams by the reason why they were not wanted: "filtered out", "not chitchat" or "duplicate"."""
+    added: int = 0
+    """Number of further messages that the filling of gaps has made."""
+    ended_early: bool = False
+    """Whether a time limit, an error or Ctrl-C has ended the replay. The rest of the input is then not counted."""
 
     @property
     def wanted(self) -> int:

@@ -6,11 +6,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from math import inf
 from numbers import Integral
-from os import PathLike, fspath
-from typing import Any, TypeAlias
-
-Paths: TypeAlias = "str | PathLike[str] | Iterable[str | PathLike[str]]"
-"""One path or several."""
+from typing import Any
 
 
 def check_type(name: str, value: object, expected: Any, in_words: str) -> None:
@@ -34,15 +30,3 @@ def port_set(ports: Iterable[int] | None) -> frozenset[int]:
     for port in found:
         check_type("each of ports", port, Integral, "a number")
     return found
-
-
-def path_list(name: str, value: Paths) -> list[str]:
-    """Return an argument that has one path or several as a list. Raises TypeError or ValueError for other values."""
-    is_several = isinstance(value, Iterable) and not isinstance(value, (str, bytes)) and not hasattr(value, "read")
-    paths: list[Any] = list(value) if is_several else [value]  # type: ignore[arg-type]
-    if not paths:
-        raise ValueError(f"{name} is empty: name at least one file or folder")
-    for path in paths:
-        if not isinstance(path, (str, PathLike)):
-            raise TypeError(f"{name} must be a path or a list of paths, not {type(path).__name__}")
-    return list(map(fspath, paths))

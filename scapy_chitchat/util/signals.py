@@ -172,31 +172,6 @@ def on_signals(names: Iterable[str], action: Callable[[], None]) -> Iterator[Non
             signal.signal(number, signal.SIG_IGN)
 
 
-class _AlarmError(Exception):
-    """The time of ``next_within`` has run out. TimeoutError would be taken for an error of the file being read."""
-
-
-def _raise_alarm(*_: object) -> None:
-    raise _AlarmError
-
-
-def next_within(items: Iterator[_Item], seconds: float) -> _Item | None:
-    """Return the next item, or None if none comes in time. Only the main thread on Unix can limit the time."""
-    import threading  # --version does not wait for it
-
-    if not hasattr(signal, "setitimer") or threading.current_thread() is not threading.main_thread():
-        return next(items, None)
-    with suppress(_AlarmError):
-        signal.signal(signal.SIGALRM, _raise_alarm)
-        signal.setitimer(signal.ITIMER_REAL, seconds)
-        try:
-            return next(items, None)
-        finally:
-            if signal.getsignal(signal.SIGALRM) is _raise_alarm:  # otherwise _terminate has taken the timer
-                signal.setitimer(signal.ITIMER_REAL, 0)
-    return None
-
-
 @contextmanager
 def without_interrupts() -> Iterator[None]:
     """Let processes that start in the ``with`` block ignore Ctrl-C, SIGTERM and SIGHUP: this process handles them."""

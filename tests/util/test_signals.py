@@ -1,14 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Ctrl-C and time limits, without a command."""
+"""Ctrl-C, without a command."""
 
 import signal
-import time
 from math import inf
 
 import pytest
 
 from scapy_chitchat.util import signals
-from tests.support.systems import needs_unix
 
 
 def test_ctrl_c_waits_for_the_step_and_its_repeat_is_ignored(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -25,10 +23,3 @@ def test_ctrl_c_waits_for_the_step_and_its_repeat_is_ignored(monkeypatch: pytest
         with pytest.raises(KeyboardInterrupt):
             next(results)
         signal.raise_signal(signal.SIGINT)
-
-
-@needs_unix("SIGALRM")
-def test_an_item_that_takes_too_long_is_given_up() -> None:
-    items = (time.sleep(seconds) or "item" for seconds in (0, 30))
-    assert signals.next_within(items, 30) == "item"
-    assert signals.next_within(items, 0.01) is None

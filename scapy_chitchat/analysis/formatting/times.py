@@ -56,8 +56,9 @@ class Moment:
 def _first_times(files: Sequence[str]) -> dict[str, int]:
     """Return the time of each capture's first frame, in nanoseconds. Pipes are skipped: they can be read only once."""
     from scapy_chitchat.capture.files.reader import first_time  # help and completion do not wait for this import
+    from scapy_chitchat.capture.files.sources import FramesInMemory
 
-    times = {file: first_time(file) for file in filter(os.path.isfile, files)}
+    times = {file: first_time(file) for file in files if isinstance(file, FramesInMemory) or os.path.isfile(file)}
     return {file: int(seconds * SECOND) for file, seconds in times.items() if seconds < inf}
 
 

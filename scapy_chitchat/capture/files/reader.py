@@ -11,9 +11,10 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from heapq import heappop, heappush, heapreplace
 from itertools import chain
-from typing import IO, Any, cast
+from math import inf
+from typing import Any
 
-from scapy_chitchat.capture.files.frame import Frame, RemarkedFrame
+from scapy_chitchat.capture.files.frame import Frame
 from scapy_chitchat.capture.files.pcap import pcap_frames
 from scapy_chitchat.capture.files.pcapng import pcapng_frames
 from scapy_chitchat.capture.files.sources import (
@@ -22,6 +23,7 @@ from scapy_chitchat.capture.files.sources import (
     CaptureError,
     CutOff,
     Feed,
+    FramesInMemory,
     Source,
     is_pipe,
 )
@@ -38,12 +40,20 @@ class CaptureFile:
     iterator raises it after the last frame that is whole.
     """
 
-    def __init__(self, source: Source, before_waiting: Callable[[], None] | None = None) -> None:
-        """``before_waiting``: called before each read of a pipe, which may have to wait for the writer."""
-        self._feed = feed = Feed(source, before_waiting)
+    def __init__(
+        self, source: Source, before_waiting: Callable[[], None] | None = None, *, deadline: float = inf
+    ) -> None:
+        """``before_waiting``: called before each read of a pipe, which may have to wait for the writer.
+
+        ``deadline``: on Unix, a pipe raises TimeIsUp from this time on, as ``time.perf_counter`` counts.
+        """
+        self._feed = feed = Feed(source, before_waiting, deadline)
         self.name = feed.name
         self.size = feed.size
         """The size of the file, also of a compressed one; None if the source is no file."""
+        if isinstance(source, FramesInMemory):
+            self._frames = iter(source.frames)
+            return
         try:
             if not feed.start.startswith(CAPTURE_MAGICS):
                 _skip_text(feed)
@@ -161,8 +171,8 @@ def _numbered(place: int, frames: Iterable[Frame]) -> Iterator[Frame]:
     new = tuple.__new__  # a fifth of the cost of _replace
     for frame in frames:
         numbered: Any = new(type(frame), (*frame[:-1], place))
-        if isinstance(frame, RemarkedFrame):
-            numbered.remarks, numbered.processes = frame.remarks, frame.processes
+        if type(frame) is not Frame:
+            numbered.__dict__ = frame.__dict__
         yield numbered
 
 
@@ -177,9 +187,3 @@ def first_time(source: Source) -> float:
             return _time(next(iter(frames)))
     except (CaptureError, StopIteration):
         return float("inf")
-
-
-def as_sources(sources: Source | Iterable[Source]) -> list[Source]:
-    """Return one source or several sources as a list."""
-    one = isinstance(sources, str) or hasattr(sources, "__fspath__") or hasattr(sources, "read")
-    return [cast("str | IO[bytes]", sources)] if one else list(cast("Iterable[Source]", sources))

@@ -8,17 +8,21 @@ fails, the source ends there, and the error names the last frame before.
 from __future__ import annotations
 
 import glob
+import io
 import os
 import sys
+import time
 from collections.abc import Callable, Iterable
 from functools import partial
 from itertools import chain
-from pathlib import Path
+from math import inf
 from typing import IO, TypeAlias
 
 from scapy_chitchat.capture.files.compression import Damaged, decompressed, magic_of
+from scapy_chitchat.capture.files.frame import Frame
 from scapy_chitchat.capture.files.remote import RemoteFile, is_remote, remote_files
 from scapy_chitchat.util.shell import install_command
+from scapy_chitchat.util.waiting import wait_until_ready
 
 Source: TypeAlias = "str | os.PathLike[str] | IO[bytes]"
 """A path, ``-`` for standard input, or an open binary stream."""
@@ -29,6 +33,8 @@ MOST_PACKINGS = 4
 """How often a capture may be compressed: gzip in gzip, for example."""
 LONGEST_MAGIC = 6
 """How many of the first bytes show the format of a file."""
+_LONGEST_WAIT = 60.0
+"""Seconds of one wait for a pipe. A deadline may be further away than system calls accept."""
 
 
 class CaptureError(Exception):
@@ -37,6 +43,16 @@ class CaptureError(Exception):
 
 class CutOff(CaptureError):
     """A capture is empty, or ends within a frame, as one does that is still being written."""
+
+
+class TimeIsUp(Exception):
+    """The deadline for reading a pipe has passed. A TimeoutError would be taken for an error of the pipe."""
+
+
+class FramesInMemory(str):
+    """A capture that is no file. As a text it is its name, so that it can go wherever the path of a capture goes."""
+
+    frames: list[Frame]
 
 
 THROUGH_TERMINAL = "this capture went through a terminal, which corrupted it; leave out -t (docker exec, kubectl exec)"
@@ -61,8 +77,8 @@ class Feed:
     Raises CaptureError if the source cannot be opened.
     """
 
-    def __init__(self, source: Source, before_waiting: Callable[[], None] | None = None) -> None:
-        """``before_waiting``: called before each read of a pipe, which may have to wait for the writer."""
+    def __init__(self, source: Source, before_waiting: Callable[[], None] | None = None, deadline: float = inf) -> None:
+        """Open the source, and read its first bytes. The arguments are those of CaptureFile."""
         self.name = name_of(source)
         self.linktype: int | None = None
         """The link type of the first interface, once the reader of the format has found it."""
@@ -74,15 +90,28 @@ class Feed:
         self._opened: IO[bytes] | None = None
         self._surplus = b""
         """Bytes that were read behind those to skip."""
-        stream = self._open(source)
+        has_deadline = deadline < inf and is_pipe(source) and sys.platform != "win32"
+        stream = self._open(source, waits_for_writer=not has_deadline)
         # an object that can only read to a given size is asked for no more than is needed: it may be a pipe
         self._reads_ahead = hasattr(stream, "read1")
         self._read = getattr(stream, "read1", stream.read)
+        if has_deadline and isinstance(stream, io.BufferedReader):
+            self._read = partial(self._read_before, deadline, stream)
         self.start = self.more(b"", LONGEST_MAGIC)
         """The first bytes, decompressed."""
         self._decompress()
 
-    def _open(self, source: Source) -> IO[bytes] | RemoteFile:
+    def _read_before(self, deadline: float, pipe: io.BufferedReader, size: int) -> bytes:
+        """Return the next bytes of a pipe, or raise TimeIsUp. ``read1`` leaves no bytes in the buffer."""
+        while (left := deadline - time.perf_counter()) > 0:
+            if wait_until_ready(pipe.fileno(), min(left, _LONGEST_WAIT)):
+                return pipe.read1(size)
+        self.close()
+        raise TimeIsUp
+
+    def _open(self, source: Source, *, waits_for_writer: bool) -> IO[bytes] | RemoteFile:
+        if isinstance(source, FramesInMemory):
+            return io.BytesIO()
         if source == "-":
             return sys.stdin.buffer
         if not isinstance(source, (str, os.PathLike)):
@@ -90,7 +119,7 @@ class Feed:
         try:
             if is_remote(source):
                 return RemoteFile(str(source))
-            self._opened = Path(source).open("rb")  # noqa: SIM115
+            self._opened = open(source, "rb", opener=None if waits_for_writer else _open_at_once)  # noqa: SIM115
             self.size = os.fstat(self._opened.fileno()).st_size if self._opened.seekable() else None
         except OSError as error:
             raise CaptureError(f"{self.name}: {error.strerror or error}") from None
@@ -158,6 +187,13 @@ class Feed:
         """Close the capture file, unless the caller opened it."""
         if self._opened:
             self._opened.close()
+
+
+def _open_at_once(path: str, flags: int) -> int:
+    """Return the descriptor of a named pipe, even if no writer has opened it yet."""
+    descriptor = os.open(path, flags | os.O_NONBLOCK)
+    os.set_blocking(descriptor, True)
+    return descriptor
 
 
 def expand(names: Iterable[str]) -> list[str]:

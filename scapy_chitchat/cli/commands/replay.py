@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import errno
+import gc
 import socket
 import sys
 import time
@@ -49,7 +50,6 @@ from scapy_chitchat.cli.reading.captures import Sources
 from scapy_chitchat.net.udp import Address
 from scapy_chitchat.replay.channels import is_loopback
 from scapy_chitchat.replay.pace import Pace
-from scapy_chitchat.replay.player import play
 from scapy_chitchat.replay.rewrite import (
     Rewriting,
     parse_address_mapping,
@@ -58,7 +58,7 @@ from scapy_chitchat.replay.rewrite import (
 )
 from scapy_chitchat.replay.runs import NodeReplay, Replay, ReplayPlan, replay_to_file, replay_to_interface
 from scapy_chitchat.replay.selection import Choice
-from scapy_chitchat.replay.summary import summary
+from scapy_chitchat.replay.summary import summary, verified
 from scapy_chitchat.replay.tally import Tally
 from scapy_chitchat.util.text import one_line
 from scapy_chitchat.wire.protocol import ProtocolVersion
@@ -256,8 +256,7 @@ def replay(
         return INTERRUPTED
     result = run.result()
     if result.verified:
-        sent = f"{counted(result.members, 'member')}, {counted(result.keys, 'key')}"
-        print(f"verified    the node has all that was sent: {sent}", file=out, flush=True)
+        print(verified(run.messages, result.members, result.keys), file=out, flush=True)
     _complain_of(period.note(), *result.warnings, *result.failures)
     return BAD_INPUT if result.failures or sources.failed else 0
 
@@ -267,14 +266,9 @@ def _play(run: Replay, seconds: float, *, waits: bool) -> bool:
     started = time.perf_counter()
     status = StatusLine(lambda: _progress(run.messages.tally, time.perf_counter() - started))
     run.messages.captures.show_progress = lambda _: status.update()
+    gc.freeze()  # a collection that checks the objects of all modules would take longer than many a gap
     try:
-        play(
-            run.messages,
-            run.channel,
-            watch=status.update,
-            pauses=_report_pause if waits else lambda _: None,
-            seconds=seconds,
-        )
+        run.play(seconds, status.update, _report_pause if waits else lambda _: None)
     except KeyboardInterrupt:
         return False
     finally:

@@ -3,12 +3,12 @@
 
 from __future__ import annotations
 
-import select
 from collections.abc import Callable
 from contextlib import suppress
 
 from scapy_chitchat.net.udp import Address, Line, connected_to
 from scapy_chitchat.node import requests
+from scapy_chitchat.util.waiting import wait_until_ready
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 
 QUEUE_MESSAGES, QUEUE_BYTES = 160, 96 * 1024
@@ -44,7 +44,7 @@ class TargetSockets:
             except ConnectionRefusedError:
                 continue  # the error belongs to an earlier datagram, which found no listener
             except BlockingIOError:
-                select.select([], [self._case_socket], [], BUFFER_WAIT)
+                wait_until_ready(self._case_socket.fileno(), BUFFER_WAIT, to_write=True)
 
     def ask(
         self, probe: bytes, seconds: float, is_answer: Callable[[bytes], bool], give_up: Callable[[], bool]

@@ -7,8 +7,8 @@ from collections.abc import Iterable
 
 import msgspec
 
+from scapy_chitchat.capture.generated_cases import ENDS, EPOCH
 from scapy_chitchat.capture.writing import CaptureWriter
-from scapy_chitchat.fuzz.coverage.corpus import ENDS, EPOCH
 from scapy_chitchat.fuzz.strategies.pause import pause_seconds, with_times
 from scapy_chitchat.fuzz.strategies.registry import Case
 from scapy_chitchat.util.text import harmless_json

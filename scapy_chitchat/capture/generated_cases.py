@@ -1,0 +1,26 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Recognizes the datagrams of ``fuzz generate`` and of a corpus, which are messages even without a valid header.
+
+All releases write them with the same sender and times. Unlike the packets' comments, these survive a conversion to
+pcap, ``rdpcap()`` and ``replay -w``.
+"""
+
+from __future__ import annotations
+
+from scapy_chitchat.capture.datagrams import Datagram
+from scapy_chitchat.net.packets import Endpoints
+from scapy_chitchat.wire.protocol import UDP_PORTS
+
+ENDS = Endpoints("127.0.0.1", UDP_PORTS[0] + 1, "127.0.0.1", UDP_PORTS[0])
+"""The addresses of all packets."""
+
+EPOCH = 1_600_000_000 * 10**9
+"""The time of the first packet of each capture in nanoseconds. It is in 2020, years before any supported node."""
+
+_YEAR = 365 * 24 * 3600 * 10**9
+
+
+def is_generated_case(datagram: Datagram) -> bool:
+    """Return True if a datagram has the sender and a time of the fuzzer's captures."""
+    is_from_fuzzer = datagram.source_port == ENDS.source_port and datagram.source == ENDS.source
+    return is_from_fuzzer and 0 <= datagram.nanoseconds - EPOCH < _YEAR
