@@ -11,9 +11,11 @@ from __future__ import annotations
 import socket
 import struct
 from contextlib import suppress
+from ctypes import byref
 from typing import NamedTuple
 
 from scapy.config import conf
+from scapy.supersocket import SuperSocket
 
 DEFAULT_SIZE = 4 * 1024 * 1024
 """The bytes that a socket may buffer unless the user has set ``conf.bufsize``. Only waiting packets take memory."""
@@ -48,6 +50,17 @@ def enlarge(receiver: socket.socket) -> None:
 def drops(receiver: socket.socket) -> int:
     """Return how many packets Linux has dropped at a socket; 0 if it does not tell."""
     return _usage(receiver).dropped_packets
+
+
+def libpcap_drops(sock: SuperSocket) -> int:
+    """Return how many packets did not fit into libpcap's buffer; 0 if the socket is not libpcap's."""
+    handle = getattr(getattr(sock, "pcap_fd", None), "pcap", None)
+    if not handle:
+        return 0
+    from scapy.libs.winpcapy import pcap_stat, pcap_stats  # this fails if libpcap is not installed
+
+    counts = pcap_stat()
+    return int(counts.ps_drop) if pcap_stats(handle, byref(counts)) == 0 else 0
 
 
 def drops_while_opening(receiver: socket.socket) -> int:

@@ -46,6 +46,10 @@ _DROPPED = (
     "ChitchatSession may lack messages: the kernel dropped packets, because the socket's buffer was full. "
     "Raise conf.bufsize and the sysctl net.core.rmem_max, or capture with scapy-chitchat sniff -w."
 )
+_DROPPED_BY_LIBPCAP = (
+    "ChitchatSession may lack messages: libpcap dropped packets, because its buffer was full, and conf.bufsize does "
+    "not enlarge it. Sniff without conf.use_pcap, or capture with tcpdump -B or dumpcap -B."
+)
 _ONLY_FIRST_FRAGMENT = (
     "ChitchatSession got only the first fragment of a large message. The others may have been dropped by the network, "
     'a full buffer or a port filter. In place of a port filter, use filter="udp" and ChitchatSession(ports=[...]).'
@@ -134,7 +138,9 @@ class ChitchatSession(DefaultSession):
         return packets[0] if packets else None
 
     def _look_after(self, sock: SuperSocket) -> bool:
-        """Prepare a packet socket of Linux at its first packet, and warn once of drops. Return False for any other."""
+        """Warn once of drops, and prepare a packet socket of Linux at its first packet. Return False for any other."""
+        if buffers.libpcap_drops(sock):
+            self._warn_once(_DROPPED_BY_LIBPCAP)
         receiver = getattr(sock, "ins", None)
         if not isinstance(receiver, socket.socket) or receiver.family != getattr(socket, "AF_PACKET", None):
             return False
@@ -148,7 +154,7 @@ class ChitchatSession(DefaultSession):
 
     def _warn_of_missing_fragments(self, before: float) -> None:
         """Warn if first fragments from before a time have come without any others. ``before``: since 1970."""
-        is_explained = self._warned & {_DROPPED, _ONLY_FIRST_FRAGMENT}
+        is_explained = self._warned & {_DROPPED, _DROPPED_BY_LIBPCAP, _ONLY_FIRST_FRAGMENT}
         if not (is_explained or self.counters.reassembled) and self._reader.has_lone_first_fragment(before):
             self._warn_once(_ONLY_FIRST_FRAGMENT)
 

@@ -11,6 +11,7 @@ from scapy.config import conf
 
 from scapy_chitchat.integration import buffers
 from tests.support import ROOT
+from tests.support.namespaces import namespace
 from tests.support.tools import needs
 
 pytestmark = pytest.mark.usefixtures("namespaces")
@@ -52,3 +53,26 @@ def test_a_socket_may_exceed_the_limit_of_the_system_unless_it_has_its_own_size(
             receiver.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, asked)
         buffers.enlarge(receiver)
         assert receiver.getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF) == 2 * expected  # Linux doubles it
+
+
+BURST = """
+import socket, sys
+from scapy.all import conf, sniff
+from scapy_chitchat import Chitchat, ChitchatSession, ChitchatSyn
+
+conf.use_pcap = True
+own = socket.socket(type=socket.SOCK_DGRAM)
+own.bind(("127.0.0.1", 7280))
+burst = [bytes(Chitchat() / ChitchatSyn(cluster_id="c" * 60_000))] * int(sys.argv[1])
+send = lambda: [own.sendto(data, own.getsockname()) for data in burst]
+assert sniff(iface="lo", session=ChitchatSession, count=1, timeout=60, started_callback=send)
+"""
+
+
+@pytest.mark.long
+@needs("tcpdump")  # which brings libpcap
+@pytest.mark.parametrize(("messages", "warnings"), [(1, 0), (500, 1)])
+def test_the_drops_of_libpcap_are_reported(messages, warnings):
+    with namespace("libpcap") as inside:
+        done = subprocess.run([*inside, sys.executable, "-c", BURST, str(messages)], capture_output=True, text=True)
+    assert (done.returncode, done.stderr.count("libpcap dropped")) == (0, warnings), done.stderr
