@@ -63,10 +63,6 @@ NAMES_OF_USERS = "gives or runs what users write after `from scapy_chitchat impo
 EXPECTED = {
     ("analysis/start_probe.py", "node"): "--probe is the one case in which an analysis sends a message",
     ("integration/contrib.py", ""): NAMES_OF_USERS,
-    (
-        "wire/refusals.py",
-        "records",
-    ): "Scapy asks the layer what it answers, and only the decoder knows what nodes refuse",
 }
 """Imports that break the rule, each with its reason; "" is scapy_chitchat itself."""
 

@@ -70,7 +70,7 @@ def value_around(pkt: Packet, name: str) -> Any:
     """
     layer: Packet | None = pkt
     if name == VERSION and (pkt.parent is not None or getattr(type(pkt), "_is_item", False)):
-        layer = pkt.parent
+        layer = (pkt if pkt.underlayer is None else pkt.firstlayer()).parent  # a stack of items has one parent
     while layer is not None and name not in layer.fieldtype:
         below = layer.underlayer  # IP has a version, too
         layer = below if getattr(type(below), "is_described", False) else None

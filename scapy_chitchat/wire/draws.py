@@ -8,7 +8,6 @@ that for the fields of each layer, but does not look into lists such as a digest
 from __future__ import annotations
 
 from collections.abc import Iterable
-from itertools import chain
 from typing import Any
 
 from scapy.packet import NoPayload, Packet
@@ -20,24 +19,32 @@ def has_random_values(items: object) -> bool:
     if not isinstance(items, list) or not items:
         return False
     # Each build asks this about thousands of items, so only the different types are examined.
-    packets = [item for item in items if isinstance(item, Packet) and not item.explicit]
-    defaults = {id(packet.default_fields): packet.default_fields for packet in packets}  # most packets share them
-    fields = [*defaults.values(), *(packet.fields for packet in packets)]
-    types = set(map(type, chain(items, *map(dict.values, fields))))
-    if any(issubclass(kind, VolatileValue) for kind in types):
-        return True
-    payloads = [item.payload for item in items if isinstance(item, Packet) and type(item.payload) is not NoPayload]
-    return has_random_values(payloads)
+    kinds = set(map(type, items))
+    if not all(issubclass(kind, Packet) for kind in kinds):
+        if any(issubclass(kind, VolatileValue) for kind in kinds):
+            return True
+        items = [item for item in items if isinstance(item, Packet)]
+    if packets := [item for item in items if not item.explicit]:
+        values: list[object] = []
+        for packet in packets:
+            values += packet.fields.values()
+            values += packet.default_fields.values()
+        if any(issubclass(kind, VolatileValue) for kind in set(map(type, values))):
+            return True
+    return has_random_values([item.payload for item in items if type(item.payload) is not NoPayload])
 
 
-def draw_items(items: Iterable[Any]) -> list[Any]:
-    """Return one draw of each item of a list. A random value in place of an item may give one item or several."""
+def draw_items(items: Iterable[Any], share: bool = False) -> list[Any]:
+    """Return one draw of each item of a list. A random value in place of an item may give one item or several.
+
+    ``share``: whether to take items that are already fixed as they are, which is faster than to copy them.
+    """
     drawn = []
     for item in items:
         if isinstance(item, VolatileValue):
             result = item._fix()
             drawn += draw_items(result if isinstance(result, list) else [result])
-        elif isinstance(item, Packet):
+        elif isinstance(item, Packet) and not (share and item.explicit and not item.payload):
             drawn.append(next(iter(item)))
         else:
             drawn.append(item)

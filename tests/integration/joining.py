@@ -37,6 +37,7 @@ def ask(port):
     valid, invalid = header / ChitchatSyn(cluster_id="test"), header / ChitchatSyn(cluster_id_len=50)
     options = {"session": ChitchatSession, "timeout": PATIENCE, "verbose": 0}
     answer = sr1(valid, **options)
+    invalid.sport = port - 1  # so that the pairs are exact
     answered, _ = sr([invalid, valid], stop_filter=lambda packet: packet.dport == port, **options)
     return {"sr1": len(answer[Chitchat]), "sr": [findings(request) for request, _ in answered]}
 

@@ -15,6 +15,7 @@ from scapy.fields import LELongField
 from scapy.layers.inet import IP, UDP, fragment
 from scapy.layers.inet6 import IPv6, IPv6ExtHdrFragment, fragment6
 from scapy.packet import Padding, Raw, fuzz
+from scapy.volatile import RandBin, RandNum
 
 import scapy_chitchat
 from scapy_chitchat import (
@@ -164,23 +165,45 @@ def test_a_part_of_a_datagram_is_no_fault_of_the_message(version):
     assert IP(bytes(TO_NODE / Raw(bytes(message)[:500])))[Malformed].code.endswith("-short")
 
 
-def test_answers_go_by_type_and_version():
+def test_answers_go_by_type():
     syn_ack, ack, syn = Chitchat(REAL), Chitchat(version=1) / ChitchatAck(), Chitchat(version=1) / ChitchatSyn()
     for request in (syn, Raw(bytes(syn)), Chitchat(version=1, type=0) / Raw(bytes(syn.payload)), syn / b"trailing"):
         assert syn_ack.answers(request)
         assert not ack.answers(request)
     assert ack.answers(syn_ack)
-    assert not syn_ack.answers(Chitchat(version=0) / ChitchatSyn())
-    assert not syn_ack.answers(Raw(b"no gossip"))
+    assert syn_ack.answers(Chitchat(version=0) / ChitchatSyn())
+    assert not syn.answers(Raw(b"no gossip"))  # that is the node's own gossip
+    assert Chitchat(bytes(Chitchat(type=99))).answers(syn)
 
 
 @pytest.mark.parametrize(
-    "body", [Raw(b"x"), ChitchatSynAck(digest_count=1), ChitchatSynAck(delta=[KeyValueOp()])], ids=range(3)
+    "invalid",
+    [
+        Chitchat(type=1) / Raw(b"x"),
+        Chitchat() / ChitchatSynAck(digest_count=1),
+        Chitchat() / ChitchatSynAck(delta=[KeyValueOp()]),
+        *(Chitchat(**{name: 99}) / ChitchatSynAck() for name in ("magic", "version", "type")),
+        Raw(b"x"),
+    ],
+    ids=range(7),
 )
-def test_nothing_answers_a_refused_message(body):
-    ack, refused = Chitchat() / ChitchatAck(), Chitchat(type=1) / body
-    assert not ack.answers(refused)
-    assert not ack.answers(Raw(bytes(refused)))
+def test_the_answer_to_an_invalid_message_is_not_hidden(invalid):
+    ack = Chitchat() / ChitchatAck()
+    assert ack.answers(invalid)
+    assert ack.answers(Raw(bytes(invalid)))
+
+
+def test_pairing_draws_no_random_value():
+    answer = IP(bytes(IP(src="127.0.0.1", dst="127.0.0.1") / UDP(sport=7280, dport=7281) / Chitchat() / ChitchatAck()))
+    for message in (
+        Chitchat(version=RandNum(0, 1), type=RandNum(0, 3)) / ChitchatSynAck(),
+        fuzz(Chitchat() / ChitchatSynAck()),
+        Raw(load=RandBin(9)),
+    ):
+        request, before = TO_NODE / message, random.getstate()
+        assert answer.hashret() == request.hashret()
+        assert answer.answers(request)
+        assert random.getstate() == before
 
 
 def test_items_know_their_message():
@@ -202,7 +225,8 @@ def test_the_example_of_the_manual_gives_a_real_node_a_key_and_then_a_panic(peer
     page = (ROOT / "docs" / "scapy.md").read_text("utf-8")
     sections = page.partition("## Send a crafted SynAck\n")[2].partition("## Answer as a node\n")[0]
     send, *fuzzing = re.findall(r"```python\n(.*?)```", sections, re.S)
-    send = f"from scapy.all import *\nfrom scapy_chitchat import *\n{send}"
+    ports = "opened = [GossipSocket(f'127.0.0.1:{port}') for port in (7281, 20000, 20001)]"
+    send = f"from scapy.all import *\nfrom scapy_chitchat import *\n{ports}\n{send}"
     without_digest = re.sub(r" +digest=.*\n", "", send)
     large = random.Random(1).randbytes(3000).hex()  # so that the Ack has several fragments
     words = f"node --version 0.13 --node-id n --cluster-id demo --listen 127.0.0.1:7280 --key k={large}"
@@ -226,7 +250,7 @@ def test_the_example_of_the_manual_gives_a_real_node_a_key_and_then_a_panic(peer
     assert "made-up" not in ignored.stdout
     assert ack in done.stdout, done.stderr
     assert "made-up {'colour': 'blue'}\n" in done.stdout
-    assert re.search("no answer to .*(non-ascii-key|lowered-max-version)", done.stdout)
+    assert re.search("AssertionError: no answer to .*(non-ascii-key|lowered-max-version)", done.stderr)
     assert len(list(read_messages(tmp_path / "sent.pcap"))) == 20
 
 
