@@ -12,7 +12,8 @@ from typing import BinaryIO
 
 from scapy_chitchat.capture.files.frame import RAW_IP, Frame, Processes, RemarkedFrame, Remarks
 from scapy_chitchat.net.packets import Endpoints, ip_packets
-from scapy_chitchat.util.output_files import FilePath, is_same, is_stream, open_output
+from scapy_chitchat.util.closed_output import DiscardingWriter
+from scapy_chitchat.util.output_files import FilePath, is_standard_output, is_stream, open_output
 
 _RESOLUTION = struct.Struct("<HHBxxx")
 _NANOSECONDS = 9
@@ -60,10 +61,12 @@ STANDARD_OUTPUT = "-"
 
 def _open(path: FilePath) -> BinaryIO:
     """Open a capture without changing it. If it is standard output, ``print`` writes to standard error from now on."""
-    is_printed_to = path == STANDARD_OUTPUT or is_same(path, sys.stdout)
+    is_printed_to = is_standard_output(path)
     file = open_output(path, "ab")
     if is_printed_to:
         os.dup2(sys.stderr.fileno(), sys.stdout.fileno())
+        if isinstance(printed := getattr(sys.stdout, "buffer", None), DiscardingWriter):
+            printed.is_standard_output = False
     return file
 
 
@@ -72,6 +75,10 @@ class WriteError(OSError):
 
     def __str__(self) -> str:
         return f"{self.filename}: {self.strerror}"
+
+
+class _ReaderGoneError(WriteError, BrokenPipeError):
+    """A capture cannot be written, because the reader of its pipe is gone."""
 
 
 class CaptureWriter:
@@ -199,9 +206,8 @@ class CaptureWriter:
             action(*arguments)
         except OSError as error:
             self._failed = True
-            if isinstance(error, BrokenPipeError):
-                raise
-            raise WriteError(error.errno, error.strerror, self._name) from None
+            kind = _ReaderGoneError if isinstance(error, BrokenPipeError) else WriteError
+            raise kind(error.errno, error.strerror, self._name) from None
 
     def datagram(self, ends: Endpoints, data: bytes, nanoseconds: int, comment: str = "") -> None:
         """Write a datagram as an IP packet. ``ends``: sender and receiver. ``nanoseconds``: the time since 1970."""

@@ -58,6 +58,7 @@ COMMANDS_PACKAGE = f"{__name__}.commands"
 def main() -> None:
     """Run the command that this process was started with, and exit with the command's exit code."""
     from scapy_chitchat.cli import common
+    from scapy_chitchat.util.closed_output import discard
     from scapy_chitchat.util.signals import install_handlers
 
     common.prepare_streams()
@@ -75,13 +76,11 @@ def main() -> None:
     except common.CommandFailed as failure:
         common.complain(str(failure))
         sys.exit(failure.code)
-    except BrokenPipeError:
-        common.stop_writing()
     except OSError as error:
         name = error.filename
         if not name and error.errno in (ENOSPC, EDQUOT, EFBIG):  # errors about other files have a name
             name = "standard output"
-            common.stop_writing()
+            discard(sys.stdout.fileno())
         cause = error.strerror or str(error) or type(error).__name__
         common.complain(f"{name}: {cause}" if name else cause)
         sys.exit(common.BAD_INPUT)

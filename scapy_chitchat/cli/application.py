@@ -26,7 +26,7 @@ def run(arguments: list[str]) -> int:
     try:
         return application(words)(arguments, prog_name=PROGRAM, standalone_mode=False) or 0
     except SystemExit as ended:
-        if isinstance(ended.__context__, BrokenPipeError):  # typer makes an error of a reader that has seen enough
+        if isinstance(ended.__context__, BrokenPipeError):  # typer would not say which file has lost its reader
             raise ended.__context__ from None
         raise
     except Exception as error:

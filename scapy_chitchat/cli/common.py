@@ -13,6 +13,7 @@ from importlib.util import find_spec
 from typing import TYPE_CHECKING, Literal, TextIO
 
 from scapy_chitchat.util import shell
+from scapy_chitchat.util.closed_output import DiscardingWriter
 from scapy_chitchat.util.text import counted as counted
 from scapy_chitchat.util.text import one_line, printable
 
@@ -81,29 +82,36 @@ def complain(text: str) -> None:
 
 
 def prepare_streams() -> None:
-    """Replace closed standard streams by /dev/null, and escape characters that standard output cannot encode."""
+    """Let printing fail neither for a standard stream that is closed, now or later, nor for a character."""
     for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
         if getattr(sys, name) is None:
-            setattr(sys, name, open(os.devnull, mode))  # noqa: SIM115
-        elif sys.platform == "win32" and mode == "w":
+            setattr(sys, name, open(os.devnull, mode, errors="backslashreplace"))  # noqa: SIM115
+        elif mode == "w" and isinstance(getattr(sys, name), io.TextIOWrapper):
             with suppress(io.UnsupportedOperation):  # a program that calls main() may have replaced it
-                _prepare_redirected(name)
-    if isinstance(sys.stdout, io.TextIOWrapper):
-        if isinstance(sys.stdout.buffer, io.RawIOBase):
-            # PYTHONUNBUFFERED: if a full disk takes only a part of what is written, Python raises no error
-            sys.stdout = open(os.dup(sys.stdout.fileno()), "w", encoding=sys.stdout.encoding)  # noqa: SIM115
-        sys.stdout.reconfigure(errors="backslashreplace")
+                _prepare_output(name)
 
 
-def _prepare_redirected(name: str) -> None:
-    """On Windows, let a redirected "stdout" or "stderr" write UTF-8 and LF, and notice a closed pipe."""
-    from scapy_chitchat.util.output_files import open_duplicate
+_replaced: dict[int, TextIO] = {}
+"""The original stream of each descriptor. If it were collected as garbage, it could close the descriptor."""
 
+
+def _prepare_output(name: str) -> None:
+    """Let "stdout" or "stderr" discard what nobody reads. On Windows, let it write UTF-8 and LF if it is redirected.
+
+    It has a buffer even with PYTHONUNBUFFERED. Without one, Python raises no error if a full disk takes only a part.
+    """
     stream = getattr(sys, name)
-    if not stream.isatty():
-        encoding = stream.encoding if "PYTHONIOENCODING" in os.environ else "utf-8"
-        file = open_duplicate(stream.fileno())
-        setattr(sys, name, io.TextIOWrapper(file, encoding, "backslashreplace", "\n", line_buffering=name == "stderr"))
+    stream.reconfigure(errors="backslashreplace")
+    is_windows = sys.platform == "win32"
+    if isinstance(stream.buffer, DiscardingWriter) or (is_windows and stream.isatty()):
+        return
+    _replaced[stream.fileno()] = stream
+    file = DiscardingWriter(io.FileIO(stream.fileno(), "w", closefd=False), is_standard_output=name == "stdout")
+    encoding = "utf-8" if is_windows and "PYTHONIOENCODING" not in os.environ else stream.encoding
+    by_line = name == "stderr" or stream.isatty()
+    setattr(sys, name, io.TextIOWrapper(file, encoding, stream.errors, "\n", line_buffering=by_line))
+    if stream is getattr(sys, f"__{name}__"):  # Textual writes there
+        setattr(sys, f"__{name}__", getattr(sys, name))
 
 
 def hush_scapy() -> None:
@@ -111,11 +119,6 @@ def hush_scapy() -> None:
     import logging  # --version does not wait for it
 
     logging.getLogger("scapy").setLevel(logging.CRITICAL)
-
-
-def stop_writing() -> None:
-    """Discard all further output, because the program that read standard output has ended."""
-    os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
 def is_coloured(stream: TextIO) -> bool:
@@ -132,14 +135,10 @@ def console(*, stderr: bool = False) -> Console:
     """Return the Rich console for tables and coloured lines. It prints markup such as [red] or :fire: as it is."""
     from rich.console import Console
 
-    class PipeConsole(Console):
-        def on_broken_pipe(self) -> None:
-            raise BrokenPipeError
-
     stream = sys.stderr if stderr else sys.stdout
     colours: Literal["auto"] | None = "auto" if is_coloured(stream) else None
     width, legacy = (None, None) if stream.isatty() else (200, False)  # Rich takes a pipe for an old Windows console
-    return PipeConsole(
+    return Console(
         stderr=stderr,
         highlight=False,
         markup=False,

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import KW_ONLY, MISSING, dataclass, fields, is_dataclass
 from typing import TYPE_CHECKING, Annotated, Any, NamedTuple, get_args, get_origin, get_type_hints
 
-from scapy_chitchat.cli.common import CommandFailed, WrongUsage
+from scapy_chitchat.cli.common import CommandFailed, WrongUsage, complain
 from scapy_chitchat.util.text import parse_duration
 
 if TYPE_CHECKING:
@@ -161,8 +161,14 @@ def arguments_of(groups: dict[str, type], values: dict[Parameter, Any]) -> dict[
     return arguments
 
 
+_COMPRESSED = (".gz", ".gzip", ".tgz", ".zst", ".zstd", ".xz", ".lzma", ".lz4", ".bz2", ".zip", ".7z")
+
+
 def _check_files(values: dict[Parameter, Any]) -> None:
-    """Raise WrongUsage or CommandFailed if an output among the ``values`` cannot be written, or would do damage."""
+    """Raise WrongUsage or CommandFailed if an output among the ``values`` cannot be written, or would do damage.
+
+    Print a note if the name of a capture to write promises a compression.
+    """
     from scapy_chitchat.capture.files.overwrite_check import NamedFile, OutputError, OutputIsArgument, check_outputs
 
     files: list[NamedFile] = []
@@ -174,6 +180,9 @@ def _check_files(values: dict[Parameter, Any]) -> None:
         check_outputs(files)
     except OutputError as error:
         raise (CommandFailed if isinstance(error, OutputIsArgument) else WrongUsage)(str(error)) from None
+    for file in files:
+        if file.option == "-w" and file.path.lower().endswith(_COMPRESSED):
+            complain(f"{file.path} will not be compressed, despite its name: -w writes plain pcapng")
 
 
 def options_of(group: type, parameter: str = "") -> list[Parameter]:

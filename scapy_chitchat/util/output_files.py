@@ -14,6 +14,8 @@ from contextlib import contextmanager, suppress
 from typing import IO, Any, BinaryIO, TypeAlias
 from weakref import WeakSet
 
+from scapy_chitchat.util.closed_output import DiscardingWriter
+
 FilePath: TypeAlias = "str | os.PathLike[str]"
 
 UNFINISHED = ".unfinished"
@@ -58,12 +60,17 @@ if sys.platform == "win32":
         return bool(ctypes.WinDLL("kernelbase").CompareObjectHandles(*handles))
 
 
+def is_standard_output(path: FilePath) -> bool:
+    """Return True for ``-``, and for any other name of the place that standard output goes to."""
+    return path == "-" or is_same(path, sys.stdout)
+
+
 def descriptor_of(path: FilePath) -> int | None:
     """Return the open descriptor that a path stands for, as ``-``, /dev/stdout and /dev/fd/3 do, or else None.
 
     Such a path is a link to the open file (proc(5)). To open that again would lose the position and ``>>``.
     """
-    if path == "-" or is_same(path, sys.stdout):
+    if is_standard_output(path):
         return sys.stdout.fileno()
     name = os.fspath(path)
     for _ in range(_MOST_LINKS if os.path.exists(path) else 0):
@@ -95,6 +102,9 @@ class _WindowsPipe(io.FileIO):
 
 def open_duplicate(descriptor: int) -> BinaryIO:
     """Return a buffered file that writes to the same place as an open descriptor."""
+    printed = getattr(sys.stdout, "buffer", None)
+    if isinstance(printed, DiscardingWriter) and descriptor == printed.fileno():
+        return DiscardingWriter(io.FileIO(os.dup(descriptor), "w"), is_standard_output=True)
     return io.BufferedWriter((_WindowsPipe if sys.platform == "win32" else io.FileIO)(os.dup(descriptor), "w"))
 
 

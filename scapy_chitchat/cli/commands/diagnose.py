@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import sys
 import time
+from contextlib import nullcontext
 from dataclasses import dataclass
 from glob import escape
 from textwrap import wrap
@@ -16,7 +17,7 @@ from scapy_chitchat.analysis.formatting.nodes import lacks
 from scapy_chitchat.analysis.formatting.times import TimeRange
 from scapy_chitchat.analysis.verdict import Part, PartVerdict
 from scapy_chitchat.capture import Counters, notes
-from scapy_chitchat.cli.common import BAD_INPUT, WrongUsage, complain, console, exit_code, stop_writing
+from scapy_chitchat.cli.common import BAD_INPUT, WrongUsage, complain, console, exit_code
 from scapy_chitchat.cli.declarations import Command, words_of
 from scapy_chitchat.cli.options.clusters import DetectorOptions, Times
 from scapy_chitchat.cli.options.live import LiveOptions
@@ -28,6 +29,7 @@ from scapy_chitchat.cli.reading.live_input import LiveInput, closing_lines
 from scapy_chitchat.cluster import Cluster
 from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.util import shell
+from scapy_chitchat.util.closed_output import on_closed_output
 from scapy_chitchat.util.output_files import is_stream
 
 _FOUND_PROBLEMS = 3  # an exit code
@@ -70,10 +72,7 @@ def diagnose(
     if outcome.part.reader.messages and not options.json:
         outcome = outcome._replace(remarks=outcome.remarks[:_MOST_REMARKS])
     verdict = outcome.part.verdict(outcome.problems, options.cluster, options.zone)
-    try:
-        _show(verdict, outcome, options)
-    except BrokenPipeError:
-        stop_writing()
+    _show(verdict, outcome, options)
     return _finish(verdict, outcome)
 
 
@@ -121,7 +120,8 @@ def _read_live(live: LiveOptions, options: DiagnoseOptions, probing: ProbeOption
             is_rotated=bool(live.file_size),
             poll=probe.poll if probe else None,
         )
-        part.read()
+        with nullcontext() if live.seconds else on_closed_output(source.stop):  # the reader of -w - may leave
+            part.read()
         ended_at = time.time_ns()
     if source.is_interrupted:
         complain(_INTERRUPTED)

@@ -22,6 +22,7 @@ from scapy_chitchat.cli.printing.terminal_width import PAGER, SHORTEST_TEXT, cut
 from scapy_chitchat.cli.reading.file_input import FileInput, finish
 from scapy_chitchat.cluster import Cluster, Step
 from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.util.closed_output import only_printing
 from scapy_chitchat.util.text import literal, matches, printable
 
 _SHORTEST_BAR, _LONGEST_BAR = 4, 40
@@ -51,14 +52,15 @@ def follow(key: Key, files: Files, options: FollowOptions) -> int:
         reader.read()
     steps = [step for step in reader.cluster.followed() if not options.cluster or step.cluster_id in options.cluster]
     is_shortened = False
-    for step in steps[-options.last :]:
-        if options.json:
-            sys.stdout.buffer.write(step.as_json() + b"\n")
-        else:
-            is_shortened |= print_step(step, reader.clock(options.zone))
-    if is_shortened:
-        console().print(f"Some rows are shortened. For the full rows, add {PAGER}", style="dim")
-    sys.stdout.flush()
+    with only_printing(source.exit_code):
+        for step in steps[-options.last :]:
+            if options.json:
+                sys.stdout.buffer.write(step.as_json() + b"\n")
+            else:
+                is_shortened |= print_step(step, reader.clock(options.zone))
+        if is_shortened:
+            console().print(f"Some rows are shortened. For the full rows, add {PAGER}", style="dim")
+        sys.stdout.flush()
     if len(steps) > options.last:
         complain(f"only the last {counted(options.last, 'version')}; --last shows more")
     code = finish(source, reader, "" if steps else f"no match for key {key!r}", options.node)

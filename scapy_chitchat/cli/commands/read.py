@@ -7,14 +7,15 @@ The functions import what they need, so that help and completion of this command
 from __future__ import annotations
 
 import sys
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, nullcontext
 from functools import partial
 from typing import TYPE_CHECKING
 
 from scapy_chitchat.analysis.formatting.times import TimeRange
 from scapy_chitchat.cli.common import complain, counted, exit_code
 from scapy_chitchat.cli.declarations import Command
-from scapy_chitchat.cli.options.shared import Files, ReadOptions
+from scapy_chitchat.cli.options.shared import Files, ReadOptions, saves_file
+from scapy_chitchat.util.closed_output import only_printing
 
 if TYPE_CHECKING:
     from scapy_chitchat.capture.writing import CaptureWriter
@@ -31,18 +32,23 @@ def read(files: Files, options: ReadOptions) -> int:
     sources = Sources(files, output.counters, as_given=options.as_given, silent=not options.prints_messages)
     period = TimeRange(options.since, options.until, sources.files)
     interrupted = False
-    try:
-        _show(sources, output, options, period)
-    except KeyboardInterrupt:
-        interrupted = True
-        sys.stdout.flush()
-    output.print_tables()
+
+    def code() -> int:
+        return exit_code(interrupted=interrupted, failed=sources.failed)
+
+    with nullcontext() if saves_file(options.write) else only_printing(code):
+        try:
+            _show(sources, output, options, period)
+        except KeyboardInterrupt:
+            interrupted = True
+            sys.stdout.flush()
+        output.print_tables()
     if not output.totals.messages and not interrupted and not sources.failed:
         complain(sources.nothing_found(options.ports))
     output.print_notes()
     if note := period.note():
         complain(note)
-    return exit_code(interrupted=interrupted, failed=sources.failed)
+    return code()
 
 
 def _show(sources: Sources, output: Output, options: ReadOptions, period: TimeRange) -> None:
@@ -71,6 +77,7 @@ def _show(sources: Sources, output: Output, options: ReadOptions, period: TimeRa
                 break
         if writer and output.totals.messages:  # an earlier selection must not pass for this one, which may be empty
             writer.begin()
+            writer.flush()
             sys.stdout.flush()
             complain(f"{counted(number, 'message')} written")
     sys.stdout.flush()

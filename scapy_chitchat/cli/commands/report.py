@@ -21,6 +21,7 @@ from scapy_chitchat.cli.printing.problems import capture_words
 from scapy_chitchat.cli.reading.file_input import FileInput, finish
 from scapy_chitchat.cluster import Cluster
 from scapy_chitchat.report.collector import Collector
+from scapy_chitchat.util.closed_output import only_printing
 from scapy_chitchat.util.output_files import write_whole
 from scapy_chitchat.util.text import either
 
@@ -61,7 +62,8 @@ def report(files: Files, options: ReportOptions) -> int:
     reader = part.reader
     if not sections:
         return finish(source, reader, f"no match for cluster {either(options.cluster)}") or BAD_INPUT
-    write_whole(options.output, _page(sections, part, source, collector, options).encode())
+    with only_printing(source.exit_code):
+        write_whole(options.output, _page(sections, part, source, collector, options).encode())
     return finish(source, reader)
 
 

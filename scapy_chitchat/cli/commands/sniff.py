@@ -10,12 +10,13 @@ from scapy_chitchat.analysis.message_filters import Selection
 from scapy_chitchat.capture import CaptureError
 from scapy_chitchat.cli.common import BAD_INPUT, complain
 from scapy_chitchat.cli.declarations import Argument, Command
-from scapy_chitchat.cli.options.live import LiveOptions, say
+from scapy_chitchat.cli.options.live import LiveOptions
 from scapy_chitchat.cli.options.metrics import Metrics
 from scapy_chitchat.cli.options.probe import ProbeOptions
-from scapy_chitchat.cli.options.shared import Count, MessageOptions
+from scapy_chitchat.cli.options.shared import Count, MessageOptions, saves_file
 from scapy_chitchat.cli.printing.message_output import Output
 from scapy_chitchat.cli.reading.live_input import closing_lines, nothing_seen
+from scapy_chitchat.util.closed_output import on_closed_output
 
 Expression = Annotated[
     list[str],
@@ -36,10 +37,19 @@ def sniff(
         return 0
     live.check_arguments(expression, takes_files=False)
     output = Output(options, quiet=bool(metrics.metrics))
-    probe = probing.start(say, is_possible=bool(metrics.metrics), needs="--metrics")
+    probe = probing.start(complain, is_possible=bool(metrics.metrics), needs="--metrics")
     poll = probe.poll if probe else None
     exporter = metrics.exporter(output.counters, poll) if metrics.metrics else None
-    with live.open(options) as source:
+    is_saved = saves_file(live.write)
+
+    def output_closed() -> None:
+        if not (is_saved or source.failure):
+            sys.exit(0)
+        if is_saved and not (live.seconds or count):  # with a limit, the file gets all that was asked for
+            complain(f"standard output was closed, so the capture in {live.write} ends here")
+            source.stop()
+
+    with live.open(options) as source, on_closed_output(output_closed):
 
         def tick(now: int) -> None:
             sys.stdout.flush()

@@ -42,6 +42,7 @@ from scapy_chitchat.cluster import (
 )
 from scapy_chitchat.diagnosis import Diagnosis
 from scapy_chitchat.records.identity import id_of
+from scapy_chitchat.util.closed_output import only_printing
 from scapy_chitchat.util.text import either, matches, printable
 
 _MOST_CLUSTERS = 20
@@ -82,12 +83,13 @@ def state(files: Files, options: StateOptions) -> int:
     with source.until_ctrl_c("interrupted: this is the state at the last message that was read"):
         reader.read()
     states = [(part, whole) for whole in reader.states(options.cluster, period) if (part := narrowed(whole, options))]
-    if options.json:
-        for part, _ in states:
-            sys.stdout.buffer.write(part.as_json() + b"\n")
-    elif states:
-        _print_clusters(states, reader, diagnosis, capture, options)
-    sys.stdout.flush()
+    with only_printing(source.exit_code):
+        if options.json:
+            for part, _ in states:
+                sys.stdout.buffer.write(part.as_json() + b"\n")
+        elif states:
+            _print_clusters(states, reader, diagnosis, capture, options)
+        sys.stdout.flush()
     if reader.messages and period and not window.has_later_messages and not options.json:
         last = reader.clock(options.zone).text(reader.last_time)
         complain(f"no messages after {last}: from then on, all nodes count as silent")

@@ -41,6 +41,7 @@ from scapy_chitchat.cli.printing.terminal_width import print_fitted, terminal_wi
 from scapy_chitchat.cli.reading.file_input import FileInput, finish
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.cluster.base.events import Kind
+from scapy_chitchat.util.closed_output import only_printing
 from scapy_chitchat.util.text import matches, printable
 
 KINDS: tuple[str, ...] = get_args(Kind)
@@ -110,12 +111,13 @@ def timeline(files: Files, options: TimelineOptions) -> int:
     else:
         printer = _LinePrinter(options, reader)
     has_events = False
-    with source.until_ctrl_c("interrupted"):
-        for event in reader.events():
-            if event.time >= period.start and _is_selected(event, options):
-                printer.show(event)
-                has_events = True
-    printer.finish()
+    with only_printing(source.exit_code):
+        with source.until_ctrl_c("interrupted"):
+            for event in reader.events():
+                if event.time >= period.start and _is_selected(event, options):
+                    printer.show(event)
+                    has_events = True
+        printer.finish()
     for line in lacks(reader.cluster.coverage(), options.cluster):
         complain(line)
     return finish(

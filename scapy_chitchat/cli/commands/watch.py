@@ -4,9 +4,12 @@
 from __future__ import annotations
 
 import os
+import signal
 import sys
+import threading
 from collections import deque
-from contextlib import ExitStack, suppress
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from typing import ClassVar
 
@@ -25,6 +28,7 @@ from scapy_chitchat.watch.sources import WatchedFiles, WatchedInterfaces
 from scapy_chitchat.watch.watcher import FOLLOWED_VERSIONS, Watcher
 
 _LINES_KEPT = 10
+_CHECK_TERMINAL_EVERY = 0.5
 
 
 @dataclass(frozen=True)
@@ -71,8 +75,8 @@ def watch(
             captures = WatchedFiles(sources, options.reading_settings)
             watcher = Watcher(captures, settings_of(options), speed=options.speed)
         app = WatchApp(watcher, options.zone, source.title if source else ", ".join(files), live=not files)
-        set_deadline()  # if the terminal closes during a write, Textual waits for its dead writer for ever
-        with on_ctrl_c(app.interrupt):
+        set_deadline()  # if its writer has died, Textual waits for it for ever
+        with on_ctrl_c(app.interrupt), _ending_with_terminal():
             app.run()
         watcher.stop()
         watcher.join()
@@ -85,6 +89,24 @@ def watch(
 
 def _has_terminal() -> bool:
     return sys.stdin.isatty() and sys.stdout.isatty()
+
+
+@contextmanager
+def _ending_with_terminal() -> Iterator[None]:
+    """Act as on Ctrl-C if the terminal closes during the ``with`` block. Not every program gets SIGHUP then."""
+    ended = threading.Event()
+
+    def check() -> None:
+        while not ended.wait(_CHECK_TERMINAL_EVERY):
+            if not _has_terminal():
+                signal.raise_signal(signal.SIGINT)
+                return
+
+    threading.Thread(target=check, daemon=True).start()
+    try:
+        yield
+    finally:
+        ended.set()
 
 
 def _moved_input() -> str:

@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import socket
 import sys
@@ -56,14 +55,6 @@ def _check_way(value: str) -> str:
     if value not in WAYS:
         raise ValueError(f"{value!r} is not one of {', '.join(WAYS)}")
     return value
-
-
-def say(line: str) -> None:
-    """Print a line on standard error, also if nobody reads that any more."""
-    try:
-        complain(line)
-    except BrokenPipeError:  # a logger that has ended is no reason to end the capture
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stderr.fileno())
 
 
 @dataclass(frozen=True)
@@ -158,7 +149,7 @@ class LiveOptions:
         if words and self.write:
             raise WrongUsage("-w saves what -i captures, and cannot be used with files")
 
-    def open(self, reading: ReadingOptions, say: Callable[[str], None] = say) -> LiveSource:
+    def open(self, reading: ReadingOptions, say: Callable[[str], None] = complain) -> LiveSource:
         """Begin to capture on the ports of ``reading``, and drop privileges. ``say``: gets lines for the user."""
         ports = reading.ports
         _ = reading.unwrapper  # an error in the user's module must show before the file of -w is replaced

@@ -16,7 +16,7 @@ from scapy_chitchat.analysis.formatting.times import Moment, parse_moment
 from scapy_chitchat.cli.common import MOST, CommandFailed, WrongUsage
 from scapy_chitchat.cli.declarations import Argument, Option
 from scapy_chitchat.util.cpus import cores
-from scapy_chitchat.util.output_files import is_same
+from scapy_chitchat.util.output_files import is_same, is_standard_output
 from scapy_chitchat.wire.protocol import STREAM_LIMIT, UDP_PORTS, DeletionStatus, MessageType
 
 if TYPE_CHECKING:
@@ -98,11 +98,16 @@ def check_fields(value: str) -> str:
 
 def check_output(path: str) -> str:
     """Return ``path``, a capture to write. Raises ValueError if it is the terminal, or also gets standard error."""
-    if sys.stdout.isatty() and (path == "-" or is_same(path, sys.stdout)):
+    if sys.stdout.isatty() and is_standard_output(path):
         raise ValueError("standard output is a terminal: add > FILE, or | and a program that reads captures")
     if path and is_same(sys.stdout.fileno() if path == "-" else path, sys.stderr):
         raise ValueError("standard error goes to the same place and would damage the capture: redirect it elsewhere")
     return path
+
+
+def saves_file(path: str) -> bool:
+    """Return True if ``-w`` has a ``path`` that is not standard output. Call it before the capture is opened."""
+    return bool(path) and not is_standard_output(path)
 
 
 def check_cluster_id(value: str | None) -> str | None:

@@ -62,16 +62,21 @@ def show_with_workers(
 
     The caller must iterate even without ``-w``, when nothing is yielded: this prints the messages.
     """
-    with worker_errors(), Workers(Worker(BatchPrinter, options) for _ in range(options.jobs)) as workers:
-        for batch, result in workers.in_order(_tasks(sources, output, options, period)):
-            output.add(result.totals)
-            for piece in _pieces(result.text):
-                sys.stdout.buffer.write(piece)
-            for error in batch.errors:
-                sys.stdout.flush()
-                complain(error)
-            if options.write:
-                yield from (batch.frames[position] for position in result.passed)
+    unsaid: list[str] = []
+    try:
+        with worker_errors(), Workers(Worker(BatchPrinter, options) for _ in range(options.jobs)) as workers:
+            for batch, result in workers.in_order(_tasks(sources, output, options, period, unsaid)):
+                output.add(result.totals)
+                for piece in _pieces(result.text):
+                    sys.stdout.buffer.write(piece)
+                for _ in batch.errors:
+                    sys.stdout.flush()
+                    complain(unsaid.pop(0))
+                if options.write:
+                    yield from (batch.frames[position] for position in result.passed)
+    finally:  # reading is ahead of printing, and its errors count for the exit code even after an early end
+        for error in unsaid:
+            complain(error)
 
 
 def _pieces(text: bytes) -> Iterator[memoryview]:
@@ -84,13 +89,16 @@ def _pieces(text: bytes) -> Iterator[memoryview]:
 
 
 def _tasks(
-    sources: CaptureSet, output: Output, options: ReadOptions, period: TimeRange
+    sources: CaptureSet, output: Output, options: ReadOptions, period: TimeRange, errors: list[str]
 ) -> Iterator[Callable[[Worker], tuple[DatagramBatch, BatchOutput]]]:
-    """Yield a function for each batch. Called with a worker process, it returns the batch and the text to print."""
+    """Yield a function for each batch. Called with a worker process, it returns the batch and the text to print.
+
+    ``errors``: a list to which the errors in the files are added as soon as they are met.
+    """
     learns = Selection(options.criteria()).learns
     learned: Future[Learned] = Future()
     learned.set_result(Learned())
-    for batch in _batches(sources, output, options):
+    for batch in _batches(sources, output, options, errors):
         for datagram in batch.datagrams if period else ():
             period.holds(datagram.nanoseconds)  # workers get a copy with known ends, and their counts are lost
         if learns:
@@ -122,11 +130,16 @@ def _learn_and_show(
     return batch, worker.ask("show", period, learned, batch.clusters)
 
 
-def _batches(sources: CaptureSet, output: Output, options: ReadOptions) -> Iterator[DatagramBatch]:
+def _batches(sources: CaptureSet, output: Output, options: ReadOptions, errors: list[str]) -> Iterator[DatagramBatch]:
     """Yield the datagrams of ``sources`` in batches, and count them in ``output``. An error in a file ends a batch."""
     cluster_of = cluster_finder() if options.cluster else None
     batch = DatagramBatch([], [], [], [])
-    frames = sources.frames(report=lambda error: batch.errors.append(error))  # to the batch that is open then
+
+    def report(error: str) -> None:
+        batch.errors.append(error)  # to the batch that is open then
+        errors.append(error)
+
+    frames = sources.frames(report=report)
     keep_frames = bool(options.write)
     size = 0
     for datagram in options.reading_settings().datagrams(frames, output.counters, keep_frames=keep_frames):

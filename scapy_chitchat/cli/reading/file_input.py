@@ -44,6 +44,10 @@ class FileInput(MessageSource):
             messages = reading.messages(self.captures.frames(), self.captures.counters)
             yield from self._ctrl_c.map(take, messages)
 
+    def exit_code(self) -> int:
+        """Return the exit code for what has been read so far."""
+        return exit_code(interrupted=self.interrupted, failed=self.captures.failed)
+
     @contextmanager
     def until_ctrl_c(self, notice: str = "") -> Iterator[None]:
         """Let Ctrl-C end the ``with`` block instead of the command, and print ``notice`` if it does."""
@@ -63,7 +67,7 @@ def finish(source: FileInput, reader: EngineReader, message: str = "", node_ids:
     more general reason, such as captures without messages, that is printed instead.
     ``node_ids``: the nodes that the user asked for, perhaps with wildcards.
     """
-    code = exit_code(interrupted=source.interrupted, failed=source.captures.failed)
+    code = source.exit_code()
     if code == 0 and not reader.messages:
         explain_no_messages(reader)
     elif code == 0 and message:

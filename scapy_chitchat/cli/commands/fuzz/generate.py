@@ -15,6 +15,7 @@ from scapy_chitchat.cli.declarations import Command, Option
 from scapy_chitchat.cli.options.shared import Json, Write
 from scapy_chitchat.fuzz import Case, cases
 from scapy_chitchat.fuzz.workflows.case_files import as_json_line, write_cases
+from scapy_chitchat.util.closed_output import only_printing
 
 
 @with_own_exit_code
@@ -45,10 +46,11 @@ def generate(
             status.update()
 
     try:
-        if write:
-            _write_capture(with_status(), write)
-        else:
-            _write_json(with_status())
+        with only_printing(lambda: 0):
+            if write:
+                _write_capture(with_status(), write)
+            else:
+                _write_json(with_status())
     finally:
         status.clear()
     return 0

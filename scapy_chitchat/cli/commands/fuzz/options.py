@@ -78,7 +78,7 @@ def with_own_exit_code(run: Callable[Arguments, int]) -> Callable[Arguments, int
         except (TargetDownError, ProfileError) as error:
             raise NoTarget(str(error)) from None
         except Exception as error:
-            if isinstance(error, CommandFailed | WrongUsage | BrokenPipeError):
+            if isinstance(error, CommandFailed | WrongUsage):
                 raise
             raise ToolFailed(explain_error(error)) from error
 

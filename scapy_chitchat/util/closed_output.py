@@ -1,0 +1,90 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Lets a command go on when nobody reads what it prints, as after ``| head`` or in a terminal that was closed.
+
+Printing then raises no error, so the command writes its files and returns its exit code. A command that should end
+early says so with ``only_printing`` or ``on_closed_output``.
+"""
+
+from __future__ import annotations
+
+import errno
+import io
+import os
+import stat
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
+from typing import Any
+
+_actions: list[Callable[[], None]] = []
+
+
+@contextmanager
+def on_closed_output(action: Callable[[], None]) -> Iterator[None]:
+    """Call ``action`` once if a write in the ``with`` block finds standard output closed. It may raise an exception."""
+    _actions.append(action)
+    try:
+        yield
+    finally:
+        _actions.pop()
+
+
+def only_printing(code: Callable[[], int]) -> AbstractContextManager[None]:
+    """Let a closed standard output end the program in the ``with`` block. ``code``: returns the exit code so far."""
+    return on_closed_output(lambda: sys.exit(code()))
+
+
+def discard(descriptor: int) -> None:
+    """Discard all that is written to an open descriptor from now on."""
+    with open(os.devnull, "wb") as nowhere:
+        os.dup2(nowhere.fileno(), descriptor)
+
+
+class DiscardingWriter(io.BufferedWriter):
+    """Writes to a file, and discards the data once the reader is gone. Other errors are raised.
+
+    This is no raw file: there, a Ctrl-C just after a write would make the buffer write the same bytes again.
+    """
+
+    def __init__(self, file: io.FileIO, *, is_standard_output: bool) -> None:
+        self.is_standard_output = is_standard_output
+        """True if ``on_closed_output`` is about this file."""
+        self._is_action_due = False
+        status = os.fstat(file.fileno())
+        self._errors = {errno.EPIPE, errno.ECONNRESET}
+        if sys.platform == "win32":
+            self._errors.add(errno.EINVAL)
+        elif stat.S_ISCHR(status.st_mode):  # isatty() is False for a closed terminal. For a file, EIO is a bad disk.
+            self._errors |= {errno.EIO, errno.ENXIO}
+        super().__init__(file, getattr(status, "st_blksize", 0) or io.DEFAULT_BUFFER_SIZE)
+
+    def write(self, data: Any, /) -> int:
+        """Write or discard all of ``data``, and return its length."""
+        try:
+            io.BufferedWriter.write(self, data)
+        except OSError as error:
+            self._failed(error)
+        if self._is_action_due:
+            self._act()
+        return len(data)
+
+    def flush(self) -> None:
+        """Write or discard what is in the buffer."""
+        try:
+            super().flush()
+        except OSError as error:
+            self._failed(error)
+        if self._is_action_due:
+            self._act()
+
+    def _failed(self, error: OSError) -> None:
+        if error.errno not in self._errors:
+            raise error
+        discard(self.fileno())
+        super().flush()
+        self._is_action_due = self.is_standard_output
+
+    def _act(self) -> None:
+        if _actions and sys.exc_info()[0] is None:  # the action must not hide an error that is being handled
+            self._is_action_due = False
+            _actions[-1]()

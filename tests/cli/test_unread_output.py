@@ -1,0 +1,246 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""An output that nobody reads any more changes no exit code and loses no file. Commands send only to our socket."""
+
+from __future__ import annotations
+
+import gzip
+import os
+import shlex
+import signal
+import socket
+import subprocess
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+from tempfile import mkdtemp
+from typing import Any
+
+import pytest
+
+from scapy_chitchat import read_messages
+from scapy_chitchat.fuzz.findings.finding import write_finding
+from tests.support import PCAPS
+from tests.support.commands import COMMAND, run
+from tests.support.fuzzing import some_finding
+from tests.support.options import USES
+from tests.support.peers import PATIENCE, eventually
+from tests.support.sniffing import SYN, needs_root, send
+from tests.support.systems import IS_ROOT, needs_unix, unix_module
+from tools.reference.exit_codes import OWN
+
+pytestmark = needs_unix("terminals and FIFOs")
+
+THREE = PCAPS / "v0-three-nodes.pcap"
+KILLED = PCAPS / "quickwit-metastore-killed.pcap.gz"
+EMPTY_SYN_ACK = b"\x53\xb0\0\1\0\0\0"
+
+CODES = {
+    "read {three}": 0,
+    "read {three} -v -w out": 0,
+    "read --as-given missing {three}": 1,
+    "read --no-such": 2,
+    "state missing {three}": 1,
+    "timeline --as-given missing {three}": 1,
+    "follow * missing {three}": 1,
+    "diagnose {killed}": 3,
+    "sniff -i lo --port {port} --seconds 0.1 --stats -w capture": 0,
+    "watch {three}": 1,
+    "report missing {three} -o page": 1,
+    "export {three} --jsonl -o out": 0,
+    "probe {node} --cluster-id c --watch 0": 0,
+    "replay {three} -w out": 0,
+    "replay {three} --to {node} --cluster-id c --asap --type Ack --verify -v": 1,
+    "fuzz list": 0,
+    "fuzz generate -c 20 -w out": 0,
+    "fuzz run --to {silent} --cluster-id c --start-timeout 0.1 --junit - --sarif sarif": 3,
+    "fuzz reproduce ../finding --to {silent} --spawn false": 3,
+    "fuzz minimize ../finding --to {silent} --spawn false": 3,
+    "fuzz corpus ../finding --to {silent} --spawn false": 3,
+    "wireshark install --folder out": 0,
+    "wireshark uninstall --folder out": 0,
+    "wireshark where": 0,
+    "wireshark generate -o out": 0,
+    "wireshark build --source out -o ../finding/case.pcapng": 1,
+}
+"""Command lines with their exit codes. What they write to ``out`` is the same in each run."""
+
+Start = Callable[..., "subprocess.Popen[bytes]"]
+
+
+@pytest.fixture
+def port() -> Iterator[int]:
+    """The port of a node that answers each Syn, and never learns anything."""
+    with socket.socket(type=socket.SOCK_DGRAM) as node:
+        node.bind(("127.0.0.1", 0))
+        node.settimeout(0.1)
+        ended = threading.Event()
+
+        def answer() -> None:
+            while not ended.is_set():
+                with suppress(TimeoutError):
+                    data, peer = node.recvfrom(1 << 16)
+                    if data[3:4] == b"\0" and data != SYN:  # whose sender waits for no answer
+                        node.sendto(EMPTY_SYN_ACK, peer)
+
+        thread = threading.Thread(target=answer)
+        thread.start()
+        yield node.getsockname()[1]
+        ended.set()
+        thread.join()
+
+
+@pytest.fixture
+def start(port: int, tmp_path: Path) -> Iterator[Start]:
+    """A function that starts a command line, with arguments for Popen."""
+    with ExitStack() as stack:
+        silent = stack.enter_context(socket.socket(type=socket.SOCK_DGRAM))
+        silent.bind(("127.0.0.1", 0))
+        names = {"three": THREE, "killed": KILLED, "port": port, "node": f"127.0.0.1:{port}"}
+        names["silent"] = f"127.0.0.1:{silent.getsockname()[1]}"
+
+        def start(line: str, **given: Any) -> subprocess.Popen[bytes]:
+            words = [word.format(**names) for word in shlex.split(line)]
+            env = os.environ | {"HOME": str(tmp_path), "XDG_CONFIG_HOME": str(tmp_path), "TERM": "xterm"}
+            usual = {"stdin": subprocess.PIPE, "stdout": subprocess.DEVNULL, "stderr": subprocess.PIPE, "cwd": tmp_path}
+            process = stack.enter_context(subprocess.Popen([*COMMAND, *words], env=env, **usual | given))
+            stack.callback(process.kill)
+            return process
+
+        yield start
+
+
+@contextmanager
+def closed(kind: str = "pipe") -> Iterator[int]:
+    """Yield a "pipe" or a "terminal" whose other end is closed."""
+    ours, theirs = os.pipe() if kind == "pipe" else unix_module("pty").openpty()
+    os.close(ours)
+    yield theirs
+    os.close(theirs)
+
+
+def end_of(process: subprocess.Popen[bytes]) -> tuple[int, str]:
+    """Wait for a command. Return its exit code and its standard error."""
+    said = process.communicate(timeout=PATIENCE)[1] or b""
+    return process.returncode, said.decode()
+
+
+def count_of(path: Path) -> int:
+    return len(list(read_messages(path)))
+
+
+def test_no_command_is_left_out() -> None:
+    commands = {use.command for use in USES} | {name for names in OWN for name in names}
+    assert [name for name in commands if not any(f"{line} ".startswith(f"{name} ") for line in CODES)] == []
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("line", CODES)
+def test_every_command_keeps_its_code_and_its_files(line: str, start: Start, tmp_path: Path) -> None:
+    if line.startswith("sniff") and not IS_ROOT:
+        pytest.skip("capturing on an interface needs root")
+    write_finding(some_finding((SYN,)), tmp_path / "finding")
+
+    def files_with(**streams: int) -> dict[Path, bytes | bool]:
+        folder = Path(mkdtemp(dir=tmp_path))
+        code, said = end_of(start(line, cwd=folder, **streams))
+        assert (code, "Traceback" in said or "Broken pipe" in said) == (CODES[line], False), said
+        found = {path.relative_to(folder): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+        return {path: data if path.parts[0] == "out" else bool(data) for path, data in found.items()}
+
+    expected = files_with()
+    with closed() as pipe, closed("terminal") as terminal:
+        assert files_with(stdout=pipe) == expected
+        assert files_with(stderr=pipe) == expected
+        assert files_with(stdout=terminal, stderr=terminal) == expected
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("kind", ["pipe", "terminal"])
+@pytest.mark.parametrize("line", ["read -", "timeline --json -", "fuzz generate -c 1000000000 -w -"])
+def test_a_command_that_only_prints_does_not_wait_for_its_end(line: str, kind: str, start: Start) -> None:
+    with closed(kind) as output:
+        process = start(line, stdout=output, bufsize=0)
+    assert process.stdin
+    with suppress(BrokenPipeError):
+        process.stdin.write(gzip.decompress(KILLED.read_bytes()))
+    process.wait(PATIENCE)
+    assert end_of(process) == (0, "")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("options", ["", "--jobs 2", "-w -"])
+def test_a_failure_that_was_met_is_said(options: str, start: Start, tmp_path: Path) -> None:
+    (tmp_path / "cut.pcap").write_bytes(THREE.read_bytes()[:1001])
+    with closed() as output:
+        code, said = end_of(start(f"read cut.pcap {options}", stdout=output))
+    assert (code, said.count("cut.pcap")) == (1, 1)
+
+
+def test_a_capture_on_standard_output_needs_no_standard_error(start: Start, tmp_path: Path) -> None:
+    with closed() as errors, (tmp_path / "out").open("wb") as out:
+        assert end_of(start("read -v {three} -w -", stdout=out, stderr=errors))[0] == 0
+    assert count_of(tmp_path / "out") == count_of(THREE)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("line", "code"),
+    [("read {killed} -w", 1), ("replay {killed} -w", 1), ("report {three} -o", 1), ("fuzz generate -w", 4)],
+)
+def test_a_named_pipe_that_loses_its_reader_is_an_error(line: str, code: int, start: Start, tmp_path: Path) -> None:
+    os.mkfifo(tmp_path / "fifo")
+    process = start(f"{line} fifo")
+    (tmp_path / "fifo").open("rb").close()
+    ended, said = end_of(process)
+    assert (ended, "fifo: Broken pipe" in said) == (code, True), said
+
+
+@pytest.mark.long
+@needs_root
+@pytest.mark.parametrize("limit", ["", "-c 20"])
+def test_sniff_saves_up_to_its_limit_or_says_that_it_ends(limit: str, start: Start, port: int, tmp_path: Path) -> None:
+    with closed() as output:
+        process = start(f"sniff -i lo --port {port} -w out {limit}", stdout=output)
+
+    def has_ended() -> bool:
+        send(port, SYN)
+        return process.poll() is not None
+
+    assert eventually(has_ended, PATIENCE)
+    code, said = end_of(process)
+    assert (code, "the capture in out ends here" in said) == (0, not limit)
+    assert count_of(tmp_path / "out") >= (20 if limit else 1)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("has_signal", [False, True])
+def test_a_terminal_closes_while_a_file_is_written(has_signal: bool, start: Start, tmp_path: Path) -> None:
+    ours, theirs = unix_module("pty").openpty()
+    process = start("read -v {killed} -w out", stdout=theirs, stderr=theirs)
+    os.close(theirs)
+    os.read(ours, 1)  # the terminal is too small for the rest, so the command cannot end
+    if has_signal:
+        process.send_signal(signal.SIGHUP)
+    os.close(ours)
+    assert end_of(process)[0] == (130 if has_signal else 0)
+    assert (count_of(tmp_path / "out") < count_of(KILLED)) == has_signal
+
+
+@pytest.mark.long
+def test_watch_ends_with_its_terminal_even_without_a_signal(start: Start) -> None:
+    ours, theirs = unix_module("pty").openpty()
+    process = start("watch {three}", stdin=theirs, stdout=theirs, stderr=theirs)
+    os.close(theirs)
+    shown = b""
+    while b"for help" not in shown:
+        shown += os.read(ours, 1 << 16)
+    os.close(ours)
+    assert end_of(process)[0] == 0
+
+
+@pytest.mark.parametrize("command", [use.command for use in USES if use.option == ["-w"]])
+def test_a_name_that_promises_compression_gets_a_note(command: str, tmp_path: Path) -> None:
+    rest = ["-c", "1"] if command == "fuzz generate" else ["missing"]
+    for name, notes in (("a.pcap.gz", 1), ("a.ZST", 1), ("a.gz.pcapng", 0)):
+        assert run(*command.split(), *rest, "-w", tmp_path / name).stderr.count("will not be compressed") == notes
