@@ -97,19 +97,32 @@ def _by_subjects(episodes: Sequence[Episode]) -> Iterable[list[Episode]]:
         return place
 
     first: dict[tuple[str, frozenset[str]], int] = {}
-    groups: defaultdict[tuple[ProblemKind, str], set[frozenset[str]]] = defaultdict(set)
+    by_kind: defaultdict[ProblemKind, _Groups] = defaultdict(_Groups)
     for place, episode in enumerate(episodes):
         if episode.spans:
             continue
         family = "outage" if episode.kind in OUTAGES else episode.kind
         for names in filter(None, (episode.subjects or episode.nodes, episode.others)):
-            subjects = frozenset(names)
-            for subject in subjects:
-                groups[episode.kind, subject].add(subjects)
-            for other in {group for subject in subjects for group in groups[episode.kind, subject]}:
-                if 2 * len(other & subjects) >= len(other | subjects):
-                    parents[root(place)] = root(first.setdefault((family, other), place))
+            for other in by_kind[episode.kind].add(frozenset(names)):
+                parents[root(place)] = root(first.setdefault((family, other), place))
     faults: defaultdict[int, list[Episode]] = defaultdict(list)
     for place, episode in enumerate(episodes):
         faults[root(place)].append(episode)
     return faults.values()
+
+
+class _Groups:
+    """Groups of nodes. Two are similar if at least half of all their nodes are in both."""
+
+    def __init__(self) -> None:
+        self._by_node: defaultdict[str, set[frozenset[str]]] = defaultdict(set)
+
+    def add(self, group: frozenset[str]) -> list[frozenset[str]]:
+        """Add a group, and return all that are similar to it, including itself."""
+        for node in group:
+            self._by_node[node].add(group)
+        # One node may be in thousands of groups. If similar groups share only that node, one has no other.
+        *rarer, commonest = sorted(group, key=lambda node: len(self._by_node[node]))
+        candidates = {other for node in rarer or [commonest] for other in self._by_node[node]}
+        candidates |= {frozenset([commonest])} & self._by_node[commonest]
+        return [other for other in candidates if 2 * len(other & group) >= len(other | group)]

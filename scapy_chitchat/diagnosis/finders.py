@@ -7,7 +7,7 @@ The log (log.py) ends and remembers them. docs/contributing.md has an example.
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 
@@ -141,22 +141,23 @@ def digests(facts: ClusterFacts) -> Iterator[Episode]:
 
 def same_names(facts: ClusterFacts) -> Iterator[Episode]:
     """Yield an episode for each node_id that two live nodes have."""
+    living = Counter(each.node_id for each in facts.reach.living)
     for node_id, series in facts.events.by_kind["same-name"].items():
         words = partial(wording.same_name, series.last, facts.has_come_back(node_id))
         episode = Episode(kind="same-name", severity="problem", nodes=[node_id], since=series.first.time, words=words)
-        is_twice = sum(each.node_id == node_id for each in facts.reach.living) > 1
-        yield from _if_lasting(episode, is_twice, series.last, facts)
+        yield from _if_lasting(episode, living[node_id] > 1, series.last, facts)
 
 
 def addresses(facts: ClusterFacts) -> Iterator[Episode]:
     """Yield an episode for each node that cannot be reached at its address."""
     odd = facts.events.by_kind["odd-address"]
+    living = {(name, address) for name, _, address in facts.reach.living}
     for node_id, series in odd.items():
         event = series.last
         other = event.earlier_node_id
         if isinstance(other, str):
             nodes, words = sorted((node_id, other)), wording.shared_address
-            lasts = {*nodes} <= {name for name, _, address in facts.reach.living if [address] == event.addresses}
+            lasts = all((name, *(event.addresses or ())) in living for name in nodes)
         else:
             nodes, words, lasts = [node_id], wording.odd_address, series.generation in facts.reach.members
         episode = Episode(

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable
+from heapq import nsmallest
 
 from msgspec.structs import replace
 
@@ -32,8 +33,9 @@ class EpisodeLog:
         """Remember the episodes that the rules have ``found`` in these facts."""
         self._lasting, ended = self._compare(found, facts)
         self._ended += ended
-        while len(self._ended) > _MOST_ENDED:
-            self._ended.remove(min(self._ended, key=lambda each: each.end - each.since))
+        shortest = set(nsmallest(len(self._ended) - _MOST_ENDED, self._ended, key=lambda each: each.end - each.since))
+        if shortest:
+            self._ended = deque(each for each in self._ended if each not in shortest)
 
     def episodes(self, found: Iterable[Episode], facts: ClusterFacts) -> list[Episode]:
         """Return the earlier episodes, and those that the rules have ``found`` now.

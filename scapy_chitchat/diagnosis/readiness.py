@@ -27,8 +27,10 @@ def not_ready(facts: ClusterFacts) -> Iterator[Episode]:
     reach = facts.reach
     for node_id, since in reach.failed.items():
         yield replace(_episode(node_id, since, "problem", facts), words=wording.ingester_failed)
+    latest = max(reach.not_ready.values(), default=0)
+    is_none_ready = len(reach.not_ready) == len(reach.living) and facts.now - latest >= _SLOW_START
     for node_id, since in reach.not_ready.items():
-        if node_id not in reach.failed and (severity := _severity(node_id, facts)):
+        if node_id not in reach.failed and (severity := _severity(node_id, facts, is_none_ready=is_none_ready)):
             yield _episode(node_id, since, severity, facts)
 
 
@@ -39,16 +41,13 @@ def turned_ready(facts: ClusterFacts) -> Iterator[Episode]:
             yield replace(_episode(member.node_id, member.first, "note", facts), until=member.turned_ready)
 
 
-def _severity(node_id: str, facts: ClusterFacts) -> Severity | None:
+def _severity(node_id: str, facts: ClusterFacts, *, is_none_ready: bool) -> Severity | None:
     """Return how bad it is that a node is NOT_READY now; None if it has only just started."""
     reach = facts.reach
     length = facts.now - reach.not_ready[node_id]
     if length >= LONG:
         return "problem"
     was_probed = reach.is_probed and reach.not_ready[node_id] <= reach.began and length >= reach.silence
-    is_none_ready = (
-        len(reach.not_ready) == len(reach.living) and facts.now - max(reach.not_ready.values()) >= _SLOW_START
-    )
     if was_probed or is_none_ready:
         return "warning"
     return "note" if length >= _SLOW_START or node_id not in reach.starting else None
@@ -75,7 +74,7 @@ def with_consequences(episodes: Sequence[Episode]) -> list[Episode]:
     others = []
     for episode in episodes:
         if episode.kind in OUTAGES and (caused := [each for each in unready if _is_caused_by(each, episode)]):
-            unready = [each for each in unready if each not in caused]
+            unready = [each for each in unready if not _is_caused_by(each, episode)]
             episode = replace(
                 episode,
                 severity="problem" if episode.until is None else episode.severity,

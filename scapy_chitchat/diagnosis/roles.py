@@ -67,6 +67,8 @@ class Roles:
             for service in role or [_ANY_SERVICE]:
                 by_service[service] += spans
         self._served = {service: union(spans) for service, spans in by_service.items()}
+        self._highest_pods: dict[tuple[str, int], int | None] = {}
+        """The results of ``highest_pod`` by workload and time: the rules ask the same for each pod."""
 
     def pod(self, member: Lifetime) -> PodName:
         """Return what the name of a generation says about Kubernetes."""
@@ -98,8 +100,11 @@ class Roles:
 
     def highest_pod(self, member: Lifetime, time: int) -> int | None:
         """Return the highest number of a pod in service in the workload of a generation; None if there was none."""
-        pods = self._by_workload[self.pod(member).workload]
-        return max((number for number, (since, until) in pods if since <= time <= until), default=None)
+        workload = self.pod(member).workload
+        if (workload, time) not in self._highest_pods:
+            numbers = (number for number, (since, until) in self._by_workload[workload] if since <= time <= until)
+            self._highest_pods[workload, time] = max(numbers, default=None)
+        return self._highest_pods[workload, time]
 
     def leaves_hole(self, member: Lifetime, time: int) -> bool:
         """Return whether a pod with a higher number in the StatefulSet of a generation was in service at this time."""

@@ -7,6 +7,7 @@ entries state nothing but the totals.
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import defaultdict, deque
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
@@ -77,23 +78,24 @@ class Turnover:
         events += [(_earliest_end(each), "end", each) for each in self._ends[role]]
         spare: deque[Lifetime] = deque()
         shortages: list[list[Lifetime]] = []  # ends close to each other, of which some still lack a start
+        waiting: list[deque[Lifetime]] = []  # for each shortage: the ends that lack a start
         for time, event, member in sorted(events, key=lambda each: each[0]):
             while spare and spare[0].started < time - _OVERLAP:
                 spare.popleft()
             if event == "start" and not shortages:
                 spare.append(member)
             elif event == "start":
-                waiting = [each for each in shortages[-1] if each not in self.set_off]
-                self.set_off[waiting[0]] = member
-                if len(waiting) == 1:
-                    shortages.pop()
-            elif start := next((each for each in spare if _may_count(each, member)), None):
-                spare.remove(start)
+                self.set_off[waiting[-1].popleft()] = member
+                if not waiting[-1]:
+                    del shortages[-1], waiting[-1]
+            elif start := _take_start(spare, member):
                 self.set_off[member] = start
             elif shortages and member.last - shortages[-1][-1].last <= _OVERLAP:
                 shortages[-1].append(member)
+                waiting[-1].append(member)
             else:
                 shortages.append([member])
+                waiting.append(deque([member]))
         for shortage in shortages:
             self.missing.update(shortage, self._interchangeable(shortage[0]))
 
@@ -108,6 +110,16 @@ class Turnover:
 def _earliest_end(member: Lifetime) -> int:
     """Return when a generation ended. If that was before the capture, it may have been soon after its start."""
     return member.last if member.lived else member.started + _SAME_AGE
+
+
+def _take_start(spare: deque[Lifetime], end: Lifetime) -> Lifetime | None:
+    """Remove and return the first start that may count for an end. ``spare`` is in the order of time."""
+    place = bisect_left(spare, True, key=lambda start: _may_count(start, end))
+    if place == len(spare):
+        return None
+    start = spare[place]
+    del spare[place]
+    return start
 
 
 def _may_count(start: Lifetime, end: Lifetime) -> bool:

@@ -187,9 +187,15 @@ class History:
         if ranges:
             (lowest, _), (_, highest) = ranges[0], ranges[-1]
             within = self._numbers(lowest, highest)
-            for number in within if len(within) <= _MOST_SINGLE else ():
-                ranges = subtract_range(ranges, number - 1, number)
+            if len(within) <= _MOST_SINGLE:
+                ranges = tuple(part for after, up_to in ranges for part in self._between_known(after, up_to))
         return ranges
+
+    def _between_known(self, after: int, up_to: int) -> Iterator[tuple[int, int]]:
+        """Yield the ranges that are left of (after, up_to] without the known versions."""
+        for low, high in pairwise([after, *self._numbers(after, up_to), up_to + 1]):
+            if low < high - 1:
+                yield low, high - 1
 
     def select(self, gc_version: int, max_version: int, gaps: Gaps = NO_GAPS) -> Iterator[tuple[Version, bool]]:
         """Yield the versions of keys that a replica with these numbers holds, each with True if this is certain.

@@ -128,8 +128,8 @@ class Life:
 
     replaced_at: int = 0
     """The time at which another generation had taken its node_id; 0 if none has."""
-    rivals: list[int] = field(default_factory=list)
-    """The generations with the same node_id or address, while it is open who has it."""
+    rivals: dict[int, None] = field(default_factory=dict)
+    """The generations with the same node_id or address, while it is open who has it: a set that keeps its order."""
 
     _is_doubted: bool = False
     """Whether others consider the generation dead, and only its next heartbeat can prove that it was silent."""
@@ -283,9 +283,8 @@ class Life:
 
     def rival_appeared(self, rival: int) -> None:
         """Record that another generation claims the same node_id or address."""
-        self.rivals.append(rival)
+        self.rivals[rival] = None
 
     def rivalry_ended(self, rival: int) -> None:
         """Record that it is decided which of the two generations has the node_id or address."""
-        if rival in self.rivals:
-            self.rivals.remove(rival)
+        self.rivals.pop(rival, None)

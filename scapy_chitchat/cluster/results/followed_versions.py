@@ -13,9 +13,15 @@ from scapy_chitchat.cluster.nodes.liveness_rules import counts_in_state
 def followed_versions(tracker: Tracker) -> list[Step]:
     """Return when each observer had the followed versions of a cluster, or why it lacks them."""
     steps = []
+    unread = {
+        (generation, subject)
+        for generation, observer in tracker.observers.items()
+        for message in observer.inbox.waiting
+        for subject, _ in message.sections
+    }
     for subject, step, awaited in tracker.propagation.steps:
         lacking = _lacking(tracker, subject, step, awaited)
-        rungs = step.rungs + [Rung(tracker.ids[each], None, _why(tracker, each, subject)) for each in lacking]
+        rungs = step.rungs + [Rung(tracker.ids[each], None, _why(tracker, each, subject, unread)) for each in lacking]
         steps.append(msgspec.structs.replace(step, rungs=rungs, decimals=tracker.clock.decimals))
     return steps
 
@@ -35,13 +41,16 @@ def _lacking(tracker: Tracker, subject: int, step: Step, awaited: set[int]) -> l
     return sorted(awaited | joined)
 
 
-def _why(tracker: Tracker, generation: int, subject: int) -> Why:
-    """Return why an observer lacks the newest versions of a subject."""
+def _why(tracker: Tracker, generation: int, subject: int, unread: set[tuple[int, int]]) -> Why:
+    """Return why an observer lacks the newest versions of a subject.
+
+    ``unread``: the observer and the subject of each section that waits in an inbox.
+    """
     observer = tracker.observers[generation]
     if not counts_in_state(observer.last_digest_at, tracker.time, tracker.interval):
         return "silent"
     if tracker.anomalies.is_stuck(subject):
         return "stuck"
-    if any(subject == other for message in observer.inbox.waiting for other, _ in message.sections):
+    if (generation, subject) in unread:
         return "not-read"  # not yet; the event of this name means never
     return "gap" if subject in observer.model.blocked else "no-round"
