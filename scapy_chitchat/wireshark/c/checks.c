@@ -26,6 +26,7 @@ struct checks {
     wmem_map_t *seen; /* from the first entry on that is out of order: the identities of all */
     wmem_array_t *sections; /* of the delta: the names of their nodes */
     wmem_map_t *nodes; /* the identities that these are of */
+    wmem_map_t *receiver_entries; /* from the first reset on: the receiver's last digest, by generation */
     unsigned keys; /* in all sections */
     changes_t changes, telling; /* the first that are no deletions; and the first of TELLING_KEY */
     bool has_deletion; /* in the present section */
@@ -155,15 +156,27 @@ static void out_of_sequence(struct checks *checks, code_t code, proto_item *item
     }
 }
 
-/* Whether a reset makes its receiver discard nothing. The first pass decides, and keeps that with the frame:
- * under the number of the section, as the exchange has the key 0. */
+#define IDLE_RESETS 1 /* the key under which a frame keeps the set of these sections; its exchange has the key 0 */
+
+/* Whether a reset makes its receiver discard nothing. The first pass decides, and keeps that with the frame. */
 static bool is_idle(const message_t *message, const identity_t *identity, uint64_t collected)
 {
     packet_info *pinfo = message->pinfo;
-    const uint32_t key = 1 + (message->checks->sections ? wmem_array_get_count(message->checks->sections) : 0);
-    if (!PINFO_FD_VISITED(pinfo) && is_idle_reset(speaker_of(&pinfo->dst, pinfo->destport), identity, collected))
-        p_add_proto_data(wmem_file_scope(), pinfo, protocol, key, GINT_TO_POINTER(1));
-    return p_get_proto_data(wmem_file_scope(), pinfo, protocol, key) != NULL;
+    struct checks *checks = message->checks;
+    void *section = GUINT_TO_POINTER(wmem_array_get_count(checks->sections));
+    wmem_map_t *idle = (wmem_map_t *)p_get_proto_data(wmem_file_scope(), pinfo, protocol, IDLE_RESETS);
+    if (!idle) {
+        idle = wmem_map_new(wmem_file_scope(), g_direct_hash, g_direct_equal);
+        p_add_proto_data(wmem_file_scope(), pinfo, protocol, IDLE_RESETS, idle);
+    }
+    if (!PINFO_FD_VISITED(pinfo)) {
+        speaker_t *receiver = speaker_of(&pinfo->dst, pinfo->destport);
+        if (!checks->receiver_entries)
+            checks->receiver_entries = entries_by_generation(message, &receiver->digest);
+        if (is_idle_reset(receiver, checks->receiver_entries, identity, collected))
+            wmem_map_insert(idle, section, section);
+    }
+    return wmem_map_contains(idle, section);
 }
 
 /* Opens the section of a node, which no section was of before. */

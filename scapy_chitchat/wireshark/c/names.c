@@ -83,7 +83,9 @@ static size_t bytes_kept;
 static unsigned hash_identity(const void *identity)
 {
     const identity_t *of = (const identity_t *)identity;
-    return wmem_strong_hash(of->node_id.bytes, of->node_id.size) ^ (unsigned)of->generation_id ^ (unsigned)of->port;
+    unsigned hash = wmem_strong_hash(of->node_id.bytes, of->node_id.size);
+    hash = 31 * hash + wmem_strong_hash((const uint8_t *)&of->generation_id, sizeof of->generation_id);
+    return 31 * hash + wmem_strong_hash(of->ip.bytes, of->ip.size) + (unsigned)of->port;
 }
 
 static bool is_same_text(text_t left, text_t right)
@@ -277,20 +279,26 @@ static generation_t *meet_generation(const message_t *message, const identity_t 
     return generation;
 }
 
-/* Notes a reset of a generation up to the version `collected`. Gives whether the speaker has nothing to discard: its last digest
- * shows no keys of that generation, or it has got this reset before. */
-static bool is_idle_reset(speaker_t *speaker, const identity_t *identity, uint64_t collected)
+/* The first entry of each generation in a digest. */
+static wmem_map_t *entries_by_generation(const message_t *message, const digest_t *digest)
 {
-    const generation_t *generation = (const generation_t *)wmem_map_lookup(generations, identity);
-    for (unsigned index = 0; index < speaker->digest.count; index++) {
-        if (speaker->digest.entries[index].generation != generation)
-            continue;
-        if (!speaker->resets)
-            speaker->resets = wmem_map_new(wmem_file_scope(), g_direct_hash, g_direct_equal);
-        void *now = GSIZE_TO_POINTER(collected);
-        return wmem_map_insert(speaker->resets, generation, now) == now || speaker->digest.entries[index].max_version == 0;
-    }
-    return speaker->digest.count > 0;
+    wmem_map_t *entries = wmem_map_new(message->pinfo->pool, g_direct_hash, g_direct_equal);
+    for (unsigned index = digest->count; index-- > 0;)
+        wmem_map_insert(entries, digest->entries[index].generation, &digest->entries[index]);
+    return entries;
+}
+
+/* Notes a reset of a generation up to the version `collected`. Gives whether the speaker has nothing to discard: its last digest
+ * shows no keys of that generation, or it has got this reset before. `entries`: those of that digest, by generation. */
+static bool is_idle_reset(speaker_t *speaker, wmem_map_t *entries, const identity_t *identity, uint64_t collected)
+{
+    const entry_t *entry = (const entry_t *)wmem_map_lookup(entries, wmem_map_lookup(generations, identity));
+    if (!entry)
+        return speaker->digest.count > 0;
+    if (!speaker->resets)
+        speaker->resets = wmem_map_new(wmem_file_scope(), g_direct_hash, g_direct_equal);
+    void *now = GSIZE_TO_POINTER(collected);
+    return wmem_map_insert(speaker->resets, entry->generation, now) == now || entry->max_version == 0;
 }
 
 /* The place of the only entry that has risen in each digest from here, and is not behind what its node has stated; or -1. */
