@@ -27,8 +27,8 @@ from scapy.supersocket import SuperSocket
 from scapy.utils import RawPcapReader
 
 from scapy_chitchat.capture import Counters, Datagram, DatagramReader, Frame, MessageFilter, Unwrap
-from scapy_chitchat.capture.files.frame import RAW_IP
 from scapy_chitchat.capture.headers.link_types import LINKS
+from scapy_chitchat.capture.inputs import link_type_of
 from scapy_chitchat.integration import buffers
 from scapy_chitchat.net.interfaces import LOOPBACK_HARDWARE
 from scapy_chitchat.net.packets import PROTOCOL_UDP
@@ -168,7 +168,7 @@ class ChitchatSession(DefaultSession):
 
         ``layer``: the frame's first layer. ``data``: its bytes. ``seconds``: since 1970. ``length``: size on the wire.
         """
-        linktype = RAW_IP if issubclass(layer, (IP, IPv6)) else conf.l2types.layer2num.get(layer, -1)
+        linktype = link_type_of(layer)
         frame = Frame(self.counters.frames + 1, round(seconds * 10**6), 6, linktype, data, length)
         self._warn_of_missing_fragments(seconds - 1)
         whole = self._reader.read(frame)

@@ -47,6 +47,7 @@ class LoopbackAddresses:
         """``taken``: IP addresses that must not be assigned, such as the address of the node that gets the messages."""
         self._taken = set(taken)
         self._given: dict[str, str] = {}
+        self._used: set[str] = set()
         self._next = int(ip_address("127.1.0.1"))
 
     def instead_of(self, address: str) -> str:
@@ -54,11 +55,12 @@ class LoopbackAddresses:
         ip, port = split_address(address)
         if ip not in self._given:
             new = ip
-            if not ip_address(ip).is_loopback or ip in self._given.values():
+            if not ip_address(ip).is_loopback or ip in self._used:
                 while (new := str(ip_address(self._next))) in self._taken:
                     self._next += 1
             self._given[ip] = new
             self._taken.add(new)
+            self._used.add(new)
         return join_address(self._given[ip], port or 0)
 
 

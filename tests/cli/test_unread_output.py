@@ -239,6 +239,15 @@ def test_watch_ends_with_its_terminal_even_without_a_signal(start: Start) -> Non
     assert end_of(process)[0] == 0
 
 
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("options", "code"), [("--to {node} --cluster-id c --type Syn --asap --loop 0 -v", 130), ("--loop 1000000 -w -", 0)]
+)
+def test_an_endless_replay_ends(options: str, code: int, start: Start) -> None:
+    with closed() as output:
+        assert end_of(start("replay {three} " + options, stdout=output))[0] == code
+
+
 @pytest.mark.parametrize("command", [use.command for use in USES if use.option == ["-w"]])
 def test_a_name_that_promises_compression_gets_a_note(command: str, tmp_path: Path) -> None:
     rest = ["-c", "1"] if command == "fuzz generate" else ["missing"]

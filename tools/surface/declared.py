@@ -82,7 +82,10 @@ API = {
     "Replay and probe": [
         Name("replay_captures"),
         Name("ReplayResult", "ok *"),
-        Name("replay.Tally", "sent bytes skipped answers answered unanswered dropped seconds late"),
+        Name(
+            "replay.Tally",
+            "sent bytes skipped not_selected added ended_early answers answered unanswered dropped seconds late",
+        ),
         Name("replay.Rewriting", "*"),
         Name("replay.Choice", "*"),
         Name("probe"),

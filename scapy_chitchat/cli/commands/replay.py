@@ -60,6 +60,7 @@ from scapy_chitchat.replay.runs import NodeReplay, Replay, ReplayPlan, replay_to
 from scapy_chitchat.replay.selection import Choice
 from scapy_chitchat.replay.summary import summary, verified
 from scapy_chitchat.replay.tally import Tally
+from scapy_chitchat.util.closed_output import on_closed_output
 from scapy_chitchat.util.text import one_line
 from scapy_chitchat.wire.protocol import ProtocolVersion
 
@@ -244,7 +245,15 @@ def replay(
         run = NodeReplay(plan, address, verify=target.verify, window=not timing.no_window, on_answer=answers.printer())
     else:
         run = _to_interface(plan, target)
-    is_finished = _play(run, timing.seconds or inf, waits=not target.write)
+
+    def output_closed() -> None:
+        if target.write:  # only -w - writes there meanwhile
+            sys.exit(BAD_INPUT if sources.failed else 0)
+        if not (timing.loop or timing.seconds):  # it would never end
+            raise KeyboardInterrupt
+
+    with on_closed_output(output_closed):
+        is_finished = _play(run, timing.seconds or inf, waits=not target.write)
 
     sys.stdout.flush()
     out = sys.stderr if answers.json else sys.stdout
