@@ -15,6 +15,7 @@ from collections import ChainMap
 from contextlib import ExitStack, closing, contextmanager, redirect_stderr, redirect_stdout
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
+from itertools import repeat
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from types import SimpleNamespace
@@ -27,6 +28,8 @@ from scapy_chitchat.fuzz.failures.catalogue import SILENCE
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.findings.finding import write_finding
 from scapy_chitchat.fuzz.search import finding_store, key_search
+from scapy_chitchat.fuzz.strategies import heartbeats
+from scapy_chitchat.fuzz.strategies.heartbeats import _members_of_heartbeat, heartbeat_message
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.targets.waiter import Waiter
 from scapy_chitchat.records.classes import KeyValueOp, SynAck
@@ -41,6 +44,10 @@ TRIGGERS = ("any member", "key", "field", "change", "death", "death with a key",
 """The triggers of a single bug."""
 SEVERAL = ("key", "field", "url", "no role", "long zone", "change", "death with a key", "restart", "twin")
 """The triggers of bugs that share an application. Each can be met without meeting another."""
+CHANGING = ("ready field", "expired")
+"""Further such triggers, in a value that changes from LOADING to READY, and in a lease that the node renews."""
+LOADING, READY = '{"state":"loading"}', '{"state":"ready","threads":4}'
+EPOCH, RENEWAL = 1_700_000_000, 5
 
 
 class Clock:
@@ -59,15 +66,41 @@ class Clock:
         return int(self.now * 1e9)
 
 
+class Heartbeat(bytes):
+    """The bytes of ``heartbeat_message``, with its arguments. Encoding and decoding them took most of a run's time."""
+
+    @classmethod
+    def of(cls, members, number):
+        members = tuple(members)
+        message = cls(number.to_bytes(8, "little").join(_between_heartbeats(members)))
+        message.members, message.number = members, number
+        return message
+
+    @classmethod
+    def members_of(cls, data):
+        return data.members if isinstance(data, cls) else _members_of_heartbeat(data)
+
+
+@lru_cache(maxsize=20)
+def _between_heartbeats(members):
+    return heartbeat_message(members, int.from_bytes(b"=marker!", "little")).split(b"=marker!")
+
+
 @contextmanager
 def virtual_time():
-    """Give all modules of the fuzzer a clock that only sleeping moves."""
+    """Give all modules of the fuzzer a clock that only sleeping moves, and quick heartbeats."""
     clock = Clock()
     with ExitStack() as patches:
-        for name, module in list(sys.modules.items()):
-            if name.startswith("scapy_chitchat.fuzz.") and hasattr(module, "time"):
-                patches.enter_context(mock.patch.object(module, "time", clock))
+        patches.enter_context(mock.patch.object(heartbeats, "_members_of_heartbeat", Heartbeat.members_of))
+        for module in [module for name, module in sys.modules.items() if name.startswith("scapy_chitchat.fuzz.")]:
+            for name, substitute in (("time", clock), ("heartbeat_message", Heartbeat.of)):
+                if hasattr(module, name):
+                    patches.enter_context(mock.patch.object(module, name, substitute))
         yield clock
+
+
+def has_expired(keys, time):
+    return keys.get("lease", "").isdecimal() and int(keys["lease"]) < EPOCH + time
 
 
 def field_of(keys, name):
@@ -96,7 +129,7 @@ class Bug:
     key: str = "slots"
     """The key that is deleted, or that the dying member has a bad value for."""
 
-    def is_triggered(self, before, now, ever):
+    def is_triggered(self, before, now, ever, time):
         """``before``, ``now``: the keys of the live members at the last look and at this one. ``ever``: all so far."""
         gone, bad_field = before.keys() - now.keys(), lambda keys: has_bad_field(keys, self.field)
         is_twice = lambda among: any(each._replace(generation_id=each.generation_id - 1) in among for each in now)  # noqa: E731
@@ -112,6 +145,8 @@ class Bug:
             "death with a key": lambda: any(before[each].get(self.key) == self._fatal_value for each in gone),
             "restart": lambda: is_twice(ever - now.keys()),
             "twin": lambda: is_twice(now),
+            "ready field": lambda: any(keys.get("worker", "").endswith('"threads":0}') for keys in now.values()),
+            "expired": lambda: any(has_expired(keys, time) for keys in now.values()),
             "two members": lambda: len(now) > 1,
             "two keys": lambda: any(map(has_no_slots, now.values())) and any(map(bad_field, now.values())),
         }[self.trigger]()
@@ -140,6 +175,8 @@ class Bug:
             "death with a key": f'"{self.key}" = "{self._fatal_value}"' in cause and "dies" in cause,
             "restart": "a new generation" in cause,
             "twin": "two generations" in cause,
+            "ready field": ".threads is 0" in cause or 'threads":0}' in cause.replace("\\", ""),
+            "expired": '"lease" =' in cause or ('"' not in cause and "same keys" in cause),
             "two keys": slots and field in cause,
         }
         return needs[self.trigger] and members == (2 if self.trigger == "two keys" else 1)
@@ -164,6 +201,15 @@ class Application:
     """The setting of its failure detector."""
     routes_requests: bool = False
     """True if its check fails while any played member lives, as nothing listens at their addresses."""
+    loading: float = 0
+    """Seconds after which its key "worker" changes its shape; 0 if it has no such key."""
+    lease: int = 0
+    """Seconds for which its key "lease" is valid; 0 if it has no such key."""
+
+    def keys_at(self, now, age):
+        worker = {"worker": LOADING if age < self.loading else READY} if self.loading else {}
+        lease = {"lease": str(EPOCH + round(now - age % RENEWAL) + self.lease)} if self.lease else {}
+        return {**self.keys, **worker, **lease}
 
     @classmethod
     def of(cls, seed):
@@ -183,13 +229,13 @@ class Application:
         )
 
     @classmethod
-    def with_four_bugs(cls, seed):
+    def with_four_bugs(cls, seed, triggers=SEVERAL):
         """An application that starts in 2 s. It has at most one hang and one failing check, since those look alike."""
         pick = random.Random(seed)
         symptoms = pick.sample(["panic"] * 4 + ["request", "hang", "check"], 4)
         bugs = [
             Bug(trigger, symptom, pick.choice(["cores", "tags"]), pick.choice(["meta", "zone"]))
-            for trigger, symptom in zip(pick.sample(SEVERAL, 4), symptoms, strict=True)
+            for trigger, symptom in zip(pick.sample(triggers, 4), symptoms, strict=True)
         ]
         return cls(
             bugs=tuple(bugs),
@@ -200,6 +246,13 @@ class Application:
             is_punctual=pick.random() < 0.5,
             initial_interval=pick.choice([5.0, 1.0, 0.4]),
         )
+
+    @classmethod
+    def with_changing_values(cls, seed, start):
+        """An application with four bugs, a value that changes its shape, and one that expires."""
+        pick = random.Random(f"values {seed}")
+        changes = {"loading": pick.choice([0.3, 0.8, 3, 13]), "lease": pick.choice([20, 60, 300])}
+        return replace(cls.with_four_bugs(seed, SEVERAL + CHANGING), start=start, **changes)
 
     def bug_of(self, finding):
         if finding.kind == "panic":
@@ -237,7 +290,7 @@ class Node:
     def __init__(self, application, now, pick, has_bug):
         self.application, self.pick, self.has_bug = application, pick, has_bug
         self.members, self.live, self.seen, self.ever = {}, [], {}, set()
-        self.heartbeat = 1
+        self.heartbeat, self.started, self.judged = 1, now, now
         self.fails_at = {}
         self.breaks_requests = None
         """The bug that a request would meet now."""
@@ -263,10 +316,12 @@ class Node:
 
     def look(self, time):
         now = {name: self.members[name].keys for name in self.live}
-        if self.has_bug and now != self.seen:
-            self.breaks_requests = None
+        has_changed = now != self.seen
+        if self.has_bug and (has_changed or (self.application.lease and time > self.judged + 1)):
+            self.judged = time
+            self.breaks_requests = None if has_changed else self.breaks_requests
             for bug in self.application.bugs:
-                if bug.is_triggered(self.seen, now, self.ever):
+                if (has_changed or bug.trigger == "expired") and bug.is_triggered(self.seen, now, self.ever, time):
                     if bug.symptom == "request":
                         self.breaks_requests = bug
                     else:
@@ -276,13 +331,15 @@ class Node:
 
     def fatal_bug(self, now):
         """The first bug that has ended the node's gossip. It hides all others."""
+        if not self.fails_at:
+            return None
         fatal = (bug for bug, time in self.fails_at.items() if time <= now and bug.symptom != "check")
         return min(fatal, key=self.fails_at.get, default=None)
 
     def receive(self, data, now):
-        heartbeats, changes = contents(data)
+        beats, changes = (zip(data.members, repeat(data.number)), ()) if type(data) is Heartbeat else contents(data)
         self.heartbeat += 1
-        for name, heartbeat in heartbeats:
+        for name, heartbeat in beats:
             member = self.members.get(name) or self.members.setdefault(name, Member())
             if heartbeat > member.heartbeat:
                 if member.last and now - member.last <= 10:
@@ -301,7 +358,6 @@ class ModelTarget(Target):
         super().__init__(("127.0.0.1", 7280), "model", "c")
         self.application, self.clock, self.has_bug = application, clock, has_bug
         self.pick = random.Random(seed)
-        self.own = {key: KeyValueOp(key, value, 1, "Set") for key, value in application.keys.items()}
         self.check = sys.executable if {bug.symptom for bug in application.bugs} & {"check", "request"} else ""
         self.context = replace(self.context, receiver=NODE)
         # the model takes the place of the process and of the network
@@ -333,8 +389,12 @@ class ModelTarget(Target):
             return None
         self.node.heartbeat += 1
         own = SimpleNamespace(heartbeat=self.node.heartbeat)
-        self.view = SimpleNamespace(generations=ChainMap({NODE: own}, self.node.members), keys=lambda _: self.own)
+        self.view = SimpleNamespace(generations=ChainMap({NODE: own}, self.node.members), keys=self._own_keys)
         return ANSWER
+
+    def _own_keys(self, _):
+        keys = self.application.keys_at(self.clock.now, self.clock.now - self.node.started)
+        return {key: KeyValueOp(key, value, 1, "Set") for key, value in keys.items()}
 
     def _has_crashed(self):
         return self._shows("panic")
@@ -360,18 +420,23 @@ class ModelTarget(Target):
         return True
 
 
-def findings_of(application, clock, seed, seconds, stop_on_first=False):
-    """Run a campaign as far as its planned tests go, and return its findings as they are read from their folders."""
+def campaign_of(application, clock, seed, seconds, stop_on_first=False):
+    """Run a campaign as far as its planned tests go, and return it. It writes no folders."""
     with (
         closing(ModelTarget(application, clock, seed)) as target,
-        TemporaryDirectory() as folder,
         mock.patch.object(key_search, "DRAWN", 0),
+        mock.patch.multiple(finding_store, write_finding=lambda *_: None, remove_finding=lambda _: None),
     ):
-        campaign = Campaign(target, Plan(seed, ("keys",), seconds=seconds, stop_on_first=stop_on_first), Path(folder))
+        campaign = Campaign(target, Plan(seed, ("keys",), seconds=seconds, stop_on_first=stop_on_first), Path())
         campaign.progress.started = clock.now
-        with mock.patch.object(finding_store, "write_finding"), mock.patch.object(finding_store, "remove_finding"):
-            campaign.run()
-        for finding in campaign.progress.findings:
+        campaign.run()
+    return campaign
+
+
+def findings_of(application, clock, seed, seconds, stop_on_first=False):
+    """Yield the findings of such a campaign as they are read from their folders."""
+    with TemporaryDirectory() as folder:
+        for finding in campaign_of(application, clock, seed, seconds, stop_on_first).progress.findings:
             write_finding(finding, Path(folder))
             yield read_finding(Path(folder))
 
