@@ -94,7 +94,7 @@ class BatchSender:
 
     def queue(self, cases: int) -> BatchQueue:
         """Return the queue that makes so many cases. Close it after use."""
-        maker = (self._plan.seed, self._target.context.captured, self._target.allow_remote)
+        maker = (self._plan.seed, self._target.prober.context.captured, self._target.prober.allow_remote)
         return BatchQueue(maker, self._choose, self._context_for, shares_of(cases, [*self._weights]))
 
     def restart(self) -> None:
@@ -107,24 +107,31 @@ class BatchSender:
         """Restart the target before this batch if data of earlier cases could prevent a failure."""
         target = self._target
         is_worn = self._is_damaged or self._cases_since_start >= FRESH_AFTER or target.answer_size > HEAVY
-        if target.command and self._cases_since_start and (is_worn or batch.is_single_case) and self._has_paid_off():
+        if (
+            target.launcher.command
+            and self._cases_since_start
+            and (is_worn or batch.is_single_case)
+            and self._has_paid_off()
+        ):
             self.restart()
 
     def _has_paid_off(self) -> bool:
         """Return True if the target has run long enough for the time of its start, or if time does not count."""
         target = self._target
-        return self._plan.cases is not None or target.start_seconds <= max(FREE_START, target.age - target.ready_age)
+        return self._plan.cases is not None or target.starter.start_seconds <= max(
+            FREE_START, target.starter.age - target.starter.ready_age
+        )
 
     # --- batches ---
 
     def send(self, batch: CaseBatch) -> None:
         """Send a batch, ask whether the target has failed, and leave a working one."""
         progress, target = self._progress, self._target
-        batch = batch.addressed_to(target.context)  # the target may have been restarted since
+        batch = batch.addressed_to(target.prober.context)  # the target may have been restarted since
         messages = batch.messages
         self._keep_to_the_rate(len(messages))
         progress.doing = batch.strategy
-        if target.command:  # only needed to reduce cases, which takes fresh targets
+        if target.launcher.command:  # only needed to reduce cases, which takes fresh targets
             self._history += messages
         started = time.monotonic()
         target.send(messages)
@@ -170,10 +177,12 @@ class BatchSender:
 
     def _context_for(self, strategy: str) -> Context:
         """Return the target's ids. If ``learns`` is set for the strategy, add the target's digest and the corpus."""
-        context = replace(self._target.context, captured=())  # the BatchMaker has the capture already
+        context = replace(self._target.prober.context, captured=())  # the BatchMaker has the capture already
         if not STRATEGIES[strategy].learns:
             return context
-        return replace(context, held=tuple(self._target.view.generations.values()), corpus=tuple(self._corpus.cases))
+        return replace(
+            context, held=tuple(self._target.prober.view.generations.values()), corpus=tuple(self._corpus.cases)
+        )
 
     def _keep_to_the_rate(self, messages: int) -> None:
         now = time.monotonic()
@@ -206,16 +215,16 @@ class BatchSender:
         earlier = self._findings.of(failure)
         # another case is only reduced if none was reproducible until now
         is_settled = earlier and (earlier.confirmed or earlier.deviations or earlier.known or earlier.of_crate)
-        if earlier and (is_settled or earlier.seen >= MOST_ATTEMPTS or not self._target.command):
+        if earlier and (is_settled or earlier.seen >= MOST_ATTEMPTS or not self._target.launcher.command):
             earlier.seen += 1
             self._lower_weight(batch, 0.5 if earlier.of_crate else 0.8)
         else:
-            self._add_finding(failure, batch, self._target.context)
+            self._add_finding(failure, batch, self._target.prober.context)
         self._restart_unless_late()
 
     def _restart_unless_late(self) -> None:
         """Start a fresh target, except after the end of the plan's time, when it would get no case."""
-        if not (self._target.command and self._plan.seconds and self._progress.seconds >= self._plan.seconds):
+        if not (self._target.launcher.command and self._plan.seconds and self._progress.seconds >= self._plan.seconds):
             self.restart()
 
     def _is_wanted(self, group: str) -> bool:
@@ -224,15 +233,15 @@ class BatchSender:
         They always look for restarts, and for everything if the user's check may fail because of it. They look for
         another group until it has a finding, or MOST_ATTEMPTS failures that no fresh target repeated.
         """
-        if group == RESTARTED.group or self._target.check:
+        if group == RESTARTED.group or self._target.launcher.check:
             return True
         return not (self._findings.has(group) or self._progress.suspicions[group] >= MOST_ATTEMPTS)
 
     def _take_verdicts(self, failures: Sequence[Failure], batch: CaseBatch) -> None:
         """Add a finding for each failure that fresh targets repeat. Count the other failures as suspicions."""
         target, suspicions = self._target, self._progress.suspicions
-        starts, lived = target.starts, target.lived
-        context = target.context  # each fresh target has another id
+        starts, lived = target.starter.starts, target.lived
+        context = target.prober.context  # each fresh target has another id
         for failure in failures:
             if earlier := self._findings.of(failure):
                 earlier.seen += 1
@@ -243,8 +252,8 @@ class BatchSender:
                     continue
                 self._findings.withdraw(finding)
             suspicions[failure.group] += 1
-        self._is_damaged |= not (target.check and all(failure.by_design for failure in failures))
-        if target.starts > starts or (self._is_damaged and self._has_paid_off()):
+        self._is_damaged |= not (target.launcher.check and all(failure.by_design for failure in failures))
+        if target.starter.starts > starts or (self._is_damaged and self._has_paid_off()):
             self._restart_unless_late()
 
     def _is_kept(self, finding: CampaignFinding, lived: float) -> bool:
@@ -263,7 +272,7 @@ class BatchSender:
         """Write a finding, reduce its case, and write it again. ``context``: the target's ids during the batch."""
         finding = self._findings.new(failure, batch.strategy, batch.first, batch.messages, context)
         self._findings.save(finding)
-        if (self._target.command or finding.is_restart) and not finding.known:
+        if (self._target.launcher.command or finding.is_restart) and not finding.known:
             try:
                 self._findings.reduce(finding, tuple(self._history))
             finally:

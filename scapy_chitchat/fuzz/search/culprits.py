@@ -3,16 +3,16 @@
 
 A cause is named only with two proofs: the culprit's messages make a fresh node fail again, and the **control** passes.
 The control has plain members, which have just the real keys, and it gets more time. There are two searches, because a
-campaign can play any members at any pace, while a stored case can only lose members. Both use bisection.py.
+campaign can play any members at any wait, while a stored case can only lose members. Both use bisection.py.
 
 In a campaign, ``CulpritSearch`` takes these steps:
 
 1. Save a failure at once, as a finding whose cause is unknown.
 2. Run the control. If it fails, plain members are the cause.
 3. If the failure has a culprit already, put off more deviations like it, and stop.
-4. Bisect the members, at the pace that the failure seemed to need.
+4. Bisect the members, at the wait that the failure seemed to need.
 5. Name the cause if both proofs hold.
-6. If they do not, do 2, 4 and 5 once more at the slowest pace, where two members may share the blame.
+6. If they do not, do 2, 4 and 5 once more at the slowest wait, where two members may share the blame.
 
 If the campaign had no time for that, ``with_cause`` later searches the stored case, for ``fuzz minimize``.
 """
@@ -31,7 +31,7 @@ from scapy_chitchat.fuzz.findings.trial import Trial, failing_form, with_members
 from scapy_chitchat.fuzz.search.bisection import fewest, first_culprit
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.key_schedule import Schedule
-from scapy_chitchat.fuzz.search.member_player import TIMER_PACE, FailedTest, Player, Test
+from scapy_chitchat.fuzz.search.member_player import LAG_MARGIN, TIMER_WAIT, Checks, FailedTest, Player, Test
 from scapy_chitchat.fuzz.search.members import LifeStep
 from scapy_chitchat.fuzz.strategies.keys import KEYLESS, LATE, PLAIN, SECOND, Deviation
 from scapy_chitchat.fuzz.strategies.pause import pause_seconds
@@ -40,11 +40,11 @@ from scapy_chitchat.fuzz.targets.readiness import Startup
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.targets.waiter import TimeUpError
 
-QUICK_PACE = 0.3
+QUICK_WAIT = 0.3
 """Seconds that the application gets after each step of a quick life."""
 
-CONTROL_TIMES, CONTROL_PACE = 10, 0.8
-"""How many times as long as a failure took the control has to pass, and the unit in which its pace grows."""
+CONTROL_TIMES, CONTROL_WAIT = 10, 0.8
+"""How many times as long as a failure took the control has to pass, and the unit in which its wait grows."""
 
 CROWD = 50
 """The number of plain members among which a request is hardly ever routed to the real node."""
@@ -64,8 +64,10 @@ class CulpritSearch:
         self._player = player
         self._schedule = schedule
         self._findings = findings
-        self.last_step: int = LifeStep.CHECK
-        """The last step that plain members pass; -1 if there is none."""
+        self.last_step: LifeStep | None = LifeStep.CHECK
+        """The last step that plain members pass; None if they pass none."""
+        self.checks = Checks()
+        """The checks that plain members pass."""
         self._passed: dict[Deviation, LifeStep] = {}
         """The last step of the last test that each deviation has passed."""
         self._controls: list[Test] = []
@@ -85,7 +87,8 @@ class CulpritSearch:
 
     def play(self, test: Test) -> FailedTest | None:
         """Play a test together with plain members, and save its failure."""
-        failed = self._play_alone(test._replace(deviations=list(dict.fromkeys([*PLAIN_PAIR, *test.deviations]))))
+        deviations = list(dict.fromkeys([*PLAIN_PAIR, *test.deviations]))
+        failed = self._play_alone(test._replace(deviations=deviations, checks=self.checks))
         if failed and failed.failure.kind == "check" and self._needs_real_members(failed):
             return self.play(test)
         if not failed:
@@ -104,19 +107,16 @@ class CulpritSearch:
 
         Nothing listens at the addresses of played members, so it is no bug if a request that is routed to one fails.
         """
-        has_passed_live = failed.test.last >= LifeStep.DEATH and failed.test.pace >= TIMER_PACE
+        has_passed_live = failed.test.last >= LifeStep.DEATH and failed.test.wait >= TIMER_WAIT
         if failed.test.last is LifeStep.CHECK or has_passed_live or self._is_check_understood:
             return False
         crowd = [PLAIN, *(SECOND._replace(turn=number) for number in range(min(len(failed.members), CROWD)))]
-        lived = min(pause_seconds(failed.messages) + failed.waits, waiting.SLOWEST)
-        again = self._play_alone(Test(crowd, LifeStep.LIVE, lived))
-        is_harmless = again is not None and again.failure.kind == "check"
-        try:
-            self._player.checks_live = False
-            is_harmless = is_harmless and self._play_alone(Test(crowd, LifeStep.CHECK, lived)) is None
-        finally:
-            self._player.checks_live = True
-        self._is_check_understood, self._player.checks_live = True, not is_harmless
+        lived = min(pause_seconds(failed.messages) + failed.final_wait, waiting.SLOWEST)
+        lenient = self.checks._replace(while_live=False)
+        again = self._play_alone(Test(crowd, LifeStep.LIVE, lived, checks=self.checks))
+        fails_live = again is not None and again.failure.kind == "check"
+        is_harmless = fails_live and self._play_alone(Test(crowd, LifeStep.CHECK, lived, checks=lenient)) is None
+        self._is_check_understood, self.checks = True, lenient if is_harmless else self.checks
         if is_harmless and (finding := self._findings.has(failed.failure.group, with_cause=False)):
             self._findings.withdraw(finding)
         return is_harmless
@@ -124,12 +124,13 @@ class CulpritSearch:
     def explain(self, first: FailedTest, likely: Sequence[Deviation]) -> None:
         """Find the cause of a failure: steps 2 to 6 above. ``likely``: the members to bisect at first."""
         failed, members = first, first.test.deviations
-        if first.test.last > self.last_step and self._findings.has(first.failure.group, with_cause=True):
+        is_too_far = self.last_step is None or first.test.last > self.last_step
+        if is_too_far and self._findings.has(first.failure.group, with_cause=True):
             return  # plain members have failed in that way meanwhile
-        if LifeStep.DEATH <= first.test.last < LifeStep.CHECK and first.test.pace < waiting.SLOWEST:
+        if LifeStep.DEATH <= first.test.last < LifeStep.CHECK and first.test.wait < waiting.SLOWEST:
             # the application may only have been slow to notice an earlier step
-            pace = min(2 * first.seconds, waiting.SLOWEST)
-            failed = self.play(first.test._replace(last=LifeStep.CHANGE, pace=pace)) or first
+            wait = min(LAG_MARGIN * first.seconds, waiting.SLOWEST)
+            failed = self.play(first.test._replace(last=LifeStep.CHANGE, wait=wait)) or first
         if self._control_fails(failed):
             return
         if any(self._schedule.put_off(culprit, likely) for culprit in self._culprits[failed.failure.group]):
@@ -137,7 +138,8 @@ class CulpritSearch:
         if self._bisect(failed, likely if failed is first else members):
             return
         suspects = [*self._suspects(first, members), *first.earlier][: self._player.most_members]
-        slow = self.play(Test(suspects, LifeStep(self.last_step), waiting.SLOWEST, first.test.least_age, True))
+        last = self.last_step or LifeStep.JOIN
+        slow = self.play(Test(suspects, last, waiting.SLOWEST, first.test.least_age, needs_fresh_node=True))
         if slow and (self._control_fails(slow) or self._bisect_slowly(slow)):
             return
         self._schedule.drop(likely)
@@ -146,11 +148,13 @@ class CulpritSearch:
 
     def _control_fails(self, failed: FailedTest) -> bool:
         """Run the control of a failed test, unless a longer one has passed. If it fails, report that instead."""
-        pace = CONTROL_PACE * math.ceil(max(CONTROL_TIMES * failed.lag, failed.needed_pace, 0.1) / CONTROL_PACE)
-        pace = waiting.SLOWEST if failed.test.last >= LifeStep.DEATH else min(pace, waiting.SLOWEST)
-        # a quick control goes a little further, so that it serves for other failures, too
-        last = max(failed.test.last, min(LifeStep.CHANGE, self.last_step) if pace <= CONTROL_PACE else 0)
-        control = Test([LATE], LifeStep(last), pace, failed.test.least_age, needs_fresh_node=True)
+        last, needed = failed.test.last, max(CONTROL_TIMES * failed.lag, failed.needed_wait)
+        wait = min(CONTROL_WAIT * max(1, math.ceil(needed / CONTROL_WAIT)), waiting.SLOWEST)
+        if last >= LifeStep.DEATH:
+            wait = waiting.SLOWEST
+        elif wait <= CONTROL_WAIT and self.last_step is not None:
+            last = max(last, min(LifeStep.CHANGE, self.last_step))  # so that it serves for other failures, too
+        control = Test([LATE], last, wait, failed.test.least_age, needs_fresh_node=True)
         if any(passed.covers(control) for passed in self._controls):
             return False
         if plain := self.play(control):
@@ -165,14 +169,14 @@ class CulpritSearch:
         self._findings.doubt(finding.group)
         if Trial(self._target, finding).fails_alone(failed.seconds + 1):
             if finding.kind in COST_KINDS:
-                self._player.checks_costs = False
+                self.checks = self.checks._replace(costs=False)
                 self._findings.withdraw(self._findings.has(finding.group) or finding)
                 return
         elif named := self._name_plain_cause(failed):
-            self._target.startup.least_age = named.startup.least_age
+            self._target.starter.startup.least_age = named.startup.least_age
             if len(named.deviations) == 1 and len(self._player.real.values) > 1 and self._leave_out_key(failed):
                 return
-        self.last_step = failed.test.last - 1
+        self.last_step = failed.test.last.previous
 
     def _name_plain_cause(self, failed: FailedTest) -> CampaignFinding | None:
         """Name one plain member as the cause, early or late. Name two only if one passes with all the time it needs."""
@@ -193,7 +197,7 @@ class CulpritSearch:
             return failures[-1] is again
 
         alone = [Deviation(key, value, life="only-key") for key, value in self._player.real.values.items()]
-        control = failed.test._replace(deviations=[KEYLESS], pace=waiting.SLOWEST)
+        control = failed.test._replace(deviations=[KEYLESS], wait=waiting.SLOWEST)
         if self._play_alone(control) or not fails(alone):
             return False
         culprit = first_culprit(alone, fails, lambda suspects: self._part_size(suspects, failed))
@@ -213,8 +217,8 @@ class CulpritSearch:
         failures = [failed]
 
         def fails(deviations: list[Deviation]) -> bool:
-            pace = max(each.needed_pace for each in failures)
-            again = self.play(Test(deviations, failures[-1].test.last, pace))
+            wait = max(each.needed_wait for each in failures)
+            again = self.play(Test(deviations, failures[-1].test.last, wait))
             if again:
                 failures.append(again)
             return again is not None
@@ -250,12 +254,12 @@ class CulpritSearch:
         """Return how unlikely it is that a member has caused a failure."""
         step = failed.test.last
         acts_then = bool(suspect.life) if step > LifeStep.CHANGE else suspect.is_later == (step is LifeStep.CHANGE)
-        has_passed = failed.test.pace <= QUICK_PACE and self._passed.get(suspect, -1) >= step
+        has_passed = failed.test.wait <= QUICK_WAIT and suspect in self._passed and self._passed[suspect] >= step
         return has_passed, not acts_then, suspect.rank
 
     def _part_size(self, suspects: list[Deviation], failed: FailedTest) -> int:
         """Return how many suspects to test next: half of them, or fewer if a failure costs a slow restart."""
-        restart = 0.0 if self._player.is_start_quick else self._target.start_seconds
+        restart = 0.0 if self._player.is_start_quick else self._target.starter.start_seconds
         seconds = max(failed.seconds if failed.test.last > LifeStep.JOIN else 0.0, restart / 30, 0.01)
         size = max(1, int(len(suspects) * seconds / (2 * seconds + restart)))
         best = self._odds(suspects[0], failed)
@@ -287,8 +291,8 @@ class CulpritSearch:
         finding = self._findings.new(failed.failure, KEYS, 0, failed.messages, failed.context)
         dies = failed.test.last >= LifeStep.DEATH
         finding.deviations = {member.id.node_id: member.described(dies=dies) for member in failed.members}
-        finding.waits, finding.node_keys, finding.unfinished = failed.waits, failed.node_keys, not culprits
-        startup = self._target.startup
+        finding.waits, finding.node_keys, finding.unfinished = failed.final_wait, failed.node_keys, not culprits
+        startup = self._target.starter.startup
         finding.startup = Startup(dict(startup.late_keys), max(startup.least_age, failed.test.least_age))
         if not culprits:
             return finding
@@ -317,7 +321,7 @@ def with_cause(finding: CampaignFinding, target: Target, tell: Callable[[str], N
     def fails_soon(names: list[str]) -> bool:
         nonlocal smallest
         part = part_of(names)
-        has_failed = Trial(target, part).fails(part.messages, target.patience)
+        has_failed = Trial(target, part).fails(part.messages, target.prober.patience)
         if has_failed:
             smallest = with_members(finding, list(dict.fromkeys([*plain, *names])))
         return has_failed

@@ -25,6 +25,15 @@ NEW_SHARE, LISTED_SHARE = 1 / 3, 1 / 40
 LEAST_SECONDS = 3.0
 """Seconds that a new finding gets at least, as long as so many are left."""
 
+HURRIED_SECONDS = 0.3
+"""Seconds for repeating a proven case in a timed run. Only nodes that start and fail at once get a second try."""
+
+REDUCING_SHARE = 3 / 4
+"""The share of a finding's time for reducing it. The rest is for trying the result again."""
+
+ONE_TRY = 1.5
+"""The time of one try, in starts of the node. A new finding gets at least that."""
+
 
 class Findings:
     """Keeps the findings in ``progress``, and each in a folder below ``folder``. ``show``: gets what is being done."""
@@ -51,8 +60,8 @@ class Findings:
             strategy=strategy,
             seed=self.plan.seed,
             first_case=first_case,
-            to=target.address_text,
-            spawn=target.command,
+            to=target.launcher.address_text,
+            spawn=target.launcher.command,
             cluster_id=context.cluster_id,
             receiver=context.receiver,
             members=context.members,
@@ -64,9 +73,9 @@ class Findings:
             by_design=failure.by_design,
             known=self.is_known(failure),
             path=failure.path,
-            check=target.check,
+            check=target.launcher.check,
             release=failure.release,
-            timeout=0.0 if target.patience == PATIENCE else target.patience,
+            timeout=0.0 if target.prober.patience == PATIENCE else target.prober.patience,
         )
 
     def is_known(self, failure: Failure) -> bool:
@@ -130,7 +139,7 @@ class Findings:
         """Try a case on fresh nodes: once, or several times if that is quick. Return True if one has failed."""
         is_hurried = self.plan.seconds is not None and not self.plan.stop_on_first
         with self.reducing():
-            seconds = 0.0 if finding.unfinished else 0.3 if is_hurried else QUICK_SECONDS
+            seconds = 0.0 if finding.unfinished else HURRIED_SECONDS if is_hurried else QUICK_SECONDS
             others = confirm_finding(finding, self._target, seconds, self._show)
         for failure in others:
             other = self.new(failure, finding.strategy, finding.first_case, finding.messages, finding.context)
@@ -152,14 +161,14 @@ class Findings:
         """Reduce the case of a finding in its share of the time. ``history``: all messages since the node's start."""
         is_minor = bool(finding.section) and not (self.plan.stop_on_first and finding.fails)
         limit = self._limit(is_minor=is_minor)
-        seconds = min(self.plan.narrow_seconds, limit * 3 / 4, QUICK_SECONDS if is_minor else math.inf)
+        seconds = min(self.plan.narrow_seconds, limit * REDUCING_SHARE, QUICK_SECONDS if is_minor else math.inf)
         with self.reducing():
             narrow_finding(finding, self._target, history, seconds, self._show, limit)
 
     def _limit(self, *, is_minor: bool) -> float:
         """Return the most seconds for reducing and confirming a finding: no limit if no cases are lost by it."""
         left = self.end - self.progress.seconds
-        if not self._target.command:
+        if not self._target.launcher.command:
             return math.inf
         if is_minor:
             return left * LISTED_SHARE
@@ -167,7 +176,7 @@ class Findings:
             return max(left, LEAST_SECONDS)
         if len(self.progress.by_strategy) < len(self.plan.strategies or STRATEGIES):
             return left * NEW_SHARE  # some strategies still wait for their first case
-        return min(left, max(left * NEW_SHARE, LEAST_SECONDS, 1.5 * self._target.start_seconds))
+        return min(left, max(left * NEW_SHARE, LEAST_SECONDS, ONE_TRY * self._target.starter.start_seconds))
 
     @contextmanager
     def reducing(self) -> Iterator[None]:

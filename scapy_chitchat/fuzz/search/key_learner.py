@@ -30,22 +30,27 @@ class KeyLearner:
         self._target = target
         self._repeats = 0
         self._on_keys = on_keys
-        self._captured = list({op.key: op for op in keys_in(target.context.captured)}.values())
-        self._others = [member for member in target.view.generations if not _is_forged(member)]
+        self._captured = list({op.key: op for op in keys_in(target.prober.context.captured)}.values())
+        self._others = [member for member in target.prober.view.generations if not _is_forged(member)]
         self._first_keys = target.prober.own_keys()
         """The node's keys with the ids that they had when they were first seen, which ``real`` has too."""
-        self._watch = StartupWatch(target.startup, self._first_keys)
+        self._watch = StartupWatch(target.starter.startup, self._first_keys)
 
     def learn(self) -> bool:
         """Learn the keys that real members have set by now. Return True if the node has only now got some."""
         target = self._target
         own = target.prober.own_keys()
-        has_changed = self._watch.see(own, target.age)
+        has_changed = self._watch.see(own, target.starter.age)
         as_first = translator(own, self._first_keys)
         own = {as_first(key): as_first(value) for key, value in own.items()}
         self._first_keys.update((key, own[key]) for key in list(own)[:1000] if key in self.real.values or has_changed)
-        others = (member for member in (*target.context.members, *self._others) if not _is_forged(member))
-        ops = [op for member in others if member != target.context.receiver for op in target.view.keys(member).values()]
+        others = (member for member in (*target.prober.context.members, *self._others) if not _is_forged(member))
+        ops = [
+            op
+            for member in others
+            if member != target.prober.context.receiver
+            for op in target.prober.view.keys(member).values()
+        ]
         own_ops = [KeyValueOp(key, value, 1, "Set") for key, value in own.items()]
         captured, self._captured = [op for op in self._captured if op.key not in own], []
         self._repeats += has_changed
@@ -57,9 +62,9 @@ class KeyLearner:
     def begin(self, *, is_start_quick: bool) -> None:
         """Learn the first keys. Watch a node that has started slowly a little longer, before members influence it."""
         target = self._target
-        if target.check and not is_start_quick:
-            self._watch.longest = target.ready_age + min(target.start_seconds, SETTLING)
-            while target.age < self._watch.longest and not await_failure(target, _LOOK_EVERY):
+        if target.launcher.check and not is_start_quick:
+            self._watch.longest = target.starter.ready_age + min(target.starter.start_seconds, SETTLING)
+            while target.starter.age < self._watch.longest and not await_failure(target, _LOOK_EVERY):
                 self.learn()
             self._watch.longest = self._repeats = 0
         self.learn()

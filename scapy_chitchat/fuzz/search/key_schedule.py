@@ -1,9 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Decides which deviations are tested next, and remembers how far each has come.
 
-The first failure of a test hides all others. So the suspects of a failure are *held* back until it is explained
-(leads.py). Deviations like a culprit would mostly show its bug again, so they are *put off* until all others are
-tested.
+The first failure of a test hides all others. Deviations like a culprit would mostly show its bug again, so they are
+put off.
 """
 
 from __future__ import annotations

@@ -1,9 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Finds the deviations of strategies/keys.py that make an application fail, with few gossip rounds and few restarts.
 
-It tests hundreds of members at once (member_player.py), as key_schedule.py chooses them. If that passes, it takes the
-next ones. If it fails, leads.py holds the suspects back, and later culprits.py finds the member that is to blame. This
-module offers these tasks, and scheduler.py decides which one runs.
+This module offers the steps of the example in __init__.py as tasks, and scheduler.py decides which one runs.
 
 tests/support/model_applications.py runs all this against model applications under a virtual clock.
 """
@@ -16,13 +14,13 @@ from functools import partial
 
 import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
 from scapy_chitchat.fuzz.findings.trial import Trial
-from scapy_chitchat.fuzz.search.culprits import QUICK_PACE, CulpritSearch
+from scapy_chitchat.fuzz.search.culprits import QUICK_WAIT, CulpritSearch
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.key_learner import KeyLearner
 from scapy_chitchat.fuzz.search.key_schedule import Schedule, Stage
-from scapy_chitchat.fuzz.search.leads import Lead, Leads, Topic, topic_of, topics_of
-from scapy_chitchat.fuzz.search.member_player import TIMER_PACE, FailedTest, Player, Test
+from scapy_chitchat.fuzz.search.member_player import LAG_MARGIN, TIMER_WAIT, Checks, FailedTest, Player, Test
 from scapy_chitchat.fuzz.search.members import LifeStep, lives_of
+from scapy_chitchat.fuzz.search.open_failures import KeyField, OpenFailure, OpenFailures, field_of, fields_of
 from scapy_chitchat.fuzz.strategies.draw import Context, Draw
 from scapy_chitchat.fuzz.strategies.keys import PLAIN, Deviation
 from scapy_chitchat.fuzz.targets.target import Target
@@ -59,12 +57,12 @@ class KeySearch:
             Stage.SLOW: is_patient,
         }
         stages = [stage for stage in Stage if wanted[stage]]
-        room = min(math.inf if most is None else most, math.inf if target.command else MOST_WITHOUT_RESTART)
-        self.schedule = Schedule(stages if target.command else stages[-1:], room)
+        room = min(math.inf if most is None else most, math.inf if target.launcher.command else MOST_WITHOUT_RESTART)
+        self.schedule = Schedule(stages if target.launcher.command else stages[-1:], room)
         self._target = target
         self._findings = findings
-        self._leads = Leads()
-        self._explained: set[Topic] = set()
+        self._failures = OpenFailures()
+        self._explained: set[KeyField] = set()
         self._lags: list[float] = []
         """How long the application took to fail after its live members had changed."""
         self._draw = Draw(findings.plan.seed, Context())
@@ -78,6 +76,11 @@ class KeySearch:
         return list(dict.fromkeys(each.key for each in self._read if each.key))
 
     @property
+    def checks(self) -> Checks:
+        """What has counted as a failure."""
+        return self._culprit_search.checks
+
+    @property
     def _read(self) -> list[Deviation]:
         return [*self.player.read, *self._culprit_search.culprits]
 
@@ -89,10 +92,10 @@ class KeySearch:
 
     def _take_keys(self, deviations: list[Deviation], has_changed: bool) -> None:
         """Plan the deviations from new keys. If the node has only now got them, repeat the earlier tests."""
-        if has_changed and self._target.command:
+        if has_changed and self._target.launcher.command:
             self._culprit_search.keys_changed()
             self.schedule.repeat()
-        self.schedule.add([*deviations, *lives_of(self._target.context.receiver, self.real.values)])
+        self.schedule.add([*deviations, *lives_of(self._target.prober.context.receiver, self.real.values)])
 
     @property
     def seconds_left(self) -> float:
@@ -100,41 +103,41 @@ class KeySearch:
         player, seconds = self.player, 0.0
         for stage in (Stage.QUICK, Stage.TIMER, Stage.SLOW):
             tests = math.ceil(self.schedule.waiting_for(stage) / player.most_members)
-            seconds += tests * player.seconds_of(self._culprit_search.last_step, _pace_of(stage))
-        for lead in self._leads.open:
-            control = player.seconds_of(lead.failed.test.last, waiting.SLOWEST)
-            seconds += control + (2 + len(lead.suspects).bit_length()) * self._seconds_of(lead)
+            seconds += tests * player.seconds_of(self._culprit_search.last_step or LifeStep.JOIN, _wait_of(stage))
+        for failure in self._failures.open:
+            control = player.seconds_of(failure.failed.test.last, waiting.SLOWEST)
+            seconds += control + (2 + len(failure.suspects).bit_length()) * self._seconds_of(failure)
         return seconds
 
     # --- the tasks; None if there is none of a kind ---
 
     def to_find(self) -> Task | None:
-        """Return the test that gets the most topics a second through their likeliest deviations, unread keys first."""
-        read = set(map(topic_of, self.player.read))
+        """Return the test that gets the most fields a second through their likeliest deviations, unread keys first."""
+        read = set(map(field_of, self.player.read))
 
-        def worth(topics: Collection[Topic], seconds: float) -> tuple[bool, float]:
-            return any(key and (key, field) not in read for key, field in topics), len(topics) / seconds
+        def worth(fields: Collection[KeyField], seconds: float) -> tuple[bool, float]:
+            return any(key and (key, field) not in read for key, field in fields), len(fields) / seconds
 
         tasks: list[tuple[tuple[bool, float], Task]] = [
-            (worth(lead.topics, 2 * self._seconds_of(lead)), partial(self._halve, lead))
-            for lead in self._leads.open
-            if len(lead.topics) > 1
+            (worth(failure.fields, 2 * self._seconds_of(failure)), partial(self._halve, failure))
+            for failure in self._failures.open
+            if len(failure.fields) > 1
         ]
         if planned := self._next_test(goes_on=False):
             stage, test = planned
-            new = set(topics_of(each for each in test.deviations if each.rank < 2)) - self._explained
+            new = set(fields_of(each for each in test.deviations if each.rank < 2)) - self._explained
             if stage is Stage.JOINING:
                 return partial(self._run, stage, test)
             if stage is Stage.QUICK and new:
                 # a test that finds something ends halfway, on average
-                seconds = max(self.player.seconds_of(test.last, test.pace), CHEAP) / 2
+                seconds = max(self.player.seconds_of(test.last, test.wait), CHEAP) / 2
                 tasks.append((worth(new, seconds), partial(self._run, stage, test)))
         return max(tasks, key=lambda each: each[0])[1] if tasks else None
 
     def to_confirm(self) -> Task | None:
         """Return the first try of a finding on a fresh node, the quickest first."""
         untried = [each for each in self._findings.progress.findings if each.deviations and not each.tries]
-        if not (untried and self._target.command):
+        if not (untried and self._target.launcher.command):
             return None
         quickest = min(untried, key=lambda each: (each.known, Trial(self._target, each).seconds))
         return partial(self._findings.confirm, quickest)
@@ -142,11 +145,11 @@ class KeySearch:
     def to_explain(self, longest: float = math.inf) -> Task | None:
         """Return the search for a cause whose tests take at most ``longest`` seconds. New failures come first."""
 
-        def order(lead: Lead) -> tuple[bool, float]:
-            return bool(self._findings.has(lead.failed.failure.group, with_cause=True)), self._seconds_of(lead)
+        def order(failure: OpenFailure) -> tuple[bool, float]:
+            return bool(self._findings.has(failure.failed.failure.group, with_cause=True)), self._seconds_of(failure)
 
-        leads = [lead for lead in self._leads.open if self._seconds_of(lead) <= longest]
-        return partial(self._explain, min(leads, key=order)) if leads else None
+        failures = [failure for failure in self._failures.open if self._seconds_of(failure) <= longest]
+        return partial(self._explain, min(failures, key=order)) if failures else None
 
     def to_continue(self, *, goes_on: bool) -> Task | None:
         """Return any other planned test. ``goes_on``: also test what was put off, and random values."""
@@ -158,71 +161,75 @@ class KeySearch:
 
     # --- their work ---
 
-    def _seconds_of(self, lead: Lead) -> float:
-        test = lead.failed.test
+    def _seconds_of(self, failure: OpenFailure) -> float:
+        test = failure.failed.test
         return max(
-            0.01, min(self._target.start_seconds + lead.failed.seconds, self.player.seconds_of(test.last, test.pace))
+            0.01,
+            min(
+                self._target.starter.start_seconds + failure.failed.seconds,
+                self.player.seconds_of(test.last, test.wait),
+            ),
         )
 
     @property
-    def _first_pace(self) -> float:
-        """The pace of a deviation's first life: for a usual timer, until failures show a quicker application."""
+    def _first_wait(self) -> float:
+        """The wait of a deviation's first life: for a usual timer, until failures show a quicker application."""
         if not (self._is_timed and self.real.values):
-            return QUICK_PACE
-        return min(max(QUICK_PACE, 2 * max(self._lags, default=math.inf)), _pace_of(Stage.TIMER))
+            return QUICK_WAIT
+        return min(max(QUICK_WAIT, LAG_MARGIN * max(self._lags, default=math.inf)), _wait_of(Stage.TIMER))
 
     def _next_test(self, *, goes_on: bool) -> tuple[Stage, Test] | None:
-        held, last_step = self._leads.held(), self._culprit_search.last_step
+        held, last_step = self._failures.held(), self._culprit_search.last_step
         planned = self.schedule.next_test(
-            self.player.most_members, lambda each: topic_of(each) in held, goes_on=goes_on
+            self.player.most_members, lambda each: field_of(each) in held, goes_on=goes_on
         )
-        if planned is None or last_step < 0:
+        if planned is None or last_step is None:
             return None
         stage, deviations = planned
-        last = LifeStep.JOIN if stage is Stage.JOINING else LifeStep(last_step)
-        pace = self._first_pace if stage is Stage.QUICK else _pace_of(stage)
-        return stage, Test(deviations, last, pace, needs_fresh_node=stage is Stage.SLOW)
+        last = LifeStep.JOIN if stage is Stage.JOINING else last_step
+        wait = self._first_wait if stage is Stage.QUICK else _wait_of(stage)
+        return stage, Test(deviations, last, wait, needs_fresh_node=stage is Stage.SLOW)
 
     def _run(self, stage: Stage, test: Test) -> None:
         self.schedule.sent.update(dict.fromkeys(test.deviations))
         if failed := self._play(test):
-            if self._target.command:
-                self._leads.add(failed)
+            if self._target.launcher.command:
+                self._failures.add(failed)
             else:
                 self.schedule.drop(test.deviations)
                 self._target.start()
         elif stage is Stage.SLOW and not self._is_timed:
             self.schedule.drop(self.schedule.sent)  # counted cases wait only once, with the likeliest deviations
         else:
-            is_slower = stage is Stage.QUICK and test.pace >= _pace_of(Stage.TIMER)
+            is_slower = stage is Stage.QUICK and test.wait >= _wait_of(Stage.TIMER)
             self.schedule.advance(test.deviations, Stage.TIMER if is_slower else stage)
 
-    def _halve(self, lead: Lead) -> None:
-        first, second = lead.halves()
-        test = lead.failed.test
-        pace = max(self._first_pace if test.last > LifeStep.JOIN else 0.0, min(2 * lead.failed.lag, test.pace))
-        if failed := self._play(Test(first.suspects, test.last, pace)):
-            self._leads.close(lead)  # if this is another failure, the lead's own will show again
-            self._leads.add(failed)
+    def _halve(self, failure: OpenFailure) -> None:
+        first, second = failure.halves()
+        test = failure.failed.test
+        wait = max(
+            self._first_wait if test.last > LifeStep.JOIN else 0.0, min(LAG_MARGIN * failure.failed.lag, test.wait)
+        )
+        if failed := self._play(Test(first.suspects, test.last, wait)):
+            self._failures.close(failure)  # if this is another failure, the first one will show again
+            self._failures.add(failed)
         else:
-            lead.topics = second.topics
+            failure.fields = second.fields
 
     def _play(self, test: Test) -> FailedTest | None:
-        self.player.learns_keys = True
-        failed = self._culprit_search.play(test)
+        failed = self._culprit_search.play(test._replace(learns_keys=True))
         if failed and LifeStep.JOIN < failed.test.last < LifeStep.CHECK:
             self._lags.append(failed.lag)
         return failed
 
-    def _explain(self, lead: Lead) -> None:
-        self.player.learns_keys = False
+    def _explain(self, failure: OpenFailure) -> None:
         with self._findings.reducing():
-            self._culprit_search.explain(lead.failed, lead.suspects)
-        if len(lead.topics) == 1:
-            self._explained.update(lead.topics)
-        self._leads.close(lead)
+            self._culprit_search.explain(failure.failed, failure.suspects)
+        if len(failure.fields) == 1:
+            self._explained.update(failure.fields)
+        self._failures.close(failure)
 
 
-def _pace_of(stage: Stage) -> float:
-    paces = {Stage.JOINING: 0.0, Stage.QUICK: QUICK_PACE, Stage.TIMER: min(TIMER_PACE, waiting.SLOWEST)}
-    return paces.get(stage, waiting.SLOWEST)
+def _wait_of(stage: Stage) -> float:
+    waits = {Stage.JOINING: 0.0, Stage.QUICK: QUICK_WAIT, Stage.TIMER: min(TIMER_WAIT, waiting.SLOWEST)}
+    return waits.get(stage, waiting.SLOWEST)

@@ -21,6 +21,11 @@ from scapy_chitchat.wire.protocol import MAX_U64
 _ID_FIELD = re.compile(r'("(?:node|member|peer|instance|server|broker|raft)?_?id"\s*:\s*"?)([\w.-]+)', re.IGNORECASE)
 """A field of JSON that identifies a node: the text before the id, and the id."""
 
+_PHI, _INITIAL_INTERVALS, _INITIAL_INTERVAL = 8, 5, 5
+"""The defaults of chitchat's failure detector, which ``dying_heartbeats`` explains."""
+_DEATH_MARGIN = 0.2
+"""Seconds for the node to read the last heartbeats."""
+
 
 class LifeStep(IntEnum):
     """The steps in the life of a member, in their order."""
@@ -37,6 +42,11 @@ class LifeStep(IntEnum):
     LAST_DEATH = 5
     CHECK = 6
     """The user's command says whether the application still works when all members are dead."""
+
+    @property
+    def previous(self) -> LifeStep | None:
+        """The step before this one, if there is any."""
+        return None if self is LifeStep.JOIN else LifeStep(self - 1)
 
 
 def lives_of(node: ChitchatId, keys: Mapping[str, str]) -> list[Deviation]:
@@ -85,7 +95,7 @@ def _own_part(node_id: str, keys: Mapping[str, str]) -> str:
     return max(parts, key=node_id.rfind, default="")
 
 
-class Cast:
+class MemberFactory:
     """Makes the members for one start of a node. ``taken``: the generations that the node knows already."""
 
     def __init__(self, node: ChitchatId, taken: Collection[ChitchatId]) -> None:
@@ -158,7 +168,8 @@ def dying_heartbeats(members: int) -> int:
 
 def seconds_until_dead(members: int, lived: float) -> float:
     """Return when a node considers members dead that have ``lived`` for so many seconds, after their last heartbeat."""
-    return 8 * (25 + lived) / (dying_heartbeats(members) + 5) + 0.2
+    mean_interval = (_INITIAL_INTERVALS * _INITIAL_INTERVAL + lived) / (_INITIAL_INTERVALS + dying_heartbeats(members))
+    return _PHI * mean_interval + _DEATH_MARGIN
 
 
 def messages_of(step: LifeStep, members: Sequence[MadeUpMember]) -> CaseMessages:

@@ -47,7 +47,7 @@ class Scheduler:
         if self._is_alone or self._findings.is_enough():
             return 1.0
         if any(each.deviations for each in self._findings.progress.findings):
-            reserve = (self._target.start_seconds + FOR_OTHERS) / max(self._seconds, FOR_OTHERS)
+            reserve = (self._target.starter.start_seconds + FOR_OTHERS) / max(self._seconds, FOR_OTHERS)
             return max(SHARE, min(FAILING_SHARE, 1 - reserve))
         return SHARE if self._search.real.values else KEYLESS_SHARE
 

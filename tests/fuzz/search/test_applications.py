@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from scapy_chitchat.fuzz.search.members import Cast, lives_of
+from scapy_chitchat.fuzz.search.members import MemberFactory, lives_of
 from scapy_chitchat.fuzz.strategies.keys import PLAIN, Deviation
 from scapy_chitchat.fuzz.targets.readiness import Startup, StartupWatch, translator
 from scapy_chitchat.records.identity import ChitchatId
@@ -27,7 +27,7 @@ linux_only = pytest.mark.skipif(sys.platform != "linux", reason="costs are measu
 
 
 def test_values_follow_the_name_and_the_address_of_each_member():
-    members = Cast(NODE, []).members(KEYS, [PLAIN, PLAIN])
+    members = MemberFactory(NODE, []).members(KEYS, [PLAIN, PLAIN])
     assert len({NODE.node_id, *(member.id.node_id for member in members)}) == 3
     for member in members:
         host = member.id.gossip_advertise_addr.rpartition(":")[0]
@@ -38,7 +38,9 @@ def test_values_follow_the_name_and_the_address_of_each_member():
 
 @pytest.mark.parametrize("node_id", ["17", "web-17", "web"])
 def test_an_id_in_json_follows_the_member(node_id):
-    members = Cast(NODE._replace(node_id=node_id), []).members({"meta": '{"id": 17, "cores": 17}'}, [PLAIN] * 30)
+    members = MemberFactory(NODE._replace(node_id=node_id), []).members(
+        {"meta": '{"id": 17, "cores": 17}'}, [PLAIN] * 30
+    )
     metas = [json.loads(member.keys["meta"]) for member in members]
     assert {meta["cores"] for meta in metas} == {17}
     assert len({17, *(meta["id"] for meta in metas)}) == 31
@@ -48,7 +50,7 @@ def test_an_id_in_json_follows_the_member(node_id):
 
 
 def test_members_take_the_name_and_the_addresses_of_the_node():
-    members = {each.deviation.life: each for each in Cast(NODE, []).members(KEYS, lives_of(NODE, KEYS))}
+    members = {each.deviation.life: each for each in MemberFactory(NODE, []).members(KEYS, lives_of(NODE, KEYS))}
     assert members["node-name"].id[:2] == (NODE.node_id, 8)
     assert members["gossip-address"].id.gossip_advertise_addr == NODE.gossip_advertise_addr
     assert members["node-address"].deviation == Deviation("grpc", KEYS["grpc"], life="node-address")

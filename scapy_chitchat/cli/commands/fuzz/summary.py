@@ -81,7 +81,7 @@ def _about_application(search: KeySearch, seconds_needed: int) -> Iterable[str]:
         else "none as live, so only listeners saw them"
     )
     yield f"  {counted(player.members, 'member')} played; the node took {live}"
-    if not player.checks_live:
+    if not search.checks.while_live:
         yield "  the check fails while plain members live, so its exit code counted only after their death"
     if seconds_needed:
         yield f"  tests of the application are left: a run with all of them takes about --seconds {seconds_needed}"
