@@ -171,13 +171,14 @@ def require_reproduced(finding: CampaignFinding) -> None:
 
 
 def failing_form(
-    target: Target, finding: CampaignFinding, others: list[Failure] | None = None
+    target: Target, finding: CampaignFinding, others: list[Failure] | None = None, *, is_started: bool = False
 ) -> CampaignFinding | None:
     """Return a finding with the times at which it has just failed in a patient trial, or None.
 
-    ``others``: gets the failures that were not like the finding.
+    ``others``: gets the failures that were not like the finding. ``is_started``: the running node is a fresh one.
     """
-    for trial in patient_trials(target, finding):
+    for number, trial in enumerate(patient_trials(target, finding)):
+        trial.is_started = is_started and number == 0
         if trial.fails(trial.finding.messages, target.patience):
             waits = min(trial.waits, max(finding.waits, trial.waited * WAIT_TIMES + LEAST_WAIT))
             waits = waits if trial.waited > LEAST_WAIT else finding.waits
@@ -255,6 +256,8 @@ class Trial:
         """Seconds of the last try, without the start."""
         self.backtraces = target.backtraces
         """True to let the targets of the next tries log backtraces."""
+        self.is_started = False
+        """True to give the case to the running node, instead of a fresh one."""
 
     @property
     def has_time(self) -> bool:
@@ -332,7 +335,8 @@ class Trial:
         if not self.has_time:
             raise TimeUpError
         self.target.waiter.require_time()
-        self.start()
+        if not self.is_started:
+            self.start()
         is_stored_case = messages is self.finding.messages
         messages = self._for_this_node(messages)
         if not self.target.may_send(messages):

@@ -11,9 +11,9 @@ Read this example first. A node has the keys slots=4 and zone=north, and divides
 4. finding_store.py saves the whole test at once, as a finding whose cause is unknown.
 5. That panic would end every further test, so open_failures.py holds its *suspects* back. It does so by *field*: a
    key, a field of a JSON value, or a kind of life. The members with a wrong zone pass alone, so that field is freed.
-6. culprits.py runs the *control*, a test with only plain members, which passes. With bisection.py, it narrows the
-   suspects down to the *culprit*: slots=0. That member alone makes a fresh node panic again, so the finding gets its
-   cause: a member joins with the key "slots" = "0".
+6. culprits.py narrows the suspects down to the *culprit*, with bisection.py: slots=0. That member alone makes a fresh
+   node panic again, and the *control* passes: a test with only plain members. So the finding gets its cause: a member
+   joins with the key "slots" = "0". If the run ends before, stored_cases.py does this step for ``fuzz minimize``.
 7. key_schedule.py puts off similar deviations, such as slots=-1. The others go on to tests with longer waits.
 
 key_search.py offers these steps as tasks, and scheduler.py decides which one runs next.

@@ -11,13 +11,32 @@ from scapy_chitchat.fuzz.findings.finding import MOST_CULPRITS
 
 Member = TypeVar("Member")
 
+QUICK_START = 1.0
+"""Seconds up to which a start costs less than a doubt about which member made the node fail."""
+
+START_SHARE = 1 / 3
+"""The share of a start's time that is worth waiting after a step. A failure that comes later is blamed on the next
+members, and that mistake costs several starts."""
+
 
 def first_culprit(
-    suspects: list[Member], fails: Callable[[list[Member]], bool], part_size: Callable[[list[Member]], int]
+    suspects: list[Member],
+    fails: Callable[[list[Member]], bool],
+    test_seconds: float,
+    start_seconds: float,
+    odds: Callable[[Member], object] = lambda member: 0,
 ) -> Member:
-    """Return the member that is left if one alone is to blame. That is a guess: it may not have been tested alone."""
+    """Return the member that is left if one alone is to blame. That is a guess: it may not have been tested alone.
+
+    A node that starts slowly gets one part of the suspects after the other, until it fails. A part that passes then
+    costs ``test_seconds``, and one that fails a start, too, so the parts are smaller than half by that ratio. The
+    likeliest suspects come first, and a part has only members with the same ``odds``.
+    """
+    restart = 0.0 if start_seconds < QUICK_START else start_seconds
+    share = test_seconds / (test_seconds + test_seconds + restart) if restart else 1 / 2
     while len(suspects) > 1:
-        size = part_size(suspects)
+        alike = sum(odds(each) == odds(suspects[0]) for each in suspects)
+        size = max(1, min(round(share * len(suspects)), alike))
         suspects = suspects[:size] if fails(suspects[:size]) else suspects[size:]
     return suspects[0]
 

@@ -1,34 +1,30 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Finds the culprit: the one or two members of the strategy ``keys`` that make an application fail.
 
-A cause is named only with two proofs: the culprit's messages make a fresh node fail again, and the **control** passes.
-The control has plain members, which have just the real keys, and it gets more time. There are two searches, because a
-campaign can play any members at any wait, while a stored case can only lose members. Both use bisection.py.
-
-In a campaign, ``CulpritSearch`` takes these steps:
+A cause is named only with two proofs: the culprit's messages make a fresh node fail again, and then the control passes.
+The control has plain members with the same real keys, and it gets more time. ``CulpritSearch`` takes these steps:
 
 1. Save a failure at once, as a finding whose cause is unknown.
-2. Run the control. If it fails, plain members are the cause.
-3. If the failure has a culprit already, put off more deviations like it, and stop.
-4. Bisect the members, at the wait that the failure seemed to need.
-5. Name the cause if both proofs hold.
-6. If they do not, do 2, 4 and 5 once more at the slowest wait, where two members may share the blame.
+2. If the failure has a culprit already, put off more deviations like it, and stop.
+3. Bisect the members, with the waits that the application seems to need.
+4. Name the cause if both proofs hold. If the control fails, plain members are the cause.
+5. If the culprit does not fail alone, repeat 3 and 4 with longer waits. At last, two members may share the blame.
 
-If the campaign had no time for that, ``with_cause`` later searches the stored case, for ``fuzz minimize``.
+If the campaign had no time for that, stored_cases.py does it later.
 """
 
 from __future__ import annotations
 
 import math
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
+from collections.abc import Sequence
+from functools import partial
 
 import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
 from scapy_chitchat.fuzz.failures.failure import COST_KINDS
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
 from scapy_chitchat.fuzz.findings.trial import Trial, failing_form, with_members
-from scapy_chitchat.fuzz.search.bisection import fewest, first_culprit
+from scapy_chitchat.fuzz.search.bisection import START_SHARE, fewest, first_culprit
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.key_schedule import Schedule
 from scapy_chitchat.fuzz.search.member_player import LAG_MARGIN, TIMER_WAIT, Checks, FailedTest, Player, Test
@@ -38,7 +34,6 @@ from scapy_chitchat.fuzz.strategies.pause import pause_seconds
 from scapy_chitchat.fuzz.strategies.registry import KEYS
 from scapy_chitchat.fuzz.targets.readiness import Startup
 from scapy_chitchat.fuzz.targets.target import Target
-from scapy_chitchat.fuzz.targets.waiter import TimeUpError
 
 QUICK_WAIT = 0.3
 """Seconds that the application gets after each step of a quick life."""
@@ -51,9 +46,6 @@ CROWD = 50
 
 PLAIN_PAIR = (PLAIN, SECOND)
 """They are in every test, so that ``fuzz minimize`` has a control in the case of an unfinished finding."""
-
-
-# --- in a campaign ---
 
 
 class CulpritSearch:
@@ -73,6 +65,8 @@ class CulpritSearch:
         self._controls: list[Test] = []
         """Those that have passed."""
         self._is_check_understood = False
+        self.lags: list[float] = []
+        """How long the application took to fail after its live members had changed."""
         self._culprits: defaultdict[str, list[Deviation]] = defaultdict(list)
         """By the group of their failure."""
 
@@ -81,9 +75,12 @@ class CulpritSearch:
         """The deviations that are proven to make the application fail."""
         return [each for some in self._culprits.values() for each in some]
 
-    def keys_changed(self) -> None:
-        """Forget the controls that have passed, because plain members now have other keys."""
-        self._controls.clear()
+    @property
+    def usual_wait(self) -> float:
+        """The seconds after a step that the application seems to need, and more while few failures show that."""
+        seen = LAG_MARGIN * max(self.lags, default=0.0)
+        for_doubt = START_SHARE * self._target.starter.start_seconds / max(len(self.lags), 1)
+        return min(max(seen, for_doubt), TIMER_WAIT, waiting.SLOWEST)
 
     def play(self, test: Test) -> FailedTest | None:
         """Play a test together with plain members, and save its failure."""
@@ -93,6 +90,8 @@ class CulpritSearch:
             return self.play(test)
         if not failed:
             self._passed.update(dict.fromkeys(test.deviations, test.last))
+        elif LifeStep.JOIN < failed.test.last < LifeStep.CHECK:
+            self.lags.append(failed.lag)
         return failed
 
     def _play_alone(self, test: Test) -> FailedTest | None:
@@ -113,51 +112,55 @@ class CulpritSearch:
         crowd = [PLAIN, *(SECOND._replace(turn=number) for number in range(min(len(failed.members), CROWD)))]
         lived = min(pause_seconds(failed.messages) + failed.final_wait, waiting.SLOWEST)
         lenient = self.checks._replace(while_live=False)
-        again = self._play_alone(Test(crowd, LifeStep.LIVE, lived, checks=self.checks))
+        live = Test(crowd, LifeStep.LIVE, lived, checks=self.checks, keys=failed.test.keys)
+        again = self._play_alone(live)
         fails_live = again is not None and again.failure.kind == "check"
-        is_harmless = fails_live and self._play_alone(Test(crowd, LifeStep.CHECK, lived, checks=lenient)) is None
+        is_harmless = fails_live and self._play_alone(live._replace(last=LifeStep.CHECK, checks=lenient)) is None
         self._is_check_understood, self.checks = True, lenient if is_harmless else self.checks
         if is_harmless and (finding := self._findings.has(failed.failure.group, with_cause=False)):
             self._findings.withdraw(finding)
         return is_harmless
 
     def explain(self, first: FailedTest, likely: Sequence[Deviation]) -> None:
-        """Find the cause of a failure: steps 2 to 6 above. ``likely``: the members to bisect at first."""
+        """Find the cause of a failure: steps 2 to 5 above. ``likely``: the members to bisect at first."""
         failed, members = first, first.test.deviations
         is_too_far = self.last_step is None or first.test.last > self.last_step
         if is_too_far and self._findings.has(first.failure.group, with_cause=True):
             return  # plain members have failed in that way meanwhile
+        if any(self._schedule.put_off(culprit, likely) for culprit in self._culprits[first.failure.group]):
+            return
         if LifeStep.DEATH <= first.test.last < LifeStep.CHECK and first.test.wait < waiting.SLOWEST:
             # the application may only have been slow to notice an earlier step
             wait = min(LAG_MARGIN * first.seconds, waiting.SLOWEST)
             failed = self.play(first.test._replace(last=LifeStep.CHANGE, wait=wait)) or first
-        if self._control_fails(failed):
-            return
-        if any(self._schedule.put_off(culprit, likely) for culprit in self._culprits[failed.failure.group]):
-            return
         if self._bisect(failed, likely if failed is first else members):
             return
         suspects = [*self._suspects(first, members), *first.earlier][: self._player.most_members]
         last = self.last_step or LifeStep.JOIN
-        slow = self.play(Test(suspects, last, waiting.SLOWEST, first.test.least_age, needs_fresh_node=True))
-        if slow and (self._control_fails(slow) or self._bisect_slowly(slow)):
-            return
-        self._schedule.drop(likely)
+        slow = self.play(
+            first.test._replace(deviations=suspects, last=last, wait=waiting.SLOWEST, needs_fresh_node=True)
+        )
+        if not (slow and (self._bisect(slow, suspects, is_retry=True) or self._bisect_slowly(slow))):
+            self._schedule.drop(likely)
 
     # --- the control ---
 
     def _control_fails(self, failed: FailedTest) -> bool:
-        """Run the control of a failed test, unless a longer one has passed. If it fails, report that instead."""
-        last, needed = failed.test.last, max(CONTROL_TIMES * failed.lag, failed.needed_wait)
+        """Run the control of a failed test, and report its failure instead if it has one.
+
+        If a longer one has passed with the same keys, a short one shows whether a value has expired since.
+        """
+        last, needed = failed.test.last, max(CONTROL_TIMES * failed.lag, failed.test.wait)
         wait = min(CONTROL_WAIT * max(1, math.ceil(needed / CONTROL_WAIT)), waiting.SLOWEST)
         if last >= LifeStep.DEATH:
             wait = waiting.SLOWEST
         elif wait <= CONTROL_WAIT and self.last_step is not None:
             last = max(last, min(LifeStep.CHANGE, self.last_step))  # so that it serves for other failures, too
-        control = Test([LATE], last, wait, failed.test.least_age, needs_fresh_node=True)
+        control = failed.test._replace(deviations=[LATE], last=last, wait=wait, needs_fresh_node=True)
         if any(passed.covers(control) for passed in self._controls):
-            return False
+            control = failed.test._replace(deviations=[LATE])
         if plain := self.play(control):
+            self._controls.clear()
             self._blame_plain(plain)
         else:
             self._controls.append(control)
@@ -196,11 +199,11 @@ class CulpritSearch:
                 failures.append(again)
             return failures[-1] is again
 
-        alone = [Deviation(key, value, life="only-key") for key, value in self._player.real.values.items()]
+        alone = [Deviation(key, value, life="only-key") for key, value in (failed.test.keys or {}).items()]
         control = failed.test._replace(deviations=[KEYLESS], wait=waiting.SLOWEST)
         if self._play_alone(control) or not fails(alone):
             return False
-        culprit = first_culprit(alone, fails, lambda suspects: self._part_size(suspects, failed))
+        culprit = first_culprit(alone, fails, failed.seconds, self._target.starter.start_seconds)
         if not self._name_cause(self._finding(failures[-1], [culprit])):
             return False
         left_out = self._player.real.leave_out(culprit.key)
@@ -212,27 +215,49 @@ class CulpritSearch:
 
     # --- bisection ---
 
-    def _bisect(self, failed: FailedTest, members: Sequence[Deviation]) -> bool:
-        """Look for a single culprit. Follow a part that fails in another way, too. Return True on success."""
-        failures = [failed]
+    def _bisect(self, failed: FailedTest, members: Sequence[Deviation], *, is_retry: bool = False) -> bool:
+        """Look for a single culprit. Follow a part that fails in another way, too. Return True on success.
+
+        ``is_retry``: wait for a timer in any case, and for the age that the node had. Mostly, neither matters.
+        """
+        failures, passes = [failed], 0
+        age = failed.test.least_age if is_retry else 0.0
+        wait = partial(self._wait_for, failures, for_timer=is_retry or failed.test.wait > TIMER_WAIT)
 
         def fails(deviations: list[Deviation]) -> bool:
-            wait = max(each.needed_wait for each in failures)
-            again = self.play(Test(deviations, failures[-1].test.last, wait))
+            nonlocal passes
+            again = self.play(Test(deviations, failures[-1].test.last, wait(), age, keys=failed.test.keys))
             if again:
                 failures.append(again)
+            else:
+                passes += 1
             return again is not None
 
         suspects = self._suspects(failed, members)
         if not suspects:
-            return False
-        culprit = first_culprit(suspects, fails, lambda left: self._part_size(left, failures[-1]))
-        if self._control_fails(failures[-1]._replace(lag=max(each.lag for each in failures))):
-            return True
-        return self._blame(failures[-1], [culprit])
+            return self._control_fails(failed)
+        start = self._target.starter.start_seconds
+        seconds = max(self._player.seconds_of(failed.test.last, wait()) - start, wait())
+        culprit = first_culprit(suspects, fails, seconds, start, lambda each: self._odds(each, failed))
+        last = failures[-1]
+        last = last._replace(test=last.test._replace(least_age=age), lag=max(each.lag for each in failures))
+        return self._blame(last, [culprit]) or (not passes and self._control_fails(last))
+
+    def _wait_for(self, failures: Sequence[FailedTest], *, for_timer: bool) -> float:
+        """Return the wait with which the last of these failures is likely to occur again."""
+        step = failures[-1].test.last
+        if for_timer:
+            least = TIMER_WAIT
+        elif step is LifeStep.JOIN and self._player.is_start_quick:
+            least = 0.0  # a listener fails at once
+        else:
+            least = max(self.usual_wait, QUICK_WAIT if step > LifeStep.LIVE else 0.0)
+        return min(max(least, LAG_MARGIN * max(each.lag for each in failures)), waiting.SLOWEST)
 
     def _bisect_slowly(self, failed: FailedTest) -> bool:
         """Look for one or two culprits, without any guess about the time that they need. Return True if that worked."""
+        if self._control_fails(failed):
+            return True
         failures = [failed]
 
         def fails(deviations: list[Deviation]) -> bool:
@@ -247,23 +272,16 @@ class CulpritSearch:
         return bool(culprits) and self._blame(failures[-1], culprits)
 
     def _suspects(self, failed: FailedTest, members: Sequence[Deviation]) -> list[Deviation]:
-        """Return the members that are not plain, the likeliest to have caused a failure first."""
-        return sorted((each for each in members if each not in PLAIN_PAIR), key=lambda each: self._odds(each, failed))
+        """Return the members that are neither plain nor culprits, the likeliest to have caused a failure first."""
+        cleared = {*PLAIN_PAIR, *self.culprits}
+        return sorted((each for each in members if each not in cleared), key=lambda each: self._odds(each, failed))
 
-    def _odds(self, suspect: Deviation, failed: FailedTest) -> tuple[bool, bool, int]:
+    def _odds(self, suspect: Deviation, failed: FailedTest) -> tuple[bool, bool, bool, int]:
         """Return how unlikely it is that a member has caused a failure."""
         step = failed.test.last
         acts_then = bool(suspect.life) if step > LifeStep.CHANGE else suspect.is_later == (step is LifeStep.CHANGE)
         has_passed = failed.test.wait <= QUICK_WAIT and suspect in self._passed and self._passed[suspect] >= step
-        return has_passed, not acts_then, suspect.rank
-
-    def _part_size(self, suspects: list[Deviation], failed: FailedTest) -> int:
-        """Return how many suspects to test next: half of them, or fewer if a failure costs a slow restart."""
-        restart = 0.0 if self._player.is_start_quick else self._target.starter.start_seconds
-        seconds = max(failed.seconds if failed.test.last > LifeStep.JOIN else 0.0, restart / 30, 0.01)
-        size = max(1, int(len(suspects) * seconds / (2 * seconds + restart)))
-        best = self._odds(suspects[0], failed)
-        return min(size, sum(self._odds(each, failed) == best for each in suspects))
+        return self._schedule.waits_for_fix(suspect), has_passed, not acts_then, suspect.rank
 
     # --- the cause ---
 
@@ -271,8 +289,12 @@ class CulpritSearch:
         """Name the cause unless the failure has one, and drop its culprits. Return False if unproven."""
         finding = self._finding(failed, culprits)
         earlier = self._findings.same_as(finding)
-        if not ((earlier and earlier.cause) or self._name_cause(finding)):
-            return False
+        if not (earlier and earlier.cause):
+            if not (finding.messages and self._findings.reproduces(finding)):
+                return False
+            if self._control_fails(failed):  # it comes last, so that the next test can use its node
+                return True
+            self._findings.save(finding, is_better=True)
         self._culprits[failed.failure.group] += culprits
         self._schedule.drop(culprits)
         for culprit in culprits:
@@ -300,53 +322,3 @@ class CulpritSearch:
         if not failed.failure.has_own_place:
             finding.subject = members[culprits[-1]].deviation.subject
         return with_members(finding, [members[each].id.node_id for each in culprits])
-
-
-# --- in a stored case ---
-
-
-def with_cause(finding: CampaignFinding, target: Target, tell: Callable[[str], None]) -> CampaignFinding:
-    """Return a finding that has just failed with only the members of its cause, or else as small as time allowed.
-
-    It stays ``unfinished`` without the proof: with a plain member for a culprit, the case passes all patient trials.
-    """
-    plain = plain_members(finding)
-    smallest = finding
-    finding.unfinished = True
-
-    def part_of(names: list[str]) -> CampaignFinding:
-        tell(f"trying {len(names)} of {len(finding.deviations)} members: {finding.title}")
-        return with_members(finding, names)
-
-    def fails_soon(names: list[str]) -> bool:
-        nonlocal smallest
-        part = part_of(names)
-        has_failed = Trial(target, part).fails(part.messages, target.prober.patience)
-        if has_failed:
-            smallest = with_members(finding, list(dict.fromkeys([*plain, *names])))
-        return has_failed
-
-    def fails_ever(names: list[str]) -> bool:
-        return failing_form(target, part_of(names)) is not None
-
-    with suppress(TimeUpError):
-        for fails in (fails_soon, fails_ever) if plain else ():
-            culprits = fewest(list(finding.deviations), fails)
-            is_needed = culprits and not any(map(fails_ever, _controls(culprits, plain)))
-            if is_needed and (proven := failing_form(target, with_members(finding, culprits))):
-                proven.unfinished = False
-                return proven
-    return smallest
-
-
-def plain_members(finding: CampaignFinding) -> list[str]:
-    """Return the node_ids of the members of a case that have just the real keys."""
-    texts = {member.described(dies=dies) for member in (PLAIN, SECOND) for dies in (False, True)}
-    return [name for name, text in finding.deviations.items() if text in texts]
-
-
-def _controls(culprits: list[str], plain: list[str]) -> Iterator[list[str]]:
-    """Yield the members without each culprit. Plain members take the place of one that is not plain."""
-    for culprit in culprits:
-        others = [each for each in culprits if each != culprit]
-        yield others if culprit in plain else list(dict.fromkeys([*plain, *others]))

@@ -3,7 +3,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from scapy_chitchat.fuzz.oracles.delayed_failures import await_failure
 from scapy_chitchat.fuzz.strategies.keys import Deviation, RealKeys, keys_in
@@ -74,11 +74,11 @@ class KeyLearner:
         self._watch.restart(self._target.prober.own_keys())
 
     def for_node(
-        self, node_keys: dict[str, str], deviations: Sequence[Deviation]
+        self, node_keys: dict[str, str], real_keys: Mapping[str, str], deviations: Sequence[Deviation]
     ) -> tuple[dict[str, str], list[Deviation]]:
-        """Return the real keys and some deviations, with the ids that the present node has in its own keys."""
+        """Return real keys and some deviations, with the ids that the present node has in its own keys."""
         renewed = translator(self._first_keys, node_keys)
-        keys = {renewed(key): renewed(value) for key, value in self.real.values.items()}
+        keys = {renewed(key): renewed(value) for key, value in real_keys.items()}
         return keys, [
             each._replace(key=renewed(each.key), name=renewed(each.name), value=each.value and renewed(each.value))
             for each in deviations

@@ -2,13 +2,15 @@
 """Decides which deviations are tested next, and remembers how far each has come.
 
 The first failure of a test hides all others. Deviations like a culprit would mostly show its bug again, so they are
-put off.
+put off: at first those with its fault in its part of the value, and more each time that the bug shows again. Those in
+other parts of the value get their turn later. Those in the culprit's own part have to wait for a fix.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from enum import IntEnum
+from operator import attrgetter
 
 from scapy_chitchat.fuzz.strategies.keys import Deviation
 
@@ -46,8 +48,9 @@ class Schedule:
         return [each for each in self._waiting if each.part != "drawn"]
 
     def waiting_for(self, stage: Stage) -> int:
-        """Return how many unfinished deviations have yet to pass a stage."""
-        return sum(self._waiting[each] <= stage for each in self.unfinished) if stage in self._stages else 0
+        """Return how many deviations have yet to pass a stage, without those that wait for a fix."""
+        planned = (each for each in self.unfinished if not self.waits_for_fix(each))
+        return sum(self._waiting[each] <= stage for each in planned) if stage in self._stages else 0
 
     def add(self, deviations: Iterable[Deviation]) -> None:
         """Accept the new ones of these deviations, the likeliest first."""
@@ -72,18 +75,25 @@ class Schedule:
     def next_test(
         self, most: int, is_held: Callable[[Deviation], bool], *, goes_on: bool
     ) -> tuple[Stage, list[Deviation]] | None:
-        """Return the stage and the members of the next test. ``goes_on``: also retest what was put off."""
-        places = {
-            each: (self._likeness(each), stage, each.rank, each.turn)
-            for each, stage in self._waiting.items()
-            if not is_held(each) and (goes_on or each not in self.sent or not self._likeness(each))
-        }
+        """Return the stage and the members of the next test. ``goes_on``: also retest what waits for a fix."""
+        free = (each for each in self._waiting if not is_held(each) and (goes_on or not self.waits_for_fix(each)))
+        places = {each: self._place(each) for each in free}
         if not places:
             return None
-        ordered = sorted(places, key=places.__getitem__)
-        likeness, stage = self._likeness(ordered[0]), self._waiting[ordered[0]]
-        fitting = [each for each in ordered if places[each][:2] == (likeness, stage)]
-        return stage, fitting[:most]
+        first = min(places.values())
+        fitting = sorted((each for each in places if places[each] == first), key=attrgetter("rank", "turn"))
+        return self._waiting[fitting[0]], fitting[:most]
+
+    def waits_for_fix(self, deviation: Deviation) -> bool:
+        """Return True if a deviation is so like a culprit that it would only show its bug again."""
+        in_own_part = _likenesses(deviation)[:2]
+        return deviation in self.sent and not self._put_off.isdisjoint(in_own_part)
+
+    def _place(self, deviation: Deviation) -> tuple[bool, bool, int, Stage]:
+        """Return what orders the tests. What has passed its first life is no longer put off."""
+        stage = self._waiting[deviation]
+        has_lived = stage > Stage.QUICK
+        return self.waits_for_fix(deviation), has_lived, 0 if has_lived else self._likeness(deviation), stage
 
     def advance(self, deviations: Iterable[Deviation], passed: Stage) -> None:
         """Move deviations behind the stage that they have passed."""

@@ -18,7 +18,7 @@ from scapy_chitchat.fuzz.search.culprits import QUICK_WAIT, CulpritSearch
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.key_learner import KeyLearner
 from scapy_chitchat.fuzz.search.key_schedule import Schedule, Stage
-from scapy_chitchat.fuzz.search.member_player import LAG_MARGIN, TIMER_WAIT, Checks, FailedTest, Player, Test
+from scapy_chitchat.fuzz.search.member_player import LAG_MARGIN, TIMER_WAIT, Checks, Player, Test
 from scapy_chitchat.fuzz.search.members import LifeStep, lives_of
 from scapy_chitchat.fuzz.search.open_failures import KeyField, OpenFailure, OpenFailures, field_of, fields_of
 from scapy_chitchat.fuzz.strategies.draw import Context, Draw
@@ -33,6 +33,12 @@ DRAWN = 500
 
 CHEAP = 0.5
 """Seconds of a failed test, with the start, up to which a whole search costs less than one life of members."""
+
+HALVING_TESTS = 2
+"""The tests until half of a failure's fields are through: the halving, and then their own."""
+
+PROOF_TESTS = 2
+"""The tests of an explanation besides its bisection and its long control."""
 
 Task = Callable[[], None]
 """A piece of work. It may raise TimeUpError and NewKeysError."""
@@ -63,8 +69,6 @@ class KeySearch:
         self._findings = findings
         self._failures = OpenFailures()
         self._explained: set[KeyField] = set()
-        self._lags: list[float] = []
-        """How long the application took to fail after its live members had changed."""
         self._draw = Draw(findings.plan.seed, Context())
         self._culprit_search = CulpritSearch(target, self.player, self.schedule, findings)
         self.schedule.add([PLAIN])
@@ -93,7 +97,6 @@ class KeySearch:
     def _take_keys(self, deviations: list[Deviation], has_changed: bool) -> None:
         """Plan the deviations from new keys. If the node has only now got them, repeat the earlier tests."""
         if has_changed and self._target.launcher.command:
-            self._culprit_search.keys_changed()
             self.schedule.repeat()
         self.schedule.add([*deviations, *lives_of(self._target.prober.context.receiver, self.real.values)])
 
@@ -106,7 +109,7 @@ class KeySearch:
             seconds += tests * player.seconds_of(self._culprit_search.last_step or LifeStep.JOIN, _wait_of(stage))
         for failure in self._failures.open:
             control = player.seconds_of(failure.failed.test.last, waiting.SLOWEST)
-            seconds += control + (2 + len(failure.suspects).bit_length()) * self._seconds_of(failure)
+            seconds += control + (PROOF_TESTS + len(failure.suspects).bit_length()) * self._seconds_of(failure)
         return seconds
 
     # --- the tasks; None if there is none of a kind ---
@@ -119,7 +122,7 @@ class KeySearch:
             return any(key and (key, field) not in read for key, field in fields), len(fields) / seconds
 
         tasks: list[tuple[tuple[bool, float], Task]] = [
-            (worth(failure.fields, 2 * self._seconds_of(failure)), partial(self._halve, failure))
+            (worth(failure.fields, HALVING_TESTS * self._seconds_of(failure)), partial(self._halve, failure))
             for failure in self._failures.open
             if len(failure.fields) > 1
         ]
@@ -142,14 +145,15 @@ class KeySearch:
         quickest = min(untried, key=lambda each: (each.known, Trial(self._target, each).seconds))
         return partial(self._findings.confirm, quickest)
 
-    def to_explain(self, longest: float = math.inf) -> Task | None:
-        """Return the search for a cause whose tests take at most ``longest`` seconds. New failures come first."""
+    def to_explain(self, longest: float = math.inf, *, only_new: bool = False) -> Task | None:
+        """Return the search for a cause whose tests take at most ``longest`` seconds, the quickest first.
 
-        def order(failure: OpenFailure) -> tuple[bool, float]:
-            return bool(self._findings.has(failure.failed.failure.group, with_cause=True)), self._seconds_of(failure)
-
-        failures = [failure for failure in self._failures.open if self._seconds_of(failure) <= longest]
-        return partial(self._explain, min(failures, key=order)) if failures else None
+        Failures like one that has its cause come last; ``only_new`` leaves them out.
+        """
+        quick = [each for each in self._failures.open if self._seconds_of(each) <= longest]
+        new = [each for each in quick if not self._findings.has(each.failed.failure.group, with_cause=True)]
+        chosen = new if new or only_new else quick
+        return partial(self._explain, min(chosen, key=self._seconds_of)) if chosen else None
 
     def to_continue(self, *, goes_on: bool) -> Task | None:
         """Return any other planned test. ``goes_on``: also test what was put off, and random values."""
@@ -176,7 +180,8 @@ class KeySearch:
         """The wait of a deviation's first life: for a usual timer, until failures show a quicker application."""
         if not (self._is_timed and self.real.values):
             return QUICK_WAIT
-        return min(max(QUICK_WAIT, LAG_MARGIN * max(self._lags, default=math.inf)), _wait_of(Stage.TIMER))
+        search = self._culprit_search
+        return max(QUICK_WAIT, search.usual_wait) if search.lags else _wait_of(Stage.TIMER)
 
     def _next_test(self, *, goes_on: bool) -> tuple[Stage, Test] | None:
         held, last_step = self._failures.held(), self._culprit_search.last_step
@@ -192,7 +197,7 @@ class KeySearch:
 
     def _run(self, stage: Stage, test: Test) -> None:
         self.schedule.sent.update(dict.fromkeys(test.deviations))
-        if failed := self._play(test):
+        if failed := self._culprit_search.play(test):
             if self._target.launcher.command:
                 self._failures.add(failed)
             else:
@@ -210,21 +215,19 @@ class KeySearch:
         wait = max(
             self._first_wait if test.last > LifeStep.JOIN else 0.0, min(LAG_MARGIN * failure.failed.lag, test.wait)
         )
-        if failed := self._play(Test(first.suspects, test.last, wait)):
+        if failed := self._culprit_search.play(Test(first.suspects, test.last, wait)):
             self._failures.close(failure)  # if this is another failure, the first one will show again
             self._failures.add(failed)
         else:
             failure.fields = second.fields
 
-    def _play(self, test: Test) -> FailedTest | None:
-        failed = self._culprit_search.play(test._replace(learns_keys=True))
-        if failed and LifeStep.JOIN < failed.test.last < LifeStep.CHECK:
-            self._lags.append(failed.lag)
-        return failed
-
     def _explain(self, failure: OpenFailure) -> None:
+        culprits_before = len(self._culprit_search.culprits)
         with self._findings.reducing():
             self._culprit_search.explain(failure.failed, failure.suspects)
+        is_explained = self._findings.has(failure.failed.failure.group, with_cause=True)
+        if not is_explained and len(self._culprit_search.culprits) > culprits_before:
+            return  # the search has met another bug, so this one stays open
         if len(failure.fields) == 1:
             self._explained.update(failure.fields)
         self._failures.close(failure)

@@ -14,13 +14,13 @@ Each test gets a fresh node. Only a node that starts slowly is used until it fai
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
-import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
 from scapy_chitchat.fuzz.failures.catalogue import RESTARTED
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.oracles.delayed_failures import CostWatch, await_failure, await_round
+from scapy_chitchat.fuzz.search.bisection import QUICK_START
 from scapy_chitchat.fuzz.search.key_learner import KeyLearner
 from scapy_chitchat.fuzz.search.members import (
     LifeStep,
@@ -44,9 +44,6 @@ from scapy_chitchat.wire.protocol import MAX_U64
 DIGEST_BYTES, KEY_BYTES = 44_000, 2**21
 """The most bytes that members take in the node's digest, and that the members of one test take with their keys."""
 
-QUICK_START = 1.0
-"""Seconds up to which a start costs less than a doubt about which member made the node fail."""
-
 TIMER_WAIT, TIMER_JOINING = 3.2, 5.2
 """Seconds for an application with a usual timer: after each step, and after members have become live. That is enough
 for a timer of 5 s, because what the later steps change stays visible during the next one."""
@@ -54,8 +51,8 @@ for a timer of 5 s, because what the later steps change stays visible during the
 REPEAT_PATIENCE = 1.0
 """Seconds after which a silence or a failing check counts, once one has lasted for the whole patience."""
 
-LOOK_EVERY = 0.25
-"""Seconds between two probes while the application has its time."""
+LOOK_EVERY, CHECK_EVERY = 0.25, 1.0
+"""Seconds between two probes, and between two runs of the user's check, while the application has its time."""
 
 ENTRY_BYTES, KEY_VALUE_BYTES = 50, 14
 """Bytes of a digest entry besides the node's name, and of a key-value besides its texts."""
@@ -104,8 +101,8 @@ class Test(NamedTuple):
     needs_fresh_node: bool = False
     """True if no member of an earlier test may be in the node, even if a start is slow."""
     checks: Checks = Checks()
-    learns_keys: bool = False
-    """Whether to watch the node for new keys. A failure is explained with the keys with which it occurred."""
+    keys: Mapping[str, str] | None = None
+    """The real keys of its members. None: the latest ones, and the node is watched for new keys meanwhile."""
 
     def wait_after(self, step: LifeStep) -> float:
         """Return the seconds that the application gets after a step."""
@@ -113,7 +110,8 @@ class Test(NamedTuple):
 
     def covers(self, other: Test) -> bool:
         """Return True if this test gives a bug at least the chances that the other does."""
-        return self.last >= other.last and self.wait >= other.wait and self.least_age >= other.least_age - SAME_AGE
+        is_as_long = self.last >= other.last and self.wait >= other.wait
+        return is_as_long and self.least_age >= other.least_age - SAME_AGE and self.keys == other.keys
 
 
 class FailedTest(NamedTuple):
@@ -121,7 +119,7 @@ class FailedTest(NamedTuple):
 
     failure: Failure
     test: Test
-    """The test up to the step after which the node failed, with the age that the node had."""
+    """The test up to the step after which the node failed, with the node's age and the real keys of that time."""
     members: list[MadeUpMember]
     messages: CaseMessages
     final_wait: float
@@ -134,12 +132,6 @@ class FailedTest(NamedTuple):
     """The members of earlier tests that the node held."""
     context: Context
     node_keys: dict[str, str]
-
-    @property
-    def needed_wait(self) -> float:
-        """The wait at which this failure is likely to occur again."""
-        for_earlier_steps = self.test.wait if self.test.last > LifeStep.LIVE else 0.0
-        return min(max(LAG_MARGIN * self.lag, for_earlier_steps), waiting.SLOWEST)
 
 
 class Player:
@@ -196,7 +188,9 @@ class Player:
         """Play the members of a test. Return how the node failed, if it did. Raises TimeUpError and NewKeysError."""
         self._prepare(test)
         target, node_keys = self._target, self._target.prober.own_keys()
-        members = self._factory.members(*self._learner.for_node(node_keys, test.deviations))
+        wanted = self.real.values if test.keys is None else test.keys
+        keys = {key: value for key, value in wanted.items() if key in self.real.values}  # one may be left out by now
+        members = self._factory.members(*self._learner.for_node(node_keys, keys, test.deviations))
         self._held += generations_of(members)
         self.members += len(members)
         target.prober.probe_digest = [entry(member, 0, 0, MAX_U64) for member in self._held]
@@ -208,6 +202,7 @@ class Player:
         self._is_spent = failed is not None
         if failed:
             self._kinds_seen.add(failed.failure.kind)
+            failed = failed._replace(test=failed.test._replace(keys=keys))
         self._played += test.deviations
         return failed
 
@@ -250,7 +245,7 @@ class Player:
             if failure:
                 return FailedTest(
                     failure=failure,
-                    test=test._replace(last=step, least_age=age, learns_keys=False),
+                    test=test._replace(last=step, least_age=age),
                     members=members,
                     messages=tuple(sent),
                     final_wait=waits,
@@ -273,7 +268,7 @@ class Player:
         wait, started = max(test.wait_after(step) if is_judged else 0.0, self._at_once), time.monotonic()
         try:
             failure, for_detector = self._await_detector(step, members, lived)
-            failure, lag = (failure, 0.0) if failure else self._await_application(wait, test)
+            failure, lag = (failure, 0.0) if failure else self._await_application(wait, step, test)
         except TimeUpError:
             if failure := self._target.failure() or self._check_failure(step, test):
                 return failure, wait, time.monotonic() - started + wait
@@ -319,15 +314,20 @@ class Player:
             self.live_members += sum(each is not None and each.heartbeat > 2 for each in held)
         return failure, dying + ROUND_MARGIN * self._longest_round
 
-    def _await_application(self, seconds: float, test: Test) -> tuple[Failure | None, float]:
+    def _await_application(self, seconds: float, step: LifeStep, test: Test) -> tuple[Failure | None, float]:
         """Give the application so many seconds. Return its failure, and the seconds until then."""
         target, started = self._target, time.monotonic()
+        checked = started
         while (left := started + seconds - time.monotonic()) > 0:
             target.waiter.sleep(min(left, LOOK_EVERY))
             lag = time.monotonic() - started
             if failure := target.failure(self._patience("silence")):
                 return failure, lag
-            if test.learns_keys and self._learner.learn() and target.launcher.command:
+            if time.monotonic() >= checked + CHECK_EVERY and left > CHECK_EVERY:
+                if failure := self._check_failure(step, test):
+                    return failure, lag
+                checked = time.monotonic()
+            if test.keys is None and self._learner.learn() and target.launcher.command:
                 raise NewKeysError
             if lag > LONG_WAIT:
                 target.waiter.require_time()

@@ -5,6 +5,8 @@
 2. **Confirm.** Each finding is tried once on a fresh node.
 3. **Explain.** Each failure gets its cause. ``fuzz minimize`` does what is left.
 4. Go on with less likely deviations, and with longer waits. A further failure starts at 1 again.
+
+After the first minute, explaining comes first: a finding without a cause is of little use, and a cause confirms it.
 """
 
 from __future__ import annotations
@@ -25,7 +27,10 @@ FOR_OTHERS = 3.0
 """The seconds, after a start, in which all other strategies can send a case."""
 
 FIRST_MINUTE = 60.0
-"""Finding comes first for so many seconds, or for half of the time if that is longer."""
+"""Finding comes first for so many seconds. Afterwards, explaining does."""
+
+QUICK_TEST = 3.0
+"""Seconds of a failed test, with the start, up to which its cause costs little more than confirming it."""
 
 
 class Scheduler:
@@ -73,8 +78,7 @@ class Scheduler:
             return None if is_explained else search.to_confirm() or search.to_explain()
         if cheap := search.to_explain(CHEAP):
             return search.to_confirm() or cheap
-        if findings.progress.seconds - self._start < max(FIRST_MINUTE, self._seconds / 2):
-            task = search.to_find() or search.to_confirm()
-        else:
-            task = search.to_confirm() or search.to_find()
+        is_first_minute = findings.progress.seconds - self._start < FIRST_MINUTE
+        urgent = None if is_first_minute else search.to_explain(only_new=True)
+        task = urgent or search.to_find() or search.to_explain(QUICK_TEST, only_new=True) or search.to_confirm()
         return task or search.to_explain() or search.to_continue(goes_on=goes_on)

@@ -33,6 +33,9 @@ from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 MOST_KEYS, MOST_ALIKE, MOST_BYTES = 64, 16, 32 * 1024
 """The most keys of a member, the most whose names differ only in their numbers, and the size of all of them."""
 
+MOST_SHAPES = 4
+"""The most shapes of one key's value that get deviations. A growing list has a new shape with each item."""
+
 VARIANT_BYTES = 32 * 2**20
 """The memory for the wrong values of one key."""
 
@@ -119,6 +122,7 @@ SECOND, LATE, KEYLESS = Deviation(life="second"), Deviation(life="late"), Deviat
 """Further members for controls: another plain one, one that joins when others change a key, and one without keys."""
 
 
+@lru_cache(maxsize=4 * MOST_KEYS)
 def kind_of(key: str, number: str = "0") -> str:
     """Return what a key shares with those that differ only in their numbers and ids."""
     return re.sub(r"[^\W_]*\d[^\W_]*", number, key)
@@ -137,6 +141,8 @@ class RealKeys:
         self.values: dict[str, str] = {}
         """The latest value of each key, with loopback hosts instead of all others."""
         self._alike: dict[str, list[str]] = {}
+        self._shapes: dict[str, set[str]] = {}
+        """What the values of each key looked like when they got deviations."""
         self._left_out: set[str] = set()
 
     def leave_out(self, key: str) -> list[str]:
@@ -148,12 +154,12 @@ class RealKeys:
         return removed
 
     def learn(self, ops: Iterable[KeyValueOp]) -> list[Deviation]:
-        """Take the keys and values of real members. Return the deviations from the keys of a new kind.
+        """Take the keys and values of real members. Return the deviations from new keys and new shapes.
 
+        A value has a new shape if more than its numbers has changed, as from "loading" to "ready".
         Of keys whose names differ only in their numbers, the first stands for all.
         """
         seen: dict[str, dict[str, None]] = {}
-        new = []
         for op in ops:
             key, value = to_loopback(op.key, op.value)
             if re.search(f"{HOST_KEY}$", key) and re.fullmatch(r"[A-Za-z][\w.-]*", value):
@@ -170,12 +176,20 @@ class RealKeys:
             if not has_room or size > MOST_BYTES:
                 continue
             if key not in self.values:
-                new += [] if alike else [key]
                 alike.append(key)
             self.values[key] = value
             seen.setdefault(key, {})[value] = None
+        new = [key for key in seen if key == self._alike[kind_of(key)][0] and self._take_shape(key)]
         deviations = (each for key in new for each in self._deviations(key, list(seen[key])[-4:]))
         return [each for each in deviations if not has_other_host(each.name or each.key, each.value or "")]
+
+    def _take_shape(self, key: str) -> bool:
+        """Note the shape of a key's present value. Return True if it is new, and should get deviations."""
+        shape, known = kind_of(self.values[key]), self._shapes.setdefault(key, set())
+        if shape in known or len(known) >= MOST_SHAPES:
+            return False
+        known.add(shape)
+        return True
 
     def drawn(self, draw: Draw) -> Deviation:
         """Return a deviation with a random value."""

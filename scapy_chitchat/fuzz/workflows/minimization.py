@@ -3,9 +3,9 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable
-from contextlib import suppress
 from copy import copy
 from pathlib import Path
 
@@ -23,7 +23,7 @@ from scapy_chitchat.fuzz.findings.trial import (
     patient_trials,
 )
 from scapy_chitchat.fuzz.process import TargetDownError
-from scapy_chitchat.fuzz.search.culprits import plain_members, with_cause
+from scapy_chitchat.fuzz.search.stored_cases import StoredCaseSearch, plain_members
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.targets.waiter import TimeUpError
 
@@ -36,6 +36,8 @@ class Minimization:
         """The finding as it was read from its folder."""
         self.finding = finding
         """Its best form so far, also if ``run`` was interrupted."""
+        self.seconds_needed = 0
+        """If the time ran out before a cause was found: about how long the next run has to be."""
         self._target = target
 
     def run(self, seconds: float, tell: Callable[[str], None]) -> None:
@@ -50,9 +52,10 @@ class Minimization:
         try:
             first_try = next(patient_trials(target, self.finding)).seconds + target.patience
             with target.waiter.until(max(deadline, time.monotonic() + first_try)):
-                failing = failing_form(target, self.finding, others)
+                failing = failing_form(target, self.finding, others, is_started=True)
         except TimeUpError:
-            raise TargetDownError("the time ran out before the case failed or passed: give more --seconds") from None
+            advice = f"give --seconds {self._estimate(seconds)}"
+            raise TargetDownError(f"the time ran out before the case failed or passed: {advice}") from None
         if others and not failing:
             raise TargetDownError(f"another failure hides this one, so fix that first: {title_of(others[0].group)}")
         if failing:
@@ -61,8 +64,11 @@ class Minimization:
             left = max(deadline - time.monotonic(), 0.0)
             narrow_finding(self.finding, target, (), left, tell, left + CONFIRM_SECONDS + target.start_seconds)
         elif failing:
-            with suppress(TimeUpError), target.waiter.until(deadline):
-                self._find_cause(tell)
+            try:
+                with target.waiter.until(deadline):
+                    self._find_cause(tell)
+            except TimeUpError:
+                self.seconds_needed = 0 if self.finding.cause else self._estimate(seconds)
         else:
             self.finding.reproduced = 0
             self.finding.tries = 1
@@ -70,9 +76,20 @@ class Minimization:
         self.finding.check = target.check
         self.finding.to = target.address_text
 
+    def _estimate(self, spent: float) -> int:
+        """Return the seconds for the work that was ``spent`` in vain, a bisection, a last try, and its control."""
+        one_try = Trial(self._target, self.finding).seconds
+        control = sum(trial.seconds for trial in patient_trials(self._target, self.finding))
+        tries = len(self.finding.deviations).bit_length() + 1
+        return 10 * math.ceil((spent + tries * one_try + control) / 10)
+
     def _find_cause(self, tell: Callable[[str], None]) -> None:
         if not self.finding.cause:
-            self.finding = with_cause(self.finding, self._target, tell)
+            search = StoredCaseSearch(self.finding, self._target, tell)
+            try:
+                search.run()
+            finally:
+                self.finding = search.best
         counted = copy(self.finding)  # if the time runs out, the failure that was just seen still counts
         confirm_finding(counted, self._target, CONFIRM_SECONDS, tell)
         if counted.reproduced:

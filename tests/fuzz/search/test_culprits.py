@@ -12,9 +12,10 @@ from contextlib import closing
 
 import pytest
 
-from scapy_chitchat.fuzz.findings.trial import Trial, confirm_finding, failing_form
-from scapy_chitchat.fuzz.search.culprits import CulpritSearch, with_cause
+from scapy_chitchat.fuzz.findings.trial import Trial
+from scapy_chitchat.fuzz.search.culprits import CulpritSearch
 from scapy_chitchat.fuzz.workflows import reproduction
+from scapy_chitchat.fuzz.workflows.minimization import Minimization
 from tests.support.model_applications import Application, ModelTarget, findings_of, outcome_of_reproduce, virtual_time
 
 SECONDS = 1800
@@ -22,10 +23,9 @@ SECONDS = 1800
 
 def minimized(application, clock, seed, finding):
     with closing(ModelTarget(application, clock, seed)) as target:
-        if failing := failing_form(target, finding):
-            finding = with_cause(failing, target, lambda _: None)
-            confirm_finding(finding, target, 3, lambda _: None)
-    return finding
+        minimization = Minimization(finding, target)
+        minimization.run(10 * SECONDS, lambda _: None)
+    return minimization.finding
 
 
 def judge(seed, seconds=SECONDS):

@@ -70,6 +70,12 @@ def minimize(
     print(f"failed {finding.reproduced} of {counted(finding.tries, 'time')}" if finding.tries else finding.repetitions)
     if finding.unfinished and minimization.lacks_control:
         print("the case has no plain member as a control: let fuzz run find this failure again")
+    elif minimization.seconds_needed:
+        print(
+            f"the time ran out before the cause was found: run this again with --seconds {minimization.seconds_needed}"
+        )
+    elif finding.unfinished and finding.deviations and not code:
+        print("no one or two members explain this failure: debug it with case.py and stderr.txt")
     elif finding.unfinished:
         print("the case is not fully reduced: run this again, or with a longer --seconds")
     return code or BAD_INPUT
