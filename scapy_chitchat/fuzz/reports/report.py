@@ -193,7 +193,7 @@ class Report(msgspec.Struct):
     unvaried: list[str] = []
     """The application's keys, and the parts of their values, of which it had time to read none."""
     seconds_needed: int = 0
-    """About how long a run takes that finishes the planned tests of the application; 0 if this one has."""
+    """About how long a run takes to finish the planned tests if no further bug shows; 0 if this one has."""
 
     @classmethod
     def of(cls, campaign: Campaign, trouble: str = "") -> Report:

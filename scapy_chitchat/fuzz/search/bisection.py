@@ -14,10 +14,6 @@ Member = TypeVar("Member")
 QUICK_START = 1.0
 """Seconds up to which a start costs less than a doubt about which member made the node fail."""
 
-START_SHARE = 1 / 3
-"""The share of a start's time that is worth waiting after a step. A failure that comes later is blamed on the next
-members, and that mistake costs several starts."""
-
 
 def first_culprit(
     suspects: list[Member],

@@ -24,7 +24,7 @@ import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
 from scapy_chitchat.fuzz.failures.failure import COST_KINDS
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
 from scapy_chitchat.fuzz.findings.trial import Trial, failing_form, with_members
-from scapy_chitchat.fuzz.search.bisection import START_SHARE, fewest, first_culprit
+from scapy_chitchat.fuzz.search.bisection import fewest, first_culprit
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.search.key_schedule import Schedule
 from scapy_chitchat.fuzz.search.member_player import LAG_MARGIN, TIMER_WAIT, Checks, FailedTest, Player, Test
@@ -40,6 +40,10 @@ QUICK_WAIT = 0.3
 
 CONTROL_TIMES, CONTROL_WAIT = 10, 0.8
 """How many times as long as a failure took the control has to pass, and the unit in which its wait grows."""
+
+START_SHARE = 1 / 3
+"""The share of a start's time that is worth waiting after a step, if only one lag is known. A failure that comes later
+is blamed on the next members, and that mistake costs several starts."""
 
 CROWD = 50
 """The number of plain members among which a request is hardly ever routed to the real node."""
@@ -206,6 +210,7 @@ class CulpritSearch:
         culprit = first_culprit(alone, fails, failed.seconds, self._target.starter.start_seconds)
         if not self._name_cause(self._finding(failures[-1], [culprit])):
             return False
+        self._culprits[failed.failure.group].append(culprit)
         left_out = self._player.real.leave_out(culprit.key)
         self._schedule.drop(
             [each for each in (*self._schedule.sent, *self._schedule.unfinished) if each.key in left_out]

@@ -86,7 +86,9 @@ class KeySearch:
 
     @property
     def _read(self) -> list[Deviation]:
-        return [*self.player.read, *self._culprit_search.culprits]
+        # if a failure has only one field left, the application has read that, though maybe not each part of it
+        failing = [Deviation(each.fields[0][0]) for each in self._failures.open if len(each.fields) == 1]
+        return [*self.player.read, *self._culprit_search.culprits, *failing]
 
     @property
     def unvaried(self) -> list[str]:

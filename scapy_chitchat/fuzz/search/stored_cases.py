@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterator
 
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
 from scapy_chitchat.fuzz.findings.trial import Trial, failing_form, patient_trials, with_members
-from scapy_chitchat.fuzz.search.bisection import QUICK_START, START_SHARE, fewest, first_culprit
-from scapy_chitchat.fuzz.search.member_player import LAG_MARGIN
+from scapy_chitchat.fuzz.search.bisection import QUICK_START, fewest, first_culprit
+from scapy_chitchat.fuzz.search.member_player import LAG_MARGIN, TIMER_WAIT
 from scapy_chitchat.fuzz.strategies.keys import PLAIN, SECOND
 from scapy_chitchat.fuzz.strategies.pause import pause_seconds
 from scapy_chitchat.fuzz.targets.target import Target
@@ -37,7 +37,7 @@ class StoredCaseSearch:
         self._plain = plain_members(finding)
         starter = target.starter
         lag = starter.age - starter.ready_age - pause_seconds(finding.messages)
-        self._wait = min(finding.waits, max(LAG_MARGIN * lag, START_SHARE * starter.start_seconds))
+        self._wait = min(finding.waits, max(LAG_MARGIN * lag, TIMER_WAIT))
         self._held: list[str] = []
         """The members that the running node has passed, the latest first."""
 

@@ -12,7 +12,7 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from functools import lru_cache
+from functools import lru_cache, partial
 from itertools import chain, count
 from operator import itemgetter
 from typing import Literal, NamedTuple
@@ -108,7 +108,9 @@ class Deviation(NamedTuple):
             key = quoted(self.key, 300)
             does = f"changes the key {key}, so that" if self.is_later else f"joins with the key {key}, in which"
             text = f"a member {does} {change}"
-        return f"{text}, and dies" if dies and self.life not in ("returns", "restarts") else text
+        if not dies or self.life in ("returns", "restarts"):
+            return text
+        return f"{text}, and both die" if self.life == "twin" else f"{text}, and dies"
 
     @property
     def subject(self) -> str:
@@ -138,6 +140,7 @@ class RealKeys:
         self.seen_parts: dict[str, None] = {}
         """Each kind of key and each part of its value, such as ``meta/cores``: also those that get no deviation."""
         self._is_fixed = is_fixed
+        self._has_other_host = partial(has_other_host, lookalikes=is_fixed)
         self.values: dict[str, str] = {}
         """The latest value of each key, with loopback hosts instead of all others."""
         self._alike: dict[str, list[str]] = {}
@@ -161,7 +164,7 @@ class RealKeys:
         """
         seen: dict[str, dict[str, None]] = {}
         for op in ops:
-            key, value = to_loopback(op.key, op.value)
+            key, value = to_loopback(op.key, op.value, lookalikes=self._is_fixed)
             if re.search(f"{HOST_KEY}$", key) and re.fullmatch(r"[A-Za-z][\w.-]*", value):
                 value = "localhost"
             if kind_of(key) in self._left_out:
@@ -181,7 +184,7 @@ class RealKeys:
             seen.setdefault(key, {})[value] = None
         new = [key for key in seen if key == self._alike[kind_of(key)][0] and self._take_shape(key)]
         deviations = (each for key in new for each in self._deviations(key, list(seen[key])[-4:]))
-        return [each for each in deviations if not has_other_host(each.name or each.key, each.value or "")]
+        return [each for each in deviations if not self._has_other_host(each.name or each.key, each.value or "")]
 
     def _take_shape(self, key: str) -> bool:
         """Note the shape of a key's present value. Return True if it is new, and should get deviations."""
@@ -202,7 +205,7 @@ class RealKeys:
             token = draw.pick(tokens)
             text = str(draw.number()) if token[0].isdigit() else GARBAGE + draw.text()
             value = value[: token.start()] + text + value[token.end() :]
-        value = GARBAGE if has_other_host(key, value) else value
+        value = GARBAGE if self._has_other_host(key, value) else value
         return Deviation(key, value, is_later=draw.chance(30), fault="other", part="drawn", rank=2)
 
     def _deviations(self, key: str, real_values: Sequence[str]) -> Iterator[Deviation]:

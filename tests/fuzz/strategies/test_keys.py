@@ -49,6 +49,9 @@ def test_values_are_wrong_for_what_they_look_like(value, wrong):
         ("10.42.3.12:7281,10.42.3.13:7281", "127.66.3.12:7281,127.66.3.13:7281"),
         ("[2001:db8::7]:80", "[::1]:80"),
         ("2001:db8:1:2:3:4:5:6", "::1"),
+        ("redis:6379", "localhost:6379"),
+        ("peer=alice:4000", "peer=localhost:4000"),
+        ("64:ff9b::a00:1", "::1"),
         ("db-0.prod:5432", "localhost:5432"),
         ("postgres://me:secret@db/x", "postgres://me:secret@localhost/x"),
         ('{"host":"db","url":"https://example.org/a"}', '{"host":"localhost","url":"https://localhost/a"}'),
@@ -64,7 +67,19 @@ def test_a_host_in_a_value_is_kept_back_or_moved(value, moved):
     assert not names_elsewhere(message(moved))
 
 
-@pytest.mark.parametrize("text", ["mail:10,video:20", "1.2.3", "12:30:45", "logs:01JX:source:123456789:1,2"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        "mail:10,video:20",
+        "1.2.3",
+        "12:30:45",
+        "cpu:4000,mem:8192",
+        "v1:1024",
+        "a-1:70000",
+        "1::2",
+        "logs:01JX:source:123456789:1,2",
+    ],
+)
 def test_other_texts_stay(text):
     assert not has_other_host("shard:2048", text)
 

@@ -56,8 +56,8 @@ def test_minimize_stops_in_time_and_keeps_what_it_has_reached(clock, tmp_path):
     (reported,) = report_of(clock, tmp_path, 12).findings
     with closing(ModelTarget(APPLICATION, clock, 1)) as target:
         minimization, started = Minimization(read_finding(tmp_path / reported.folder), target), clock.now
-        minimization.run(45, lambda _: None)
-    assert clock.now - started < 48
+        minimization.run(30, lambda _: None)
+    assert clock.now - started < 33
     assert len(minimization.finding.deviations) < len(minimization.stored.deviations)
     assert (minimization.finding.reproduced, minimization.finding.cause) == (1, "")
 

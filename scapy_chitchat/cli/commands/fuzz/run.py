@@ -24,7 +24,7 @@ from scapy_chitchat.cli.commands.fuzz.options import (
     open_corpus,
     with_own_exit_code,
 )
-from scapy_chitchat.cli.commands.fuzz.summary import lines_reached, status_line, summary
+from scapy_chitchat.cli.commands.fuzz.summary import fitted, lines_reached, status_line, summary
 from scapy_chitchat.cli.common import BAD_INPUT, INTERRUPTED, MOST, NO_TARGET, StatusLine, WrongUsage, complain
 from scapy_chitchat.cli.declarations import Command, Option
 from scapy_chitchat.cli.options.shared import OUTPUT, AllowRemote, To
@@ -172,7 +172,7 @@ def run(cases: CaseOptions, options: TargetOptions, corpus_options: CorpusOption
     explorer = corpus_options.explorer(target, corpus)
     campaign = Campaign(target, plan, folder, status.update, captured, corpus, explorer, complain)
     code, trouble = _run_to_end(campaign, explorer)
-    text = "\n".join([*summary(campaign), *(lines_reached(explorer) if explorer else ())])
+    text = fitted([*summary(campaign), *(lines_reached(explorer) if explorer else ())])
     if not campaign.progress.findings:
         with suppress(OSError):  # the folder may contain other files by now
             folder.rmdir()

@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from scapy_chitchat.cli.common import counted
+from scapy_chitchat.cli.printing.terminal_width import terminal_width, wrapped
 from scapy_chitchat.fuzz.coverage.explorer import Explorer
 from scapy_chitchat.fuzz.failures.titles import title_of
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
@@ -14,8 +15,8 @@ from scapy_chitchat.fuzz.search.key_search import KeySearch
 from scapy_chitchat.fuzz.workflows.campaign import Campaign
 from scapy_chitchat.util.text import one_line, printable
 
-MOST_KEYS = 24
-"""The number of keys that a line of the text names. The JSON has all."""
+WIDTH = 80
+"""The columns that a list of names may fill. Further names are counted; the JSON has all."""
 
 
 def status_line(campaign: Campaign) -> str:
@@ -32,21 +33,23 @@ def summary(campaign: Campaign) -> Iterable[str]:
     """Yield the lines about a campaign: what was run, and what was found."""
     progress = campaign.progress
     seconds, starting = progress.seconds + progress.preparing, progress.starting + progress.preparing
+    sent = f"{counted(progress.cases, 'case')}, {counted(progress.messages, 'message')}"
+    yield f"{sent} in {seconds:.0f} s ({progress.rate:,.0f} cases per second)"
     yield (
-        f"{counted(progress.cases, 'case')}, {counted(progress.messages, 'message')} in {seconds:.0f} s: "
-        f"{progress.sending:.0f} s for cases ({progress.rate:,.0f} per second), "
-        f"{starting:.0f} s to start the node, {progress.reducing:.0f} s to reduce findings"
+        f"  {progress.sending:.0f} s for cases, {starting:.0f} s to start the node, "
+        f"{progress.reducing:.0f} s to reduce findings"
     )
     if progress.by_strategy:
-        yield "  " + ", ".join(f"{name} {count:,}" for name, count in progress.by_strategy.most_common())
+        yield _listed("strategies", [f"{name} {count:,}" for name, count in progress.by_strategy.most_common()])
     if progress.cases and campaign.untried:
-        yield f"  no time was left for: {', '.join(campaign.untried)}"
+        yield _listed("no time was left for", campaign.untried)
     if progress.kept_back:
         were = "1 case was" if progress.kept_back == 1 else f"{progress.kept_back:,} cases were"
         yield f"  {were} not sent, because of addresses of other machines: see --allow-remote"
     if not progress.cases:
         return
     yield from _about_target(campaign)
+    yield ""
     yield from _all_findings(campaign)
 
 
@@ -60,21 +63,24 @@ def _about_target(campaign: Campaign) -> Iterable[str]:
         where = f" at {one_line(panic.place)}" if panic.place else ""
         yield f"  the node panicked{where} before it got any case: the task that ended there was not tested"
     if campaign.keys and target.is_node:
-        yield from _about_application(campaign.keys, campaign.seconds_needed)
+        yield from _about_application(campaign.keys)
+        yield from _advice(campaign, campaign.keys)
     if target.command:
         yield f"  the node was started {counted(target.starts, 'time')}, the last time in {target.start_seconds:.2f} s"
     yield f"  the slowest answer took {target.slowest:.2f} s"
 
 
-def _about_application(search: KeySearch, seconds_needed: int) -> Iterable[str]:
+def _about_application(search: KeySearch) -> Iterable[str]:
     """Yield what was tested of the application, so that a reader sees what was not."""
     player = search.player
     if search.tested_keys:
-        yield f"  tested keys: {_some(search.tested_keys)}"
+        yield _listed("tested keys", search.tested_keys)
     elif not search.real.values:
         yield "  the node has set no keys; if its application reads those of others, give --capture"
-    if search.unvaried:
-        yield f"  not tested: {_some(search.unvaried)}"
+    if unvaried := search.unvaried:
+        # a part is named only if its whole is not
+        wholes = set(unvaried)
+        yield _listed("not tested", [each for each in unvaried if each.rpartition("/")[0] not in wholes])
     live = (
         f"{player.live_members:,} of them as live"
         if player.live_members
@@ -83,15 +89,35 @@ def _about_application(search: KeySearch, seconds_needed: int) -> Iterable[str]:
     yield f"  {counted(player.members, 'member')} played; the node took {live}"
     if not search.checks.while_live:
         yield "  the check fails while plain members live, so its exit code counted only after their death"
-    if seconds_needed:
-        yield f"  tests of the application are left: a run with all of them takes about --seconds {seconds_needed}"
+
+
+def _advice(campaign: Campaign, search: KeySearch) -> Iterable[str]:
+    """Yield how to finish the tests of the application. Once it has failed, their time cannot be foreseen."""
+    if search.schedule.unfinished and any(each.deviations for each in campaign.progress.findings):
+        yield "  the findings below may hide others: fix them first, then run again"
+    elif campaign.seconds_needed:
+        yield f"  not all planned tests have run: that takes about --seconds {campaign.seconds_needed}"
     if not search.is_patient:
         yield "  no test waited for timers of the application: that needs --seconds in place of --count"
 
 
-def _some(names: list[str]) -> str:
-    more = f" and {len(names) - MOST_KEYS} more" if len(names) > MOST_KEYS else ""
-    return ", ".join(map(one_line, names[:MOST_KEYS])) + more
+def _listed(heading: str, names: list[str]) -> str:
+    """Return a line with as many names as fit, and the number of the others."""
+    for shown in range(min(len(names), WIDTH), 0, -1):
+        more = f" and {len(names) - shown:,} more" if shown < len(names) else ""
+        line = f"  {heading}: {', '.join(map(one_line, names[:shown]))}{more}"
+        if len(line) <= WIDTH:
+            return line
+    return f"  {heading}: {len(names):,}, which --json names"
+
+
+def fitted(lines: Iterable[str]) -> str:
+    """Return lines as one text. In a terminal, long ones keep their indentation; a command stays in one piece."""
+    width = terminal_width()
+    return "\n".join(
+        line if "scapy-chitchat " in line else wrapped(line, width, len(line) - len(line.lstrip()) + 3)
+        for line in lines
+    )
 
 
 def _all_findings(campaign: Campaign) -> Iterable[str]:
@@ -108,6 +134,7 @@ def _all_findings(campaign: Campaign) -> Iterable[str]:
         yield "no findings"
     for number, finding in enumerate(new, 1):
         yield from _about_finding(number, finding)
+        yield ""
     crate_heading = "known failures of the chitchat crate"
     if is_failing:
         crate_heading += "; they fail the run without --known crate"
