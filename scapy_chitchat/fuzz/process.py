@@ -111,6 +111,46 @@ def _marked(mark: str) -> list[int]:
     return pids
 
 
+_GUARD = """
+read group; read nothing
+kill -s TERM -- "-$group"
+for second in 1 2 3 4 5; do kill -s 0 -- "-$group" && sleep 1; done
+kill -s KILL -- "-$group"
+for file in $(grep -l "$1" /proc/[0-9]*/environ); do file=${file#/proc/}; kill -s KILL "${file%/*}"; done
+"""
+"""Reads the id of a process group, waits for the end of its input, and then does what ``Process.end`` does."""
+
+
+class _Guard:
+    """A shell that ends the processes of a command if this program dies, which closes the pipe between the two.
+
+    A signal handler would miss SIGKILL. Linux's PR_SET_PDEATHSIG misses grandchildren, and fires when a thread ends.
+    """
+
+    def __init__(self, mark: str) -> None:
+        self._shell: subprocess.Popen[bytes] | None = None
+        with suppress(OSError):  # a container may have no shell
+            self._shell = subprocess.Popen(
+                ["/bin/sh", "-c", _GUARD, "guard", f"{MARK}={mark}"],
+                bufsize=0,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.DEVNULL,
+                stderr=subprocess.DEVNULL,
+                start_new_session=True,
+            )
+
+    def watch(self, group: int) -> None:
+        """Name the process group of the command."""
+        if self._shell and self._shell.stdin:
+            self._shell.stdin.write(b"%d\n" % group)
+
+    def dismiss(self) -> None:
+        """End the guard, before another process can get the id of the group."""
+        if self._shell:
+            with self._shell:
+                self._shell.kill()
+
+
 class Process:
     """A process that runs the command of a target. It ends together with all processes that it started."""
 
@@ -124,6 +164,7 @@ class Process:
             raise TargetDownError(f"cannot start {command!r}: no command")
         self.log = NodeLog()
         self._mark = uuid.uuid4().hex
+        self._guard = _Guard(self._mark)
         try:
             self._process = subprocess.Popen(
                 words,
@@ -134,8 +175,10 @@ class Process:
                 env={**os.environ, **(environment or {}), MARK: self._mark},
             )
         except OSError as error:
+            self._guard.dismiss()
             self.log.file.close()
             raise TargetDownError(f"cannot start {command!r}: {error.strerror}") from None
+        self._guard.watch(self.pid)
         self.is_wrapper = True
         """False once it is known that the process is the node itself, and has started no other."""
 
@@ -216,6 +259,7 @@ class Process:
             for pid in marked:
                 with suppress(ProcessLookupError, PermissionError):
                     os.kill(pid, signal.SIGKILL)
+            self._guard.dismiss()
             self._process.wait()
             self._reap(descendants, marked)
             if self._process.stdin:
