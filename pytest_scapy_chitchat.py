@@ -64,7 +64,8 @@ def _running_node(request: pytest.FixtureRequest) -> Iterator[NodeUnderTest]:
 
     marker = request.node.get_closest_marker(NAME)
     config = request.config
-    command = marker.args[0] if marker else config.getoption("--chitchat-node") or config.getini(NAME)
+    command = next(iter(marker.args), marker.kwargs.get("command")) if marker else None
+    command = command or config.getoption("--chitchat-node") or config.getini(NAME)
     if not command:
         pytest.fail(
             "no node to test: give the command that starts it with --chitchat-node or in the ini file", pytrace=False
@@ -74,7 +75,7 @@ def _running_node(request: pytest.FixtureRequest) -> Iterator[NodeUnderTest]:
         check = marker.kwargs.get("check") if marker else None
         check = check or config.getoption("--chitchat-check") or config.getini("chitchat_check")
         node = NodeUnderTest(command, findings=findings, start_timeout=seconds, check=check)
-    except (TargetDownError, ValueError) as error:
+    except (TargetDownError, TypeError, ValueError) as error:
         pytest.fail(str(error).replace("--start-timeout", "--chitchat-start-timeout"), pytrace=False)
     with node:
         yield node

@@ -2,5 +2,6 @@
 """Lets users fuzz their own nodes in their test suites.
 
 Read node.py first: it starts a node and runs campaigns against it, and works without pytest. The pytest plugin is the
-top-level module pytest_scapy_chitchat, and plugin.py offers it under a name in this package.
+top-level module pytest_scapy_chitchat, and plugin.py offers it under a name in this package. given_cases.py reads
+the cases that a test gives.
 """

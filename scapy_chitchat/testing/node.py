@@ -5,23 +5,33 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import closing, suppress
+from os import PathLike
 from pathlib import Path
 
 from scapy_chitchat.capture import read_messages
 from scapy_chitchat.fuzz import Case, CaseMessages, Context
-from scapy_chitchat.fuzz.findings.finding import CampaignFinding
+from scapy_chitchat.fuzz.failures.failure import Failure
+from scapy_chitchat.fuzz.failures.titles import title_of
+from scapy_chitchat.fuzz.findings.finding import CampaignFinding, is_case_capture, read_finding, store_reproduced
 from scapy_chitchat.fuzz.findings.known import Known
+from scapy_chitchat.fuzz.findings.trial import FIRM_TRIES, require_reproduced
+from scapy_chitchat.fuzz.log import last_lines
 from scapy_chitchat.fuzz.oracles import all_oracles
 from scapy_chitchat.fuzz.oracles.delayed_failures import with_longer_pauses
-from scapy_chitchat.fuzz.strategies.pause import pause_seconds
+from scapy_chitchat.fuzz.process import TargetDownError, require_startable
+from scapy_chitchat.fuzz.strategies.pause import pause_seconds, with_pauses
 from scapy_chitchat.fuzz.strategies.variation import as_new_generations, with_loopback_values
 from scapy_chitchat.fuzz.targets.launcher import START_SECONDS
 from scapy_chitchat.fuzz.targets.port import free_address
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.workflows.campaign import Campaign, CampaignProgress, Plan
+from scapy_chitchat.fuzz.workflows.reproduction import target_for, try_again
 from scapy_chitchat.replay.messages import Messages
 from scapy_chitchat.replay.pace import Pace
 from scapy_chitchat.replay.rewrite import LoopbackAddresses, Rewriting
+from scapy_chitchat.testing.given_cases import GIVEN, GivenCases, as_finding, played_members, read_cases
+from scapy_chitchat.util.arguments import check_number, check_type
 from scapy_chitchat.util.text import printable
 
 
@@ -37,7 +47,7 @@ class NodeUnderTest:
         command: str,
         *,
         cluster_id: str | None = None,
-        findings: Path = Path("findings"),
+        findings: str | Path = Path("findings"),
         patience: float = 5.0,
         start_timeout: float = START_SECONDS,
         check: str = "",
@@ -48,13 +58,19 @@ class NodeUnderTest:
         ``start_timeout``: how many seconds the node may take to start and answer. ``check``: a command that exits
         with 0 if the application at ``{listen}`` is ready and works.
 
-        Raises ValueError for a command without ``{listen}``, and TargetDownError if the node does not start or answer.
+        Raises TypeError or ValueError for a wrong argument, and TargetDownError if the node does not start or answer.
         """
+        check_type("command", command, str, "a text")
+        check_type("findings", findings, (str, PathLike), "a path")
+        check_number("start_timeout", start_timeout, 0.001)
+        check_type("check", check, str | None, "a command as a text")
+        if check:
+            require_startable(check, "the check")
         if "{listen}" not in command:
             raise ValueError(f"{command!r} has no {{listen}}: put it where the command has the node's address")
         self._target = Target(free_address(("127.0.0.1", 0)), command, cluster_id, patience)
         self._target.start_timeout, self._target.check = start_timeout, check
-        self._findings = findings
+        self._findings = Path(findings)
         try:
             self._target.start()
         except BaseException:
@@ -79,7 +95,7 @@ class NodeUnderTest:
 
     def assert_survives(
         self,
-        cases: int | Iterable[Case | CaseMessages | bytes],
+        cases: int | GivenCases,
         *,
         seed: int = 1,
         strategies: Sequence[str] = (),
@@ -90,18 +106,30 @@ class NodeUnderTest:
         """Send cases. If the node fails, raise an AssertionError that names the finding and the folder of its case.
 
         The call waits for timers of the application, which takes 10 s for given cases and about a minute for a count.
+        A finding, or a case with played members, is tried as by ``fuzz reproduce``: this restarts the node, takes about
+        a minute to pass, and writes no folder.
 
-        ``cases``: the cases, or how many to generate with ``seed`` and ``strategies``. ``known``: findings that are no
-        failure, by place or symptom, with wildcards; ``"crate"`` stands for those of the published crate. ``state``:
-        True to check the node's state and costs, too. ``capture``: a file whose keys and messages generated cases use.
-        Raises ValueError if there is no case, if all contain addresses of other machines, or if
-        the state cannot be checked.
+        ``cases``: the result of ``read_finding``, the ``CASE`` of a case.py, a list of cases, or how many to generate
+        with ``seed`` and ``strategies``. A case has messages, as bytes or layers, and pauses in seconds.
+        ``known``: findings that are no failure, by place or symptom, with wildcards; ``"crate"`` stands for those of
+        the published crate. ``state``: True to check the node's state and costs, too. ``capture``: a file whose keys
+        and messages generated cases use.
+
+        Raises TypeError or ValueError for a wrong argument, and ValueError if there is no case, if all contain
+        addresses of other machines, or if the state cannot be checked. Raises TargetDownError if passing a finding
+        would prove no fix.
         """
+        check_type("state", state, int, "True or False")
         if state and not self._target.knows_cluster:
             raise ValueError("the node's state cannot be checked, because its cluster_id is unknown")
         self._target.oracles = all_oracles() if state else ()
         count = cases if isinstance(cases, int) else None
-        plan = Plan(seed, tuple(strategies), count, stop_on_first=True, known=Known(known))
+        given = () if isinstance(cases, int) else read_cases(cases)
+        check_type("strategies", strategies, Iterable, "a list of names")
+        names = (strategies,) if isinstance(strategies, str) else tuple(strategies)
+        plan = Plan(seed, names, count, stop_on_first=True, known=Known(known))
+        if capture:
+            check_type("capture", capture, (PathLike, Iterable), "a path")
         captured = [message.data for message in read_messages(capture)] if capture else []
         if capture and not captured:
             raise ValueError(f"{capture} has no chitchat message")
@@ -111,7 +139,7 @@ class NodeUnderTest:
             campaign.run()
         elif not isinstance(cases, int):
             self._target.begin_oracles()
-            campaign.run_cases(self._with_slow_repeats(cases))
+            campaign.run_cases(self._for_campaign(given, campaign))
         if not campaign.progress.cases:
             why = "all cases name addresses beyond this machine's loopback"
             raise ValueError(f"nothing was sent: {why if campaign.progress.kept_back else 'there is no case'}")
@@ -119,29 +147,95 @@ class NodeUnderTest:
         assert not findings, "\n".join(map(_describe, findings))
         return campaign.progress
 
-    def _with_slow_repeats(self, cases: Iterable[Case | CaseMessages | bytes]) -> Iterator[Case]:
-        """Yield the cases. Those that a test has given with pauses follow once more, slowly enough for any timer."""
-        paused = []
+    def _for_campaign(self, cases: Iterable[CampaignFinding | Case], campaign: Campaign) -> Iterator[Case]:
+        """Yield the cases for the campaign to send, and try findings and given cases with played members here.
+
+        Other cases that a test has given with pauses follow once more, slowly enough for any timer.
+        """
+        target, paused = self._target, []
         for case in cases:
-            if not isinstance(case, Case):
-                case = _as_case(case)
-                paused += [case.messages] if pause_seconds(case.messages) else []
-            yield case
+            if isinstance(case, CampaignFinding):
+                try:
+                    failure = self._try_stored(case)
+                except TargetDownError:
+                    target.start()
+                    raise
+                self._assert_passes(case, campaign, failure)
+            elif case.strategy == GIVEN and played_members(case.messages) and target.may_send(case.messages):
+                finding = as_finding(case.messages, target)
+                if target.oracles:  # only the campaign checks the state
+                    yield case
+                self._assert_passes(finding, campaign, next(try_again(target, finding, 1, is_started=True)))
+            else:
+                paused += [case.messages] if case.strategy == GIVEN and _has_steps(case.messages) else []
+                yield case
         for messages in paused:
-            known = self._target.ask_all().generations
-            yield _as_case(with_longer_pauses(as_new_generations(messages, known, self.context.receiver)))
+            known = target.ask_all().generations
+            yield Case(GIVEN, 0, 0, with_longer_pauses(as_new_generations(messages, known, self.context.receiver)))
+
+    def _try_stored(self, finding: CampaignFinding) -> Failure | None:
+        """Try a finding on fresh nodes in place of the running one, and return the first failure."""
+        own = self._target
+        if finding.check and not own.check:
+            raise ValueError(f"the finding needs check= or --chitchat-check; its check was: {printable(finding.check)}")
+        cluster_id = own.context.cluster_id if own.knows_cluster else None
+        own.end()
+        target = target_for(finding, own.address, own.command, cluster_id, own.patience, allow_remote=False)
+        target.start_timeout, target.check = own.start_timeout, own.check
+        with closing(target):
+            for number, failure in enumerate(try_again(target, finding, FIRM_TRIES), 1):
+                if failure:
+                    if finding.folder and not finding.reproduced and finding.is_like(failure.group):
+                        with suppress(OSError, ValueError):  # it must not hide the failure
+                            store_reproduced(finding, 1, number)
+                    return failure
+        require_reproduced(finding)
+        return None
+
+    def _assert_passes(self, finding: CampaignFinding, campaign: Campaign, failure: Failure | None) -> None:
+        """Count the try of a finding, leave a running node, and raise AssertionError for a failure that is new."""
+        campaign.progress.cases += 1
+        campaign.progress.messages += len(finding.messages)
+        if failure or self._target.oracles or not self._target.process:
+            self._target.start()
+        if failure and not campaign.plan.known.has(failure.group, failure.symptom, failure.release):
+            lines = [title_of(failure.group)]
+            if finding.is_like(failure.group):
+                lines = [finding.title, *finding.details]
+            if finding.folder:
+                lines.append(f"the case is in {finding.folder}")
+            if failure.stderr.strip():
+                lines += ["the node's log:", *last_lines(failure.stderr)]
+            raise AssertionError("\n  ".join(map(printable, lines)))
 
     def replay_capture(self, *captures: str | Path, rewriting: Rewriting | None = None) -> CampaignProgress:
         """Send the messages of captures as fast as the node reads them. Raises AssertionError if the node fails.
 
+        The ``case.pcapng`` of a finding keeps its pauses. In its folder and without ``rewriting``, it is the finding.
+
         ``captures``: paths of files. ``rewriting``: a ``scapy_chitchat.replay.Rewriting`` with the changes to make. By
         default, the messages get the node's cluster_id and loopback addresses. Those in values are always moved.
         """
-        if rewriting is None:
-            taken_addresses = {str(self._target.address[0])}
-            rewriting = Rewriting(self.context.cluster_id, loopback=LoopbackAddresses(taken_addresses))
-        messages = Messages(captures, rewriting=rewriting, pace=Pace(asap=True))
-        return self.assert_survives(with_loopback_values([message.data]) for message in messages)
+        check_type("rewriting", rewriting, Rewriting | None, "a Rewriting")
+        return self.assert_survives(self._cases_in(captures, rewriting))
+
+    def _cases_in(
+        self, captures: Sequence[str | Path], rewriting: Rewriting | None
+    ) -> Iterator[CampaignFinding | CaseMessages]:
+        """Yield one case for each capture of a finding, and then one for each message of the other captures."""
+        taken_addresses = {str(self._target.address[0])}
+        changes = rewriting or Rewriting(self.context.cluster_id, loopback=LoopbackAddresses(taken_addresses))
+        of_findings = [each for each in captures if isinstance(each, (str, PathLike)) and is_case_capture(Path(each))]
+        for path in map(Path, of_findings):
+            if rewriting is None and path.name == "case.pcapng" and path.with_name("finding.json").exists():
+                yield read_finding(path.parent)
+                continue
+            times = (message.datagram.nanoseconds for message in read_messages(path))
+            rewritten = (message.data for message in Messages([path], rewriting=changes, pace=Pace(asap=True)))
+            yield with_loopback_values(with_pauses(zip(times, rewritten, strict=True)))
+        if others := [each for each in captures if each not in of_findings]:
+            for message in Messages(others, rewriting=changes, pace=Pace(asap=True)):
+                yield with_loopback_values([message.data])
 
 
 def _describe(finding: CampaignFinding) -> str:
@@ -152,6 +246,6 @@ def _describe(finding: CampaignFinding) -> str:
     return "\n  ".join(lines)
 
 
-def _as_case(messages: CaseMessages | bytes) -> Case:
-    """Return a case that consists of one or several messages from a test."""
-    return Case("given", 0, 0, (messages,) if isinstance(messages, bytes) else tuple(messages))
+def _has_steps(messages: CaseMessages) -> bool:
+    """Return True if a case has a pause, and something besides it."""
+    return len(messages) > 1 and pause_seconds(messages) > 0

@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 import time
 from contextlib import ExitStack, suppress
+from os import PathLike
 from pathlib import Path
 from typing import Literal
 
@@ -32,6 +33,7 @@ from scapy_chitchat.net.addresses import split_address
 from scapy_chitchat.net.packets import Endpoints
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.util import shell
+from scapy_chitchat.util.arguments import check_type
 from scapy_chitchat.util.file_formats import Format, NewerFormat
 from scapy_chitchat.util.output_files import whole_file
 from scapy_chitchat.util.text import counted, one_line, printable
@@ -307,8 +309,10 @@ def remove_finding(finding: CampaignFinding) -> None:
         folder.rmdir()
 
 
-def read_finding(folder: Path) -> CampaignFinding:
+def read_finding(folder: str | Path) -> CampaignFinding:
     """Read the finding in a folder. Raises ValueError if there is none, or if its format is newer than this program."""
+    check_type("folder", folder, (str, PathLike), "a path")
+    folder = Path(folder)
     try:
         fields = FORMAT.read_json((folder / "finding.json").read_bytes())
         finding = msgspec.convert(fields, CampaignFinding)
@@ -323,6 +327,14 @@ def read_finding(folder: Path) -> CampaignFinding:
     except ValueError as error:
         raise ValueError(f"{folder}: no folder of a finding: {error}") from None
     return msgspec.structs.replace(finding, messages=messages, folder=str(folder))
+
+
+def is_case_capture(path: Path) -> bool:
+    """Return True if a file is the ``case.pcapng`` of a finding, or a copy: by the comment of its first packet."""
+    if not path.is_file():
+        return False
+    with path.open("rb") as file:
+        return bool(re.search(rb"(?s)\x01\0..[\w-]+ seed=-?\d+: ", file.read(2**17)))
 
 
 def finding_folders(folder: Path) -> list[Path]:
@@ -350,6 +362,10 @@ def _readme(finding: CampaignFinding, folder: Path) -> str:
         "reproduce it with:",
         f"  scapy-chitchat fuzz reproduce --trust {shell.quote(str(folder))}",
         *(["", finding.next_step.replace(": ", ":\n  ", 1)] if finding.next_step else []),
+        "",
+        "or as a test for pytest, with read_finding from scapy_chitchat.fuzz:",
+        "  def test_finding(chitchat_node):",
+        f"      chitchat_node.assert_survives(read_finding({folder.as_posix()!r}))",
         "",
         "the target was:",
         f"  {finding.spawn or 'at ' + finding.to}",

@@ -9,6 +9,7 @@ from itertools import zip_longest
 
 from scapy_chitchat.fuzz.failures.crate_bugs import is_of_crate
 from scapy_chitchat.fuzz.failures.titles import CAUSE_UNKNOWN, title_of, without_reason
+from scapy_chitchat.util.arguments import check_type
 from scapy_chitchat.util.file_formats import Format
 
 FORMAT = Format("scapy-chitchat.known", 1)
@@ -29,7 +30,10 @@ class Known:
     """
 
     def __init__(self, patterns: Iterable[str] = ()) -> None:
+        check_type("known", patterns, Iterable, "a text or a list of texts")
         self.patterns = (patterns,) if isinstance(patterns, str) else tuple(patterns)
+        for pattern in self.patterns:
+            check_type("each of known", pattern, str, "a text")
 
     @classmethod
     def of(cls, text: str) -> Known:

@@ -28,10 +28,24 @@ from scapy_chitchat import *
 MESSAGES = [
 {items}
 ]
+CASE = MESSAGES
 
 if __name__ == "__main__":
     for message in MESSAGES:
         print(bytes(message).hex())
+"""
+
+_PROGRAM_WITH_PAUSES = """\
+{comments}
+
+import time
+
+from scapy_chitchat import *
+
+# A number is a pause in seconds.
+CASE = MESSAGES = [
+{items}
+]
 """
 
 _PROGRAM_WITH_MEMBERS = '''\
@@ -59,21 +73,25 @@ def heartbeats(members, times, pause=0.0):
 CASE = [
 {items}
 ]
-MESSAGES = [item for item in CASE if not isinstance(item, float)]
+MESSAGES = [item for item in CASE if not isinstance(item, float)]  # without the pauses: give CASE to a test
+'''
 
+_PRINT_WITH_PAUSES = """
 if __name__ == "__main__":
     for item in [item if isinstance(item, float) else bytes(item) for item in CASE]:
         if isinstance(item, float):
             time.sleep(item)
         else:
             print(item.hex(), flush=True)
-'''
+"""
 
 
 def as_python(messages: CaseMessages, *comments: str) -> str:
     """Return a Python program that builds messages and prints them in hex. It begins with the comments."""
     items = (f"    {_python_item(message, as_layers=len(messages) <= MOST_READABLE)}" for message in messages)
-    return _PROGRAM.format(comments=_comment(comments), items="\n".join(items))
+    has_pauses = any(isinstance(message, Pause) for message in messages)
+    program = _PROGRAM_WITH_PAUSES + _PRINT_WITH_PAUSES if has_pauses else _PROGRAM
+    return program.format(comments=_comment(comments), items="\n".join(items))
 
 
 def members_as_python(messages: CaseMessages, waits: float, *comments: str) -> str:
@@ -81,7 +99,8 @@ def members_as_python(messages: CaseMessages, waits: float, *comments: str) -> s
     names: dict[tuple[ChitchatId, ...], str] = {}
     items = [f"    {item}" for item in _items_of_members((*messages, Pause(round(1000 * waits))), names)]
     groups = (f"{name} = [\n{''.join(map(_member_line, members))}]" for members, name in names.items())
-    return _PROGRAM_WITH_MEMBERS.format(comments=_comment(comments), groups="\n".join(groups), items="\n".join(items))
+    program = _PROGRAM_WITH_MEMBERS + _PRINT_WITH_PAUSES
+    return program.format(comments=_comment(comments), groups="\n".join(groups), items="\n".join(items))
 
 
 def _items_of_members(messages: CaseMessages, names: dict[tuple[ChitchatId, ...], str]) -> Iterator[str]:
@@ -117,10 +136,10 @@ def _comment(lines: tuple[str, ...]) -> str:
 def _python_item(message: bytes, *, as_layers: bool) -> str:
     """Return a message as an item of a Python list: as layers, or as bytes if it is too large or odd for layers.
 
-    ``as_layers``: False to always write bytes, which takes less time. A pause becomes a comment.
+    ``as_layers``: False to always write bytes, which takes less time. A pause becomes its seconds.
     """
     if isinstance(message, Pause):
-        return f"# {message.seconds} s later:"
+        return f"{message.seconds},  # {message.seconds} s later:"
     if as_layers and not grows(message, LARGEST_READABLE):
         text = layers_as_text(layers.Chitchat(message))
         if evaluate(text) == message:

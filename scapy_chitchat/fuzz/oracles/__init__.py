@@ -16,6 +16,7 @@ from scapy_chitchat.fuzz.oracles.witness import Witness
 from scapy_chitchat.fuzz.targets.port import free_address
 from scapy_chitchat.fuzz.targets.target import Oracle, Target
 from scapy_chitchat.net.udp import Address
+from scapy_chitchat.util.arguments import check_number
 
 __all__ = ["all_oracles", "watched_target"]
 
@@ -26,7 +27,7 @@ def all_oracles() -> tuple[Oracle, ...]:
 
 
 def watched_target(
-    address: Address,
+    address: Address | str,
     command: str = "",
     cluster_id: str | None = None,
     patience: float = 5.0,
@@ -38,5 +39,9 @@ def watched_target(
 
     The other arguments are those of Target.
     """
-    neighbours = [Target(free_address(address), command, name=f"neighbour-{number}") for number in range(1, nodes)]
-    return Target(address, command, cluster_id, patience, all_oracles(), neighbours, allow_remote=allow_remote)
+    check_number("nodes", nodes, 1, whole=True)
+    target = Target(address, command, cluster_id, patience, all_oracles(), allow_remote=allow_remote)
+    target.neighbours = [
+        Target(free_address(target.address), command, name=f"neighbour-{number}") for number in range(1, nodes)
+    ]
+    return target

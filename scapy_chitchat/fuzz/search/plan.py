@@ -5,10 +5,14 @@ from __future__ import annotations
 
 import time
 from collections import Counter
+from collections.abc import Collection
 from dataclasses import dataclass, field
+from math import inf
 
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
 from scapy_chitchat.fuzz.findings.known import Known
+from scapy_chitchat.fuzz.strategies.registry import STRATEGIES
+from scapy_chitchat.util.arguments import check_number, check_type
 
 
 @dataclass(frozen=True)
@@ -30,6 +34,24 @@ class Plan:
     """The longest time to reduce one case."""
     known: Known = field(default_factory=Known)
     """Findings that are only counted: they are neither reduced nor a reason to stop."""
+
+    def __post_init__(self) -> None:
+        """Raise TypeError or ValueError for a wrong argument."""
+        check_number("seed", self.seed, -inf, whole=True)
+        names: object = self.strategies or ()
+        if isinstance(names, str) or not isinstance(names, Collection):
+            raise TypeError(f"strategies must be a list of names, not {names!r}")
+        for name in names:
+            if name not in list(STRATEGIES):
+                raise ValueError(f"strategies: {name!r} is none of {', '.join(STRATEGIES)}")
+        if self.cases is not None:
+            check_number("cases", self.cases, 0, whole=True)
+        if self.seconds is not None:
+            check_number("seconds", self.seconds, 0)
+        check_number("rate", self.rate, 0.001)
+        check_type("stop_on_first", self.stop_on_first, int, "True or False")
+        check_number("narrow_seconds", self.narrow_seconds, 0)
+        check_type("known", self.known, Known, 'a Known, such as Known("crate")')
 
 
 @dataclass

@@ -11,7 +11,10 @@ from ipaddress import ip_address
 from scapy_chitchat.fuzz.process import Process, TargetDownError
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.queues import listens_for_all, sockets_at
+from scapy_chitchat.net.targets import NoSuchHostError, TargetError, address_of
 from scapy_chitchat.net.udp import Address
+from scapy_chitchat.util.arguments import check_number, check_type
+from scapy_chitchat.wire.protocol import UDP_PORTS
 
 RELEASE_SECONDS = 5.0
 """The longest time that a node may take to release its port after its command has ended."""
@@ -69,6 +72,20 @@ class NodePort:
                 "ends on SIGTERM only if it was started with docker run --init"
             )
         return TargetDownError(f"another process listens at {address}: stop it, or start the node at another address")
+
+
+def checked_address(address: Address | str, *, allow_remote: bool) -> Address:
+    """Return the argument ``address``, a tuple or HOST:PORT, as a tuple. Raises TypeError or ValueError."""
+    check_type("allow_remote", allow_remote, int, "True or False")
+    if isinstance(address, str):
+        try:
+            return address_of(address, UDP_PORTS[0], allow_remote=allow_remote)
+        except (TargetError, NoSuchHostError) as error:
+            raise ValueError(f"address: {error}".replace("--allow-remote", "allow_remote=True")) from None
+    if not (isinstance(address, tuple) and len(address) in (2, 4) and isinstance(address[0], str)):
+        raise TypeError(f'address must be "HOST:PORT" or (host, port), not {address!r}')
+    check_number("the port of address", address[1], 0, 65535, whole=True)
+    return address
 
 
 def free_address(address: Address) -> Address:

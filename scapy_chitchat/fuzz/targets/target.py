@@ -27,6 +27,7 @@ from scapy_chitchat.fuzz.strategies.draw import Context
 from scapy_chitchat.fuzz.strategies.pause import Pause
 from scapy_chitchat.fuzz.targets.classifier import Classifier
 from scapy_chitchat.fuzz.targets.launcher import Launcher
+from scapy_chitchat.fuzz.targets.port import checked_address
 from scapy_chitchat.fuzz.targets.prober import PATIENCE, Prober
 from scapy_chitchat.fuzz.targets.pulse import Pulse
 from scapy_chitchat.fuzz.targets.readiness import Startup
@@ -38,6 +39,7 @@ from scapy_chitchat.net.udp import Address
 from scapy_chitchat.records.classes import NodeDigest
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.replay.remote_addresses import names_elsewhere
+from scapy_chitchat.util.arguments import check_number, check_type
 
 AT_A_TIME = 25
 """The number of messages of members after which the node has to answer. Each may cost it a large answer."""
@@ -102,7 +104,7 @@ class Target(TargetLook):
 
     def __init__(
         self,
-        address: Address,
+        address: Address | str,
         command: str = "",
         cluster_id: str | None = None,
         patience: float = PATIENCE,
@@ -117,7 +119,12 @@ class Target(TargetLook):
         ``patience``: seconds without an answer that are a failure. ``allow_remote``: True if the node may read
         addresses of other machines, to which it then sends gossip. ``neighbours``: the other nodes to start, which join
         the target. ``name``: the node_id, for the placeholder ``{node_id}`` in the command.
+        ``address``: a tuple, or HOST:PORT. Raises TypeError or ValueError for a wrong argument.
         """
+        address = checked_address(address, allow_remote=allow_remote)
+        check_type("command", command, str | None, "a text")
+        check_type("cluster_id", cluster_id, str | None, "a text")
+        check_number("patience", patience, 0.001)
         self.pulse = Pulse(self.tell)
         self.launcher = Launcher(address, command, name, self.pulse.beat)
         self.sockets = TargetSockets(address)

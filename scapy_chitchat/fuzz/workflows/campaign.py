@@ -14,6 +14,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import ExitStack, closing
 from functools import partial
+from os import PathLike
 from pathlib import Path
 
 import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
@@ -31,6 +32,7 @@ from scapy_chitchat.fuzz.strategies.registry import KEYS, STRATEGIES, Case
 from scapy_chitchat.fuzz.strategies.variation import on_loopback, with_captured
 from scapy_chitchat.fuzz.targets.port import is_reachable
 from scapy_chitchat.fuzz.targets.target import Target
+from scapy_chitchat.util.arguments import check_type
 
 __all__ = ["Campaign", "CampaignProgress", "Plan"]
 
@@ -45,7 +47,7 @@ class Campaign:
         self,
         target: Target,
         plan: Plan,
-        folder: Path,
+        folder: str | Path,
         watch: Callable[[], None] = lambda: None,
         captured: Sequence[bytes] = (),
         corpus: Corpus | None = None,
@@ -56,11 +58,21 @@ class Campaign:
 
         ``captured`` and ``corpus``: real messages and earlier cases, for the strategies that change them.
         ``explorer``: keeps the cases that reach new code. ``warn``: called with a text to show at once.
+        Raises TypeError for a wrong argument.
         """
+        check_type("target", target, Target, "the result of watched_target")
+        check_type("plan", plan, Plan, "a Plan")
+        check_type("folder", folder, (str, PathLike), "a path")
+        check_type("watch", watch, Callable, "a function")
+        check_type("warn", warn, Callable, "a function")
+        check_type("captured", captured, Sequence, "a list of bytes")
+        for message in captured:
+            check_type("each of captured", message, (bytes, bytearray), "bytes")
+        check_type("corpus", corpus, Corpus | None, "a Corpus")
         self.target = target
         target.backtraces = False  # a finding is tried again, this time with a backtrace
         self.plan = plan
-        self.folder = folder
+        self.folder = Path(folder)
         self.progress = CampaignProgress()
         self.keys: KeySearch | None = None
         """The search of the strategy ``keys``, once it has begun."""
@@ -73,7 +85,7 @@ class Campaign:
         self._explorer = explorer
         self._names = tuple(dict.fromkeys(plan.strategies or STRATEGIES))
         self._others = [name for name in self._names if name != KEYS]
-        self._findings = Findings(target, plan, self.progress, folder, self._show)
+        self._findings = Findings(target, plan, self.progress, self.folder, self._show)
         self._sender = BatchSender(target, self._start, self._findings, self._others, corpus or Corpus(), explorer)
 
     @property

@@ -47,14 +47,20 @@ def seconds_to_pass(target: Target, finding: CampaignFinding) -> float:
 
 
 def try_again(
-    target: Target, finding: CampaignFinding, tries: int, on_trial: Callable[[], None]
+    target: Target,
+    finding: CampaignFinding,
+    tries: int,
+    on_trial: Callable[[], None] = lambda: None,
+    *,
+    is_started: bool = False,
 ) -> Iterator[Failure | None]:
     """Yield for each try how the target has failed, or None. Raises TargetDownError if a failure could not be seen.
 
     The first try gives the bug all the time that it may need. If it has needed that, so do the others.
-    ``on_trial``: called before each start of the target, to show progress.
+    ``on_trial``: called before each start of the target, to show progress. ``is_started``: begin with the running node.
     """
     trials = list(patient_trials(target, finding))
+    trials[0].is_started = is_started
     failing_trial = None
     is_flaky = 0 < finding.reproduced < finding.tries
     may_stop = bool(finding.deviations) and tries <= FIRM_TRIES and not is_flaky
@@ -64,6 +70,7 @@ def try_again(
         for trial in trials:
             on_trial()
             failure = trial.failure(trial.finding.messages)
+            trial.is_started = False
             if failure:
                 failing_trial = trial
                 break

@@ -1,0 +1,123 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Reads the cases that a test gives, in any of their forms, and keeps their pauses."""
+
+from __future__ import annotations
+
+import re
+import warnings
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import groupby
+from typing import Any, SupportsBytes, TypeAlias
+
+from scapy_chitchat.fuzz.findings.finding import CampaignFinding
+from scapy_chitchat.fuzz.oracles.delayed_failures import LONGEST_JOINING
+from scapy_chitchat.fuzz.strategies.heartbeats import PULSE, Heartbeats, with_grouped_heartbeats
+from scapy_chitchat.fuzz.strategies.pause import Pause, pause_seconds, steps_of
+from scapy_chitchat.fuzz.strategies.registry import Case, CaseMessages
+from scapy_chitchat.fuzz.targets.target import Target
+from scapy_chitchat.records.identity import ChitchatId
+from scapy_chitchat.util.arguments import check_number, check_type
+
+GivenItem: TypeAlias = bytes | SupportsBytes | float
+"""A message, as bytes or layers, or a pause in seconds."""
+
+GivenCases: TypeAlias = CampaignFinding | Case | Iterable[CampaignFinding | Case | Iterable[GivenItem] | GivenItem]
+
+GIVEN = "given"
+"""Stands for the strategy of a case that a test has put together."""
+
+_MESSAGE = (bytes, bytearray, memoryview, SupportsBytes)
+_ITEM = (*_MESSAGE, int, float)
+_LONGEST_PAUSE = 86_400
+
+
+def read_cases(cases: GivenCases) -> Iterable[CampaignFinding | Case]:
+    """Return the argument ``cases`` as findings and cases. Raises TypeError or ValueError, for a list at once.
+
+    In a flat list, each message is a case. If the list has pauses or played members, it is one case as a whole.
+    """
+    if isinstance(cases, (CampaignFinding, Case)):
+        return [cases]
+    if isinstance(cases, (str, bytes, bytearray)) or not isinstance(cases, Iterable):
+        raise TypeError(f"cases must be a count, a list, or the result of read_finding, not {cases!r}")
+    if not isinstance(cases, Sequence):
+        return map(_case, cases)
+    if all(isinstance(each, _ITEM) for each in cases):
+        items = tuple(map(_item, cases))
+        if all(isinstance(each, Pause) for each in items):
+            return []
+        cases = [items] if pause_seconds(items) or played_members(items) else items
+    return list(map(_case, cases))
+
+
+def _case(given: Any) -> CampaignFinding | Case:
+    if isinstance(given, (CampaignFinding, Case)):
+        return given
+    is_one_item = isinstance(given, (*_ITEM, str)) or not isinstance(given, Iterable)
+    return Case(GIVEN, 0, 0, tuple(map(_item, [given] if is_one_item else given)))
+
+
+def _item(given: Any) -> bytes:
+    if isinstance(given, (int, float)):
+        check_number("a pause in cases", given, 0, _LONGEST_PAUSE)
+        return Pause(round(1000 * given))
+    check_type("each message in cases", given, _MESSAGE, "bytes or layers")
+    data = bytes(given)
+    pause = re.fullmatch(rb"pause of (\d+) ms", data)  # what bytes() leaves of a Pause
+    return Pause(int(pause[1])) if pause else data
+
+
+def played_members(messages: Sequence[bytes]) -> set[ChitchatId]:
+    """Return the members that a case makes live by a row of heartbeats, as the strategy ``keys`` does."""
+    sent = [each for each in messages if not isinstance(each, Pause)]
+    rows = (each for each in with_grouped_heartbeats(sent) if isinstance(each, Heartbeats))
+    return {member for row in rows if row.times > 1 for member in row.members}
+
+
+def as_finding(messages: CaseMessages, target: Target) -> CampaignFinding:
+    """Return a case with played members as a finding of this target, so that it can be tried like a stored one."""
+    has_pauses = any(isinstance(each, Pause) for each in messages)
+    items = list(_without_pulse(messages) if has_pauses else _with_guessed_pauses(messages))
+    waits = 0.0
+    while isinstance(items[-1], Pause):
+        waits += pause_seconds([items.pop()])
+    return CampaignFinding(
+        group="",
+        symptom="",
+        strategy=GIVEN,
+        seed=0,
+        first_case=0,
+        to=target.address_text,
+        spawn=target.command,
+        cluster_id=target.context.cluster_id,
+        receiver=target.context.receiver,
+        messages=tuple(items),
+        waits=waits,
+        kind="check" if target.check else "panic",
+        deviations={member.node_id: "" for member in played_members(messages)},
+    )
+
+
+def _without_pulse(messages: CaseMessages) -> Iterator[bytes]:
+    """Yield a case without the heartbeats that case.py has during pauses. A trial sends those by itself."""
+    live: tuple[ChitchatId, ...] = ()
+    for step, seconds in steps_of(messages):
+        for item in with_grouped_heartbeats(step[:-1]):
+            live = item.live_after(live) if isinstance(item, Heartbeats) else live
+        is_pulse = seconds == PULSE and list(with_grouped_heartbeats(step[-1:])) == [Heartbeats(live, 1)]
+        yield from step[:-1] if is_pulse else step
+        if seconds:
+            yield Pause(round(1000 * seconds))
+
+
+def _with_guessed_pauses(messages: CaseMessages) -> Iterator[bytes]:
+    """Yield a case that has lost its pauses with one after each row of heartbeats, and warn about it."""
+    warnings.warn(
+        "the case has live members but no pauses, so these are guessed: give the result of read_finding, or CASE of "
+        "case.py instead of MESSAGES",
+        stacklevel=2,
+    )
+    for first, row in groupby(messages, lambda each: next(with_grouped_heartbeats([each]))):
+        yield from row
+        if isinstance(first, Heartbeats):
+            yield Pause(round(1000 * LONGEST_JOINING))
