@@ -86,7 +86,7 @@ class Deviation(NamedTuple):
 
     def __str__(self) -> str:
         """Return what the member does, as a sentence without its full stop."""
-        key, value = quoted(self.name or self.key, 300), quoted(self.value or "")
+        key, value = quoted(self.name or self.key, 120), quoted(self.value or "")
         if self.life in _LIVES:
             return _LIVES[self.life]
         if self.life == "node-address":
