@@ -87,22 +87,17 @@ def page() -> Iterator[str]:
     )
     yield "## How the time is divided"
     yield paragraph(
-        """The strategy `keys`, which tests the application, runs first. With `--seconds`, it uses up to 3/5 of the
-        time, 9/10 once the application has failed, and 1/5 if the node has no keys. It works in this order:"""
+        """The strategy `keys`, which tests the application, runs first. Of `--seconds 300`, it gets up to 180 s: 270 s
+        once the application has failed, and 60 s if the node has no keys."""
     )
     yield paragraph(
-        """1. Find: each key gets its likeliest deviations. The keys that may have caused a failure are held back,
-        so that it hides no other bug. Only a failure that repeats within half a second gets its cause at once."""
+        """Suppose that the node panics in the first test. For the first minute, the fuzzer holds the suspected keys
+        back, and looks for further bugs with the others. From then on, finding causes comes first. Less likely
+        deviations and longer waits come last. Values very like a cause are left until you have fixed it."""
     )
     yield paragraph(
-        """2. Confirm: each finding is tried once on a fresh node. After the first minute and half of the run, this
-        comes first."""
-    )
-    yield paragraph("""3. Explain: each finding gets its cause.""")
-    yield paragraph("""4. The less likely deviations follow, and then tests with 10 s after each step.""")
-    yield paragraph(
-        """A key counts as tested once a live member has shown a deviation of it for 5 s. That wait is shorter with
-        `--count`, and if failures show that the application reacts sooner."""
+        """A value is mutated again when its shape changes, as from `loading` to `ready`, for up to four shapes. A key
+        counts as tested once a live member has shown a deviation of it for a whole wait."""
     )
     yield paragraph(
         """The strategies that test chitchat get the rest, each in turn at first. Minimizing one of their findings takes
