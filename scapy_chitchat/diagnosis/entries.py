@@ -8,9 +8,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from scapy_chitchat.cluster.base.units import SECOND
-from scapy_chitchat.diagnosis.episode import LAG, LONG, Episode, Span, goes_on, length_of, union
+from scapy_chitchat.diagnosis.episode import LAG, Episode, Span, goes_on, length_of, union
 from scapy_chitchat.diagnosis.problem import SEVERITIES, ProblemKind, Severity
 
+_LONG_EPISODE = 30 * SECOND
+"""The length from which an episode, or the sum of its repeats, is at least a warning for good."""
 OUTAGES: frozenset[ProblemKind] = frozenset(("split", "dead", "unreachable", "paused", "restarted", "removed"))
 """The kinds of episodes in which nodes are out of service. They add up, whatever their kinds."""
 _FAULTS: tuple[ProblemKind, ...] = (*OUTAGES, "other-cluster", "same-name", "bad-address", "digest-limit", "stuck")
@@ -43,7 +45,7 @@ def entries_of(episodes: Sequence[Episode], now: int, period: tuple[float, float
             )
             times = main.times if len(same) == 1 else union((span for each in same for span in each.times), SECOND)
             severity = _severity(main)
-            if severity == "note" and (len(same) > 1 and length_of(times) >= LONG):
+            if severity == "note" and (len(same) > 1 and length_of(times) >= _LONG_EPISODE):
                 severity = "warning"
             lasts = any(each.until is None for each in same) or (severity != "note" and goes_on(times, now))
             yield Incident(main, same, times, severity, None if lasts else times[-1][1])
@@ -54,9 +56,9 @@ def _severity(episode: Episode) -> Severity:
     if episode.until is None:
         return episode.severity
     # "apart" has lasted since before the capture, and a merger of two clusters stays
-    if episode.kind in (*_SYMPTOMS, "other-cluster") and episode.kind != "apart" and episode.length < LONG:
+    if episode.kind in (*_SYMPTOMS, "other-cluster") and episode.kind != "apart" and episode.length < _LONG_EPISODE:
         return "note"
-    is_long = episode.length >= LONG and episode.kind not in (*OUTAGES, "address-taken")
+    is_long = episode.length >= _LONG_EPISODE and episode.kind not in (*OUTAGES, "address-taken")
     return "warning" if episode.severity == "problem" or is_long else episode.severity
 
 

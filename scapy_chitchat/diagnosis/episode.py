@@ -14,8 +14,6 @@ from msgspec import UNSET, UnsetType
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.diagnosis.problem import SEVERITIES, ProblemKind, Severity
 
-LONG = 30 * SECOND
-"""The length from which an episode, or the sum of its repeats, is at least a warning for good."""
 OFTEN = 3
 """The number of times after which an event is likely to happen again."""
 MANY_REQUESTS = 10

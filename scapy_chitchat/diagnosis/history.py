@@ -14,9 +14,11 @@ from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.cluster.results.reachability import Reach
-from scapy_chitchat.diagnosis.episode import LONG
 from scapy_chitchat.diagnosis.roles import Roles
 from scapy_chitchat.diagnosis.turnover import Turnover
+
+_STARTUP = 30 * SECOND
+"""The time after a start in which an announced shutdown means that the start has failed."""
 
 OutageEnd = Literal["gone", "heard-again", "stalled", "restarted", "replaced", "shut-down"]
 """``gone``: the outage lasts. ``replaced``: the node's role has got its number of nodes back."""
@@ -50,7 +52,7 @@ class Outage(NamedTuple):
 
 def ended_orderly(member: Lifetime) -> bool:
     """Return whether a generation announced its shutdown, and not just after its start, as a failed probe makes it."""
-    return member.announced > 0 and (member.announced - member.started >= LONG or member.started < member.first)
+    return member.announced > 0 and (member.announced - member.started >= _STARTUP or member.started < member.first)
 
 
 def witnesses(reach: Reach, unheard: Sequence[Lifetime], since: int, until: int) -> list[str]:

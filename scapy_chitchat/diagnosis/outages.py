@@ -17,12 +17,14 @@ from msgspec.structs import replace
 import scapy_chitchat.diagnosis.outage_wording as wording
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
-from scapy_chitchat.diagnosis.episode import AGAIN_WITHIN, LAG, LONG, OFTEN, Episode, Words, goes_on, union
+from scapy_chitchat.diagnosis.episode import AGAIN_WITHIN, LAG, OFTEN, Episode, Words, goes_on, union
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.history import Outage, OutageEnd, OutageHistory, ended_orderly, witnesses
 from scapy_chitchat.diagnosis.problem import ProblemKind, Severity
 from scapy_chitchat.diagnosis.roles import UNKNOWN
 
+_LONG_OUTAGE = 30 * SECOND
+"""The time without a node from which a restart, a renewal or a shutdown is no longer routine."""
 _LONGEST_DRAIN = 300 * SECOND
 """The time after which Quickwit gives up draining an indexer."""
 
@@ -89,7 +91,7 @@ class Outages:
         for subject, series in _grouped(self._left(outcome), key).items():
             turns = _turns(series)
             unannounced = sum(any(not ended_orderly(each.member) for each in turn) for turn in turns)
-            if unannounced < OFTEN and (len(turns) == 1 or self._downtime(turns) < LONG):
+            if unannounced < OFTEN and (len(turns) == 1 or self._downtime(turns) < _LONG_OUTAGE):
                 continue
             is_loop = unannounced > OFTEN
             down = [each for each in gone[subject] if is_loop and now - each.member.started <= AGAIN_WITHIN]
@@ -106,12 +108,12 @@ class Outages:
     def _slow(self) -> Iterator[Episode]:
         """Rule 4: a restart or a renewal took long, or it is not certain that the cluster has its node back."""
         restarts = self._in_period(self._left("restarted"))
-        for group in self._together(each for each in restarts if self._harm(each) >= LONG or each.has_bad_id):
+        for group in self._together(each for each in restarts if self._harm(each) >= _LONG_OUTAGE or each.has_bad_id):
             yield self._judge("restarted", "warning", group, wording.restarted)
         found: list[Outage] = []
         for role, series in _grouped(self._in_period(self._left("replaced")), self._role_of).items():
             is_uncertain = role == UNKNOWN and not all(each.member.announced for each in series)
-            if is_uncertain or max(map(self._harm, series)) >= LONG:
+            if is_uncertain or max(map(self._harm, series)) >= _LONG_OUTAGE:
                 found += series
         if found:
             yield self._judge_series("removed", "warning", found, wording.replaced)
@@ -128,7 +130,7 @@ class Outages:
         now, shutdowns = self._facts.now, []
         for outage in (each for each in self._left("gone") if each.member.announced):
             vacant, _ = self._roles.vacancy(outage.member, now - 1, now)
-            if outage.length < LONG or not (vacant or self._roles.leaves_hole(outage.member, now)):
+            if outage.length < _LONG_OUTAGE or not (vacant or self._roles.leaves_hole(outage.member, now)):
                 del self._unjudged[outage]
                 shutdowns.append(outage._replace(outcome="shut-down", end=outage.since))
         if shutdowns := self._in_period(shutdowns):
@@ -140,8 +142,9 @@ class Outages:
             since, end = member.announced, member.last if member.is_gone else self._facts.now
             drain = Outage(member, "shut-down" if member.is_gone else "gone", since, end, end - since)
             vacant, _ = self._roles.vacancy(*drain.span)
-            if vacant >= LONG or drain.length > _LONGEST_DRAIN:
-                yield self._judge("removed", "problem" if vacant >= LONG else "warning", [drain], wording.draining)
+            if vacant >= _LONG_OUTAGE or drain.length > _LONGEST_DRAIN:
+                severity: Severity = "problem" if vacant >= _LONG_OUTAGE else "warning"
+                yield self._judge("removed", severity, [drain], wording.draining)
 
     def _gone(self) -> Iterator[Episode]:
         """Rule 7: a node has not come back."""
@@ -171,7 +174,8 @@ class Outages:
     def _harm(self, outage: Outage) -> int:
         """Return the nanoseconds of an outage that count. If it was announced, only a hole or a vacant role does."""
         member = outage.member
-        if not member.announced or (outage.length >= LONG and self._roles.leaves_hole(member, outage.since + LONG)):
+        is_long = outage.length >= _LONG_OUTAGE
+        if not member.announced or (is_long and self._roles.leaves_hole(member, outage.since + _LONG_OUTAGE)):
             return outage.length
         vacant, _ = self._roles.vacancy(*outage.span)
         return min(vacant, outage.length)

@@ -12,12 +12,14 @@ from msgspec.structs import replace
 import scapy_chitchat.diagnosis.wording as wording
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.diagnosis.entries import OUTAGES
-from scapy_chitchat.diagnosis.episode import LONG, Episode, union, worst
+from scapy_chitchat.diagnosis.episode import Episode, union, worst
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.problem import Severity
 
 _SLOW_START = 20 * SECOND
 """The time of NOT_READY that is worth a note after a start. Quickwit is ready after 2 to 5 s."""
+_LONG_NOT_READY = 30 * SECOND
+"""The time of NOT_READY that is a problem."""
 _RECOVERY = 20 * SECOND
 """The longest time that nodes need to be READY after the metastore is back. Quickwit takes 4 to 7 s."""
 
@@ -45,7 +47,7 @@ def _severity(node_id: str, facts: ClusterFacts, *, is_none_ready: bool) -> Seve
     """Return how bad it is that a node is NOT_READY now; None if it has only just started."""
     reach = facts.reach
     length = facts.now - reach.not_ready[node_id]
-    if length >= LONG:
+    if length >= _LONG_NOT_READY:
         return "problem"
     was_probed = reach.is_probed and reach.not_ready[node_id] <= reach.began and length >= reach.silence
     if was_probed or is_none_ready:

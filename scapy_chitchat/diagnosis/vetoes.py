@@ -14,18 +14,20 @@ from statistics import median_low, mode
 from typing import NamedTuple
 
 import scapy_chitchat.diagnosis.veto_wording as wording
+from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.cluster.traffic.requests import SLOW
 from scapy_chitchat.diagnosis.entries import Incident
-from scapy_chitchat.diagnosis.episode import LONG, MANY_REQUESTS, OFTEN, Episode, Words, goes_on, union
+from scapy_chitchat.diagnosis.episode import MANY_REQUESTS, OFTEN, Episode, Words, goes_on, union
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.history import ended_orderly, witnesses
 from scapy_chitchat.diagnosis.problem import ProblemKind
 
-_TWICE = 2
 _SLOW_ROUNDS = 0.25
+_SLOW_WINDOW = 30 * SECOND
+"""The time over which the median of response times is taken."""
 _ABOUT_KEYS: tuple[ProblemKind, ...] = ("not-ready", "stuck", "behind")
 _INTERRUPTIONS: tuple[ProblemKind, ...] = ("split", "unreachable", "paused", "lossy")
 
@@ -42,36 +44,52 @@ class Occurrence(NamedTuple):
     """The nodes at the other end, whose fault it may as well be."""
 
 
+class _Count(NamedTuple):
+    """The occurrences of one kind."""
+
+    kind: ProblemKind
+    occurrences: Iterable[Occurrence]
+    words: Callable[..., Words]
+    warns_at: int
+    """The number of a node's unreported occurrences that makes a new warning."""
+
+
 def with_vetoes(
     entries: Iterable[Incident], facts: ClusterFacts, slow: Iterable[Occurrence], period: tuple[float, float]
 ) -> list[Incident]:
     """Return the entries, and a warning for each count that is too high. ``slow``: from ``slow_answers`` so far."""
     result = list(entries)
-    counts: list[tuple[ProblemKind, Iterable[Occurrence], int, Callable[..., Words]]] = [
-        ("restarted", _restarts(facts.reach), OFTEN, wording.restarts),
-        ("unreachable", _silences(facts.reach), _TWICE, wording.silences),
-        ("lossy", _loss_bursts(facts.reach), _TWICE, wording.loss_bursts),
-        ("slow", slow, 1, wording.slow_answers),
-    ]
-    for kind, occurrences, least, words in counts:
-        by_node: defaultdict[str, list[Occurrence]] = defaultdict(list)
-        for each in occurrences:
-            by_node[each.node_id].append(each)
-        warned, too_many = _Warned(result, longest_pause(facts.reach.interval)), {}
-        for node_id, own in sorted(by_node.items()):
-            unreported = [each for each in own if not warned.entries_about([node_id, *each.peers], each)]
-            if not any(each.since <= period[1] and period[0] <= each.until for each in unreported):
-                continue
-            # a fault that repeats stays one entry, also if only its longer times have got a verdict
-            places = (place for each in own for place in warned.entries_about([node_id], each))
-            place = next((each for each in places if _may_join(kind, node_id, result[each].main)), None)
-            if place is not None:
-                result[place] = _joined(result[place], _warning(kind, {node_id: unreported}, words, facts), facts.now)
-            elif len(unreported) >= least:
-                too_many[node_id] = own
-        if too_many:
-            result.append(_warning(kind, too_many, words, facts))
+    for count in (
+        _Count("restarted", _restarts(facts.reach), wording.restarts, warns_at=OFTEN),
+        _Count("unreachable", _silences(facts.reach), wording.silences, warns_at=2),
+        _Count("lossy", _loss_bursts(facts.reach), wording.loss_bursts, warns_at=2),
+        _Count("slow", slow, wording.slow_answers, warns_at=1),
+    ):
+        _add_unreported(result, count, facts, period)
     return result
+
+
+def _add_unreported(entries: list[Incident], count: _Count, facts: ClusterFacts, period: tuple[float, float]) -> None:
+    """Add the occurrences that no warning or problem covers: to the entry of the same fault, or else as a new one."""
+    start, end = period
+    warned = _Warned(entries, longest_pause(facts.reach.interval))
+    by_node: defaultdict[str, list[Occurrence]] = defaultdict(list)
+    for each in count.occurrences:
+        by_node[each.node_id].append(each)
+    too_many = {}
+    for node_id, own in sorted(by_node.items()):
+        unreported = [each for each in own if not warned.entries_about([node_id, *each.peers], each)]
+        if not any(each.since <= end and start <= each.until for each in unreported):
+            continue
+        # a fault that repeats stays one entry, also if only its longer times have got a verdict
+        about_node = (index for each in own for index in warned.entries_about([node_id], each))
+        same_fault = next((index for index in about_node if _may_join(count.kind, node_id, entries[index].main)), None)
+        if same_fault is not None:
+            entries[same_fault] = _joined(entries[same_fault], _warning(count, {node_id: unreported}, facts), facts.now)
+        elif len(unreported) >= count.warns_at:
+            too_many[node_id] = own
+    if too_many:
+        entries.append(_warning(count, too_many, facts))
 
 
 class _Warned:
@@ -102,19 +120,17 @@ def _joined(entry: Incident, veto: Incident, now: int) -> Incident:
     return entry._replace(episodes=[*entry.episodes, veto.main], times=times, until=until)
 
 
-def _warning(
-    kind: ProblemKind, by_node: Mapping[str, list[Occurrence]], words: Callable[..., Words], facts: ClusterFacts
-) -> Incident:
+def _warning(count: _Count, by_node: Mapping[str, list[Occurrence]], facts: ClusterFacts) -> Incident:
     times = union((each.since, each.until) for own in by_node.values() for each in own)
-    lasts = goes_on(times, facts.now) or (kind == "slow" and facts.now - times[-1][1] < facts.reach.silence)
+    lasts = goes_on(times, facts.now) or (count.kind == "slow" and facts.now - times[-1][1] < facts.reach.silence)
     amounts = {node_id: [each.amount for each in own] for node_id, own in by_node.items()}
     nodes, others = list(by_node), []
-    if kind == "unreachable":
+    if count.kind == "unreachable":
         unheard = [each for each in facts.reach.past.members if each.node_id in by_node]
         if capturing := witnesses(facts.reach, unheard, *times[0]):
             nodes, others = capturing, nodes
     episode = Episode(
-        kind=kind,
+        kind=count.kind,
         severity="warning",
         nodes=nodes,
         others=others,
@@ -122,7 +138,7 @@ def _warning(
         until=None if lasts else times[-1][1],
         seen=facts.now,
         spans=times,
-        words=partial(words, amounts),
+        words=partial(count.words, amounts),
     )
     return Incident(episode, [episode], times, "warning", episode.until)
 
@@ -171,7 +187,7 @@ def slow_answers(facts: ClusterFacts) -> Iterator[Occurrence]:
     answers: defaultdict[tuple[str, str], list[tuple[int, int, str]]] = defaultdict(list)
     for link in links:
         for each in link.outcomes:
-            if each.time >= facts.now - LONG and each.is_timed and each.response_time is not None:
+            if each.time >= facts.now - _SLOW_WINDOW and each.is_timed and each.response_time is not None:
                 answers["from", link.destination].append((each.time, each.response_time, link.source))
                 answers["to", link.source].append((each.time, each.response_time, link.destination))
     named: set[str] = set()

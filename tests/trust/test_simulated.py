@@ -46,7 +46,7 @@ def test_short_faults_that_repeat_are_diagnosed_truly(seed):
 
 BROKEN = {
     "false all-clear": (4, roles.Roles, "vacancy", lambda *_: (0, "")),
-    "verdict without a fault": (3, outages, "LONG", 0),
+    "verdict without a fault": (3, outages, "_LONG_OUTAGE", 0),
     "many entries": (138, entries, "_by_subjects", lambda episodes: [[each] for each in episodes]),
     "never ends": (35, outages, "goes_on", lambda *_: True),
     "wrong direction": (46, links, "_fate", lambda *_: ("lost", True)),
