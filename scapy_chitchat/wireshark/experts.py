@@ -77,7 +77,7 @@ FINDINGS = {code: (known.severity, known.text) for code, known in CODES.items() 
 
 EXPERTS = {code: finding_expert(code, *known) for code, known in FINDINGS.items()} | {
     "no-response": Expert(
-        "SEQUENCE", "Warning", "No response", "The capture has no sign of a response to this message.", "[No response] "
+        "SEQUENCE", "Warning", "No response", "The capture has no sign of a complete response.", "[No response] "
     ),
     "late-response": Expert(
         "SEQUENCE",

@@ -4,6 +4,7 @@
 A line is a frame: its time, its ends, the message, and after the bar what two passes must say of it. Times are in units
 of the limits: T (TOGETHER), C (COPIED_WITHIN) and L (LATE_AFTER). ``b2`` is an address of b that b does not advertise.
 The number of a Syn or a SynAck is the heartbeat of a, and ``again 1`` has the bytes of frame 1. ``to 1`` is a link.
+Of ``Ack...``, the capture has only the first fragment.
 """
 
 from __future__ import annotations
@@ -192,7 +193,32 @@ STORIES = {
     "5: only the first fragment of an answer": """
         0        a b Syn 1
         0.1T     b a SynAck 1  | to 1, response-not-captured
-        0.2T     a b Fragment""",
+        0.2T     a b Ack...""",
+    "5: a healthy cluster behind a port filter": """
+        0        a b Syn 1     | response-not-captured
+        0.1T     b a SynAck... 1
+        0.2T     a b Ack...
+        1L       a b Syn 2     | response-not-captured
+        1L       a b again 4   | copy of 4, response-not-captured
+        1L       b a SynAck... 2
+        1L       b a SynAck... 2
+        1L       a b Ack...
+        1L       a b Ack...
+        70L      a b Syn 3     | response-not-captured
+        70.1L    b a SynAck... 3
+        70.2L    a b Ack""",
+    "5: the first fragment of an Ack excuses one exchange": """
+        0        a b Syn 1
+        0.1T     b a SynAck 1  | to 1, response-not-captured
+        2T       a b Syn 2     | no-response
+        3T       a b Ack...""",
+    "5, 7: the network loses the other fragments of every SynAck": """
+        0        a b Syn 1     | no-response
+        0.1T     b a SynAck... 1
+        0.5L     b a Syn 1     | no-response
+        0.5L     a b SynAck... 2
+        1L       a b Syn 3     | no-response
+        1L       b a SynAck... 3""",
 }
 
 
@@ -205,6 +231,7 @@ def frames_of(story: str, number: int) -> list[IP]:
     heartbeats, frames = dict.fromkeys("abc", 1), []
     for line in story.strip().splitlines():
         time, source, target, kind, *given = line.partition("|")[0].split()
+        kind, dots, _ = kind.partition("...")
         if kind in ("Syn", "SynAck"):
             heartbeats[source[0]] += 1
             heartbeats["a"] = int(given[0])
@@ -213,7 +240,7 @@ def frames_of(story: str, number: int) -> list[IP]:
         message = {**messages, "Refusal": BadCluster()}.get(kind, Ack())
         data = frames[int(given[0]) - 1].load if kind == "again" else encode(message)
         frame = IP(src=address(source), dst=address(target)) / UDP(sport=7280, dport=7280) / Raw(data)
-        frames.append(fragment(IP(bytes(frame / bytes(2000))))[0] if kind == "Fragment" else frame)
+        frames.append(fragment(IP(bytes(frame / bytes(2000))))[0] if dots else frame)
         frames[-1].time = 1_800_000_000 + 100 * number + float(time.rstrip("TCL")) * UNITS.get(time[-1], 0)
     return frames
 

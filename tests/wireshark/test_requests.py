@@ -151,6 +151,26 @@ def test_a_seed_that_starts_later_gets_a_note_and_one_that_never_does_a_warning(
 
 
 @both_dissectors
+@pytest.mark.parametrize("ends", [("alice", "bob"), ("bob", "alice"), ("carol", "alice")])
+@pytest.mark.parametrize(("seconds", "flag"), [(29, "[Not yet seen: bob]"), (31, "[No response: bob]")])
+def test_a_seed_is_excused_only_for_as_long_as_a_start_takes(tshark, tmp_path, ends, seconds, flag):
+    story = Story(known=["alice"])
+    story.syn(0, "alice", "bob")
+    story.syn(seconds - 2, "alice", "bob")
+    story.heartbeats["bob"] = 1
+    story.exchange(seconds, *ends)
+    story.exchange(100, "alice", "bob")
+    assert flags(tshark, story.written(tmp_path), "-2") == {1: flag, 2: flag}
+
+
+@both_dissectors
+def test_the_protocol_hierarchy_has_chitchat_and_no_findings(tshark, tmp_path):
+    assert re.findall(r"(chitchat\S*) +frames:(\d+)", tshark.run(frozen(tmp_path), "-qz", "io,phs")) == [
+        ("chitchat", "21")
+    ]
+
+
+@both_dissectors
 @pytest.mark.parametrize("answered_port", [7280, 40000])
 def test_of_a_request_and_its_translated_copy_only_an_unanswered_original_is_marked(tshark, tmp_path, answered_port):
     story = Story()

@@ -39,6 +39,8 @@ static void learn_from_digest(const message_t *message, sighting_t *sighting, co
 static void track(const message_t *message, sighting_t *sighting)
 {
     const digest_t digest = digest_of(message);
+    note_mention(sighting->from, message);
+    note_mention(sighting->to, message);
     if (message->values.cluster_id.bytes && message->trouble == NO_TROUBLE)
         tell_cluster(sighting->from, message->values.cluster_id, sighting->frame);
     else if (sighting->type == BAD_CLUSTER)

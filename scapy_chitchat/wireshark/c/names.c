@@ -66,7 +66,8 @@ struct speaker {
     told_t *generations, *clusters;
     const generation_t *sender, *sender_before; /* the last two that have sent from here, or NULL */
     bool is_shared; /* by two that send in turn */
-    bool has_spoken;
+    bool has_spoken, is_mentioned;
+    double unknown_since, unknown_until; /* the times of its first mention, and of the last one without `generations` */
     digest_t candidates; /* those entries that have risen with each statement */
     digest_t digest; /* its last one, if that was read to its end */
     wmem_map_t *resets; /* the version of the last reset that it has got, by generation; or NULL */
@@ -178,12 +179,24 @@ static void tell_cluster(speaker_t *speaker, text_t cluster, uint32_t frame)
     tell(&speaker->clusters, wmem_memdup(wmem_file_scope(), &copy, sizeof copy), frame);
 }
 
-/* Whether a history begins only after a frame. */
-static bool begins_after(const told_t *told, uint32_t frame)
+/* Notes that a message mentions an address. That measures for how long no node is known there. */
+static void note_mention(speaker_t *speaker, const message_t *message)
 {
+    if (speaker->generations)
+        return;
+    speaker->unknown_until = nstime_to_sec(&message->pinfo->abs_ts);
+    if (!speaker->is_mentioned)
+        speaker->unknown_since = speaker->unknown_until;
+    speaker->is_mentioned = true;
+}
+
+/* Whether the first node at an address appears only after a frame, and was missing no longer than a start takes. */
+static bool starts_after(const speaker_t *speaker, uint32_t frame)
+{
+    const told_t *told = speaker->generations;
     while (told && told->before)
         told = told->before;
-    return told && told->frame > frame;
+    return told && told->frame > frame && speaker->unknown_until - speaker->unknown_since <= @LONGEST_START@;
 }
 
 static void name_speaker(speaker_t *speaker, generation_t *generation, uint32_t frame)
@@ -215,6 +228,7 @@ static void disown(speaker_t *speaker, uint32_t frame)
 /* Rules 2 and 3: a digest places a new generation at an address. One that is cut may lack a later generation there. */
 static void hear_of(generation_t *generation, speaker_t *speaker, const message_t *message)
 {
+    note_mention(speaker, message);
     const generation_t *owner = speaker->generation;
     const bool is_later = !owner || (are_ordered(generation, owner) && is_younger(generation, owner));
     const bool is_other_node = owner && !is_same_text(owner->identity.node_id, generation->identity.node_id);

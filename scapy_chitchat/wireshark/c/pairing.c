@@ -330,8 +330,11 @@ static bool note_sign(const flow_t *flow, const char *sign, uint32_t frame)
 
 static void note_fragment(const speaker_t *from, const speaker_t *to, uint64_t type, uint32_t frame)
 {
-    if (answered_type(type) != NO_TYPE)
-        note_sign(flow_of(to, from, answered_type(type)), "its first fragment is in frame ", frame);
+    const uint64_t asked = answered_type(type);
+    const uint64_t syn_type = answered_type(asked); /* only for an Ack */
+    has_answers = has_answers || asked != NO_TYPE;
+    if (syn_type != NO_TYPE && !note_sign(flow_of(to, from, asked), "its first fragment is in frame ", frame))
+        note_sign(flow_of(from, to, syn_type), "the Ack for it is in frame ", frame);
 }
 
 /* Rule 4: the requests that wait for an answer, at its source address or else at the one that its sender advertises. */
@@ -570,7 +573,7 @@ static code_t verdict(const sighting_t *request, bool is_visited)
     if (!are_within(request, last_sighting, late_after()) || (is_visited && request->silent_since)) {
         if (excuse_for(request))
             return CODE_RESPONSE_NOT_CAPTURED;
-        return begins_after(request->to->generations, request->frame) ? CODE_NOT_YET_SEEN : CODE_NO_RESPONSE;
+        return starts_after(request->to, request->frame) ? CODE_NOT_YET_SEEN : CODE_NO_RESPONSE;
     }
     return request->silent_since && !excuse_for(request) ? CODE_DESTINATION_SILENT : NO_TROUBLE;
 }

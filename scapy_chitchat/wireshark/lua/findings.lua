@@ -26,13 +26,18 @@ local function add_flag(message, flag, node, more)
   end
 end
 
--- Puts a finding on an item of the tree, and its flag into Info. `node`: the node that it is about, if it is not about the
--- message itself. The detail stands below: Wireshark groups by text.
-local function report(message, code, item, detail, node, more)
+-- Puts a finding into the tree, and its flag into Info. A finding has a `code`, and may have these fields:
+--
+--   item     the item of the tree that gets it; by default, the message
+--   detail   a line of its own, because Wireshark groups findings by their text
+--   node     the node that it is about
+--   more     the words after that node in Info
+local function report(message, finding)
   if message.pinfo.in_error_pkt then
     return -- an ICMP error only quotes the start of a message
   end
-  local on, known = item or message.root, EXPERTS[code]
+  local code, node = finding.code, finding.node
+  local on, known = finding.item or message.root, EXPERTS[code]
   on:add_proto_expert_info(known.expert)
   set_hidden(add(on, F.finding, code), true)
   set_hidden(add(on, F.finding_severity, known.severity), true)
@@ -41,8 +46,8 @@ local function report(message, code, item, detail, node, more)
   end
   Values.add_generated(on, F.finding_meaning, known.meaning)
   Values.add_generated(on, F.finding_node, node and Values.printable(node))
-  Values.add_generated(on, F.finding_detail, detail)
-  add_flag(message, known.flag, node, more)
+  Values.add_generated(on, F.finding_detail, finding.detail)
+  add_flag(message, known.flag, node, finding.more)
 end
 
 -- What makes a node refuse the message. Only the first thing is reported: a node stops there.
@@ -50,7 +55,7 @@ local function refuse(message, code, item, detail)
   message.refusals = message.refusals + 1
   if not message.trouble then
     message.trouble = code
-    report(message, code, item, detail)
+    report(message, { code = code, item = item, detail = detail })
   end
 end
 
@@ -67,7 +72,7 @@ end
 
 local function report_remarks(message)
   for _, held in ipairs(message.remarks) do
-    report(message, held.code, held.item, held.detail, held.node, held.more)
+    report(message, held)
   end
 end
 

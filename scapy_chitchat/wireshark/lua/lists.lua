@@ -86,7 +86,7 @@ local function run_out_of_room(message, branch)
   local is_first = not message.is_crowded
   if is_first then
     message.is_crowded, message.remarks = true, message.remarks or {} -- with remarks, it is not remembered
-    Findings.report(message, "tree-limit", branch, format("more than %d items", PREFS.tree_items))
+    Findings.report(message, { code = "tree-limit", item = branch, detail = format("more than %d items", PREFS.tree_items) })
   end
   if is_first and not message.visible then
     return PREFS.tree_items * Constants.MORE_FOR_FILTERS, false

@@ -51,7 +51,8 @@ local function read_message(bytes, tvb, pinfo, tree)
   local message, is_asked = MESSAGE, visible or referenced(tree, handle) -- whether any field is going to be looked at
   clear(message)
   message.bytes, message.pinfo, message.frame, message.visited = bytes, pinfo, pinfo.number, pinfo.visited
-  message.parent, message.root = tree, is_asked and add(tree, PROTOCOL, range(tvb, 0, size)) or tree
+  -- in Wireshark 4.0, `-z io,phs` needs the protocol's item without asking for it. It needs no range, which is slow to make
+  message.parent, message.root = tree, is_asked and add(tree, PROTOCOL, range(tvb, 0, size)) or add(tree, PROTOCOL)
   message.visible, message.is_asked, message.is_captured_short = visible, is_asked, tvb:reported_len() > size
   message.room, message.refusals, message.flags = PREFS.tree_items, 0, ""
   message.known = Cache.recall(bytes)
@@ -69,7 +70,7 @@ local function read_message(bytes, tvb, pinfo, tree)
     end
   end
   if message.is_captured_short and message.trouble ~= "cut" then
-    Findings.report(message, "cut", nil, format("%d bytes were captured", size))
+    Findings.report(message, { code = "cut", detail = format("%d bytes were captured", size) })
   end
   return message
 end

@@ -9,7 +9,8 @@
 -- 3. Copies. The same bytes to the same destination within COPIED_WITHIN seconds are a copy, which needs no partner of its own.
 --    A merged capture repeats messages up to MOST_SKEW seconds later, so a Syn that is no newer than an answered one is in doubt.
 -- 4. Other addresses. A node may answer from another address. While that has no name, the receiver's last Syns are in doubt.
--- 5. Signs. An Ack without its SynAck, or the first fragment of an answer, shows that the last requests were answered.
+-- 5. Signs. An Ack without its SynAck, or the first fragment of an Ack, shows that the last requests were answered. The first
+--    fragment of a SynAck does not: only an Ack shows that the other fragments have arrived.
 -- 6. Silence. A node is silent once it has left SILENT_AFTER requests in a row unanswered, for longer than `late_after`.
 -- 7. Gaps. An answer without its request proves a gap in the capture. That excuses missing answers within EXCUSES_LOSS seconds.
 --    It excuses silence only within EXCUSES_SILENCE seconds, and only that of the node whose request is missing. A capture
@@ -456,8 +457,10 @@ local function note_message(message, from, to, time, heartbeat)
 end
 
 local function note_fragment(from, to, kind, frame)
-  if ANSWERED_TYPE[kind] then
-    note_sign(flow_of(to, from, ANSWERED_TYPE[kind]), "its first fragment is in frame ", frame)
+  has_answers = has_answers or ANSWERED_TYPE[kind] ~= nil
+  local is_ack = ANSWERED_TYPE[kind] == SYN_ACK
+  if is_ack and not note_sign(flow_of(to, from, SYN_ACK), "its first fragment is in frame ", frame) then
+    note_sign(flow_of(from, to, SYN), "the Ack for it is in frame ", frame)
   end
 end
 

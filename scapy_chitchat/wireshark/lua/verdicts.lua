@@ -11,7 +11,7 @@ local CODES = {
 -- The code of the finding about a request, if any, and the seconds of its answer.
 local function verdict(request, is_visited)
   local outcome, seconds = Pairing.outcome(request, is_visited)
-  if outcome == "unanswered" and Names.appears_after(request.to, request.frame) then
+  if outcome == "unanswered" and Names.starts_after(request.to, request.frame) then
     return "not-yet-seen"
   end
   return CODES[outcome], seconds
