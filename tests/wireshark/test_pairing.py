@@ -212,6 +212,11 @@ STORIES = {
         0.1T     b a SynAck 1  | to 1, response-not-captured
         2T       a b Syn 2     | no-response
         3T       a b Ack...""",
+    "5, 7: the fragments of a joining node excuse no other loss": """
+        0        a c Syn 1     | no-response
+        2T       a b Syn 2     | response-not-captured
+        2.1T     b a SynAck... 2
+        2.2T     a b Ack""",
     "5, 7: the network loses the other fragments of every SynAck": """
         0        a b Syn 1     | no-response
         0.1T     b a SynAck... 1

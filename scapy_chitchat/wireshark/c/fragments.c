@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * The first fragment of an Ack is a sign of its exchange, also if the others never come. IP passes no such fragment on, so
+ * The first fragment of an answer can be a sign of it, also if the others never come. IP passes no such fragment on, so
  * only a postdissector sees it. That also tells pairing.c when a frame ends. It adds nothing to the tree.
  */
 

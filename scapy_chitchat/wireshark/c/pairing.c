@@ -31,6 +31,7 @@ typedef struct sighting {
     bool is_rejected; /* by a read filter, so that the next frame has its number */
     const char *sign; /* the words before `sign_frame`, or NULL */
     uint32_t sign_frame;
+    uint32_t fragment_in; /* the frame with the first fragment of its answer, or 0 */
     struct sighting *original; /* the message that it is a copy of, or NULL */
     struct flow *flow;
     struct sighting *next; /* in that flow of requests */
@@ -313,28 +314,35 @@ static void link_answer(flow_t *flow, sighting_t *const *requests, unsigned wait
         drop(flow, waiting);
 }
 
-/* Rule 5. Gives whether a request was waiting for a sign. */
-static bool note_sign(const flow_t *flow, const char *sign, uint32_t frame)
+/* Rule 5: the Ack in `frame` is a sign for the last requests of a flow. Gives whether it is the only trace of their answer. */
+static bool note_sign(const flow_t *flow, uint32_t frame)
 {
     if (!flow->last || may_be_answered(flow->last))
         return false;
+    const uint32_t fragment_in = flow->last->fragment_in;
     for (sighting_t *request = flow->first; request; request = request->next) {
         if (are_together(request, flow->last) && !may_be_answered(request)) {
-            request->sign = sign;
-            request->sign_frame = frame;
+            request->sign = fragment_in ? "its first fragment is in frame " : "the Ack for it is in frame ";
+            request->sign_frame = fragment_in ? fragment_in : frame;
             doubt(request);
         }
     }
-    return true;
+    return !fragment_in;
 }
 
 static void note_fragment(const speaker_t *from, const speaker_t *to, uint64_t type, uint32_t frame)
 {
     const uint64_t asked = answered_type(type);
     const uint64_t syn_type = answered_type(asked); /* only for an Ack */
-    has_answers = has_answers || asked != NO_TYPE;
-    if (syn_type != NO_TYPE && !note_sign(flow_of(to, from, asked), "its first fragment is in frame ", frame))
-        note_sign(flow_of(from, to, syn_type), "the Ack for it is in frame ", frame);
+    if (asked == NO_TYPE)
+        return;
+    has_answers = true;
+    const flow_t *flow = flow_of(to, from, asked);
+    const bool is_awaited = flow->last && !may_be_answered(flow->last);
+    if (is_awaited && !flow->last->fragment_in)
+        flow->last->fragment_in = frame;
+    if (syn_type != NO_TYPE)
+        note_sign(is_awaited ? flow : flow_of(from, to, syn_type), frame);
 }
 
 /* Rule 4: the requests that wait for an answer, at its source address or else at the one that its sender advertises. */
@@ -426,7 +434,7 @@ static void note_answer(sighting_t *answer)
     const uint64_t syn_type = answered_type(answered_type(answer->type)); /* only for an Ack */
     const bool is_prompt = end > 0 && are_together(requests[end - 1], answer);
     const bool lacks_syn_ack = syn_type != NO_TYPE && !is_prompt
-        && note_sign(flow_of(answer->from, answer->to, syn_type), "the Ack for it is in frame ", answer->frame);
+        && note_sign(flow_of(answer->from, answer->to, syn_type), answer->frame);
     const bool lacks_request = end == 0 || (first == 0 && end <= flow->answers && !flow->passed_over);
     if (lacks_syn_ack || (lacks_request && seconds_between(&first_sighting->time, &answer->time) > WARM_UP))
         note_gap(answer);

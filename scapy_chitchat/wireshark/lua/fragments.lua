@@ -1,6 +1,6 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
--- The first fragment of an Ack is a sign of its exchange, also if the others never come. IP passes no such fragment on, so
+-- The first fragment of an answer can be a sign of it, also if the others never come. IP passes no such fragment on, so
 -- only a postdissector sees it. That also tells pairing.lua when a frame ends.
 --
 -- Wireshark adds the hidden item _ws.lua.fake to each frame for which it calls Lua. So the postdissector is registered only

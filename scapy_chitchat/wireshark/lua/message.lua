@@ -7,7 +7,7 @@ local Layers, Lists, Protocol = require("layers"), require("lists"), require("pr
 local NOTHING, F, PROTOCOL, BODIES = Cache.NOTHING, Fields.F, Fields.PROTOCOL, Layers.BODIES
 local DISSECT_HEADER, PREFS = Layers.DISSECT_HEADER, Protocol.PREFS
 local format, sub, add, referenced = string.format, string.sub, TreeItem.add, TreeItem.referenced
-local set_generated, range = TreeItem.set_generated, Tvb.range
+local set_generated, range, reported_len = TreeItem.set_generated, Tvb.range, Tvb.reported_len
 
 local handle -- PROTOCOL.dissector, which is slow to read
 local MESSAGE = {} -- one table serves for all messages, so nothing may keep it: a new one of this size is slow to make
@@ -53,7 +53,7 @@ local function read_message(bytes, tvb, pinfo, tree)
   message.bytes, message.pinfo, message.frame, message.visited = bytes, pinfo, pinfo.number, pinfo.visited
   -- in Wireshark 4.0, `-z io,phs` needs the protocol's item without asking for it. It needs no range, which is slow to make
   message.parent, message.root = tree, is_asked and add(tree, PROTOCOL, range(tvb, 0, size)) or add(tree, PROTOCOL)
-  message.visible, message.is_asked, message.is_captured_short = visible, is_asked, tvb:reported_len() > size
+  message.visible, message.is_asked, message.is_captured_short = visible, is_asked, reported_len(tvb) > size
   message.room, message.refusals, message.flags = PREFS.tree_items, 0, ""
   message.known = Cache.recall(bytes)
   if message.known and not is_asked then

@@ -350,19 +350,20 @@ end
 
 -- Rule 5: signs -----------------------------------------------------------------------------------------------------------
 
--- Gives whether a request was waiting for a sign.
-local function note_sign(flow, words, frame)
+-- Notes the Ack in `frame` as a sign for the last requests of a flow. Gives whether it is the only trace of their answer.
+local function note_sign(flow, frame)
   local last = flow.waiting[#flow.waiting]
   if not last or may_be_answered(last) then
     return false
   end
   for _, request in ipairs(flow.waiting) do
     if last.time - request.time <= TOGETHER and not may_be_answered(request) then
-      request.sign = words .. frame
+      request.sign = last.fragment_in and "its first fragment is in frame " .. last.fragment_in
+        or "the Ack for it is in frame " .. frame
       doubt(request)
     end
   end
-  return true
+  return not last.fragment_in
 end
 
 -- The first pass ----------------------------------------------------------------------------------------------------------
@@ -375,8 +376,7 @@ local function note_answer(answer, repeated)
 
   local first, last = candidates(waiting, answer, repeated)
   local is_prompt = last > 0 and answer.time - waiting[last].time <= TOGETHER
-  local lacks_syn_ack = is_ack and not is_prompt
-    and note_sign(flow_of(answer.from, answer.to, SYN), "the Ack for it is in frame ", answer.frame)
+  local lacks_syn_ack = is_ack and not is_prompt and note_sign(flow_of(answer.from, answer.to, SYN), answer.frame)
   local lacks_request = last == 0 or first == 1 and last <= #flow.answers and not flow.passed_over
   if lacks_syn_ack or lacks_request and answer.time - first_sighting.time > WARM_UP then
     note_gap(answer)
@@ -457,10 +457,18 @@ local function note_message(message, from, to, time, heartbeat)
 end
 
 local function note_fragment(from, to, kind, frame)
-  has_answers = has_answers or ANSWERED_TYPE[kind] ~= nil
-  local is_ack = ANSWERED_TYPE[kind] == SYN_ACK
-  if is_ack and not note_sign(flow_of(to, from, SYN_ACK), "its first fragment is in frame ", frame) then
-    note_sign(flow_of(from, to, SYN), "the Ack for it is in frame ", frame)
+  if not ANSWERED_TYPE[kind] then
+    return
+  end
+  has_answers = true
+  local flow = flow_of(to, from, ANSWERED_TYPE[kind])
+  local last = flow.waiting[#flow.waiting]
+  local is_awaited = last and not may_be_answered(last)
+  if is_awaited then
+    last.fragment_in = last.fragment_in or frame
+  end
+  if ANSWERED_TYPE[kind] == SYN_ACK then
+    note_sign(is_awaited and flow or flow_of(from, to, SYN), frame)
   end
 end
 
