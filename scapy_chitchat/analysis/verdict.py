@@ -175,7 +175,7 @@ class Part:
         doubts = [
             doubt
             for reach in judged
-            for doubt in caveats.doubts(final[reach.cluster_id], self.period.start, self.period.end)
+            for doubt in caveats.doubts(final[reach.cluster_id], reader.messages, self.period.start, self.period.end)
         ]
         line = (
             f"No problem found in {self._extent()} ({clock.text(reader.first_time)} to {clock.text(reader.last_time)})"

@@ -36,8 +36,11 @@ def proof(clusters: Sequence[Reach], start: float = -inf) -> str:
     return f"{counted(gossiped, 'member')} gossiped, and {live:,} {'was' if live == 1 else 'were'} {heard} at the end"
 
 
-def doubts(reach: Reach, start: float = -inf, end: float = inf) -> Iterator[str]:
-    """Yield a sentence for each thing from ``start`` to ``end`` that falls just short of a verdict."""
+def doubts(reach: Reach, messages: int, start: float = -inf, end: float = inf) -> Iterator[str]:
+    """Yield a sentence for each thing from ``start`` to ``end`` that falls just short of a verdict.
+
+    ``messages``: their number in that time.
+    """
     heard = {each.node_id: each for each in sorted(reach.past.members, key=lambda each: each.last)}.values()
     latest = min(end, reach.ended - longest_pause(reach.interval))
     if silent := {
@@ -63,7 +66,8 @@ def doubts(reach: Reach, start: float = -inf, end: float = inf) -> Iterator[str]
         (((source, destination), most),) = losses.most_common(1)
         least = "At least " if len(reach.past.losses) == MOST_COUNTED else ""
         yield (
-            f"{least}{counted(losses.total(), 'request')} got no answer, "
+            f"{least}{counted(losses.total(), 'request')} got no answer "
+            f"(1 in {round(messages / losses.total()):,} messages), "
             f"{most:,} of them from {short(source)} to {short(destination)}."
         )
 

@@ -55,7 +55,7 @@ def _severity(episode: Episode) -> Severity:
     """Return how bad an episode is. What is over is at most a warning, and a short symptom is a note."""
     if episode.until is None:
         return episode.severity
-    # "apart" has lasted since before the capture, and a merger of two clusters stays
+    # "apart" may have lasted since before the capture, and a merger of two clusters stays
     if episode.kind in (*_SYMPTOMS, "other-cluster") and episode.kind != "apart" and episode.length < _LONG_EPISODE:
         return "note"
     is_long = episode.length >= _LONG_EPISODE and episode.kind not in (*OUTAGES, "address-taken")

@@ -59,6 +59,8 @@ class Episode(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     """The start and the end of each time, if the rule has added up several. Then it is an entry of its own."""
     last: int = 0
     """The time of its latest evidence, if the rule finds it for a while after that. The log makes that its end."""
+    links: Sequence[tuple[str, str]] = ()
+    """The senders and receivers of its failed requests. Only a later answer between them shows its end."""
     loses_metastore: bool = False
     """Whether its nodes include the last metastore."""
     is_dropped: bool = False

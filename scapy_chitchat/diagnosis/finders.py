@@ -16,6 +16,7 @@ from msgspec.structs import replace
 import scapy_chitchat.diagnosis.wording as wording
 from scapy_chitchat.cluster import Event
 from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
 from scapy_chitchat.cluster.results.reachability import Isolated
 from scapy_chitchat.cluster.traffic.requests import RECENT
 from scapy_chitchat.diagnosis.episode import OFTEN, Episode
@@ -78,7 +79,14 @@ def splits(facts: ClusterFacts) -> Iterator[Episode]:
         )
         if split.are_strangers:
             words = partial(wording.strangers, split, facts.reach.cluster_id)
-            episode = replace(episode, kind="apart", severity="warning", from_start=True, words=words)
+            episode = replace(episode, kind="apart", severity="warning", words=words)
+            # it takes two groups, and the second one may have started during the capture
+            members = facts.reach.past.members
+            starts = (
+                min((each.started for each in members if each.node_id in side), default=0) for side in split.sides
+            )
+            if (second := sorted(starts)[1]) > split.since + longest_pause(facts.reach.interval):
+                episode = replace(episode, since=second, from_start=False)
         yield episode
 
 

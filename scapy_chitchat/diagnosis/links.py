@@ -50,6 +50,11 @@ class Series(NamedTuple):
     since: int
     last: int
 
+    @property
+    def directions(self) -> list[tuple[str, str]]:
+        """The sender and the receiver of each link."""
+        return [(link.source, link.destination) for link in self.failed]
+
     def share(
         self, has_failed: _Test, is_counted: _Test = lambda _: True, links: Iterable[Link] | None = None
     ) -> float:
@@ -76,7 +81,14 @@ class Series(NamedTuple):
         named = sorted(nodes) or (self.end if self.is_to_blame else ends)
         subjects = self.end if len(ends) > 2 else named
         return Episode(
-            kind=kind, severity="warning", nodes=named, subjects=subjects, since=self.since, last=self.last, words=words
+            kind=kind,
+            severity="warning",
+            nodes=named,
+            subjects=subjects,
+            since=self.since,
+            last=self.last,
+            links=self.directions,
+            words=words,
         )
 
 
@@ -143,7 +155,7 @@ def _too_large(links: Sequence[Link], facts: ClusterFacts) -> Iterator[tuple[Ser
         of_small = series.share(is_held_up, lambda each: not each.is_large)
         if of_large >= _NEARLY_ALL and of_small < (0.5 if len(failed) >= MANY_REQUESTS else _LEAST_SHARE):
             is_late = 2 * sum(each.response_time is None for each in failed) < len(failed)
-            ends = _ends(series.end, ((link.source, link.destination) for link in series.failed))
+            ends = _ends(series.end, series.directions)
             yield series, series.episode("lossy", partial(wording.too_large, is_late, ends, series.ways()))
 
 
@@ -183,7 +195,7 @@ def _lost(links: Sequence[Link], facts: ClusterFacts) -> Iterator[tuple[Series, 
             fates.add(fate)
         fate = fates.pop() if len(fates) == 1 else "unanswered"
         if fate == "unanswered":
-            ways = [(link.source, link.destination) for link in series.failed]
+            ways = series.directions
         words = partial(wording.lost, share, fate, _ends(series.end, ways), series.ways())
         # it hears all others and has no key of them, or all others hear it and have no new key of it
         lacking = {name for way in ways for name in way if name in reach.starved or name in reach.lags}
@@ -195,7 +207,8 @@ def _fate(link: Link, losses: Sequence[Outcome], share: float, reach: Reach) -> 
     is_unread = 2 * sum(each.is_unread for each in losses) > len(losses)
     is_open_backwards = 4 * sum(one.returned < other.returned for one, other in pairwise(losses)) >= len(losses)
     if is_open_backwards and (link.source in reach.starved or link.destination in reach.lags):
-        return "large-lost", not is_unread and share >= _NEARLY_ALL  # large answers have the keys
+        # if the requests were small, the large messages are their answers
+        return "large-lost", 2 * sum(each.is_large for each in losses) <= len(losses)
     if is_unread:
         # the capture was made on the receiver's host; a single link may be captured at either end
         is_only_host = all(link.destination in each.ends for each in reach.links)
@@ -231,7 +244,8 @@ def _slow(_: Sequence[Link], facts: ClusterFacts) -> Iterator[tuple[Series, Epis
     ):
         if series.share(lambda each: each.took(limit), lambda each: each.is_timed) >= _NEARLY_ALL:
             taken = median_low(each.response_time or 0 for some in series.failed.values() for each in some)
-            yield series, series.episode("slow", partial(wording.slow, taken, usual, series.ways()))
+            answers = _ends(series.end, ((link.destination, link.source) for link in series.failed))
+            yield series, series.episode("slow", partial(wording.slow, taken, usual, answers, series.ways()))
 
 
 def _late_in_bursts(links: Sequence[Link], facts: ClusterFacts) -> Iterator[tuple[Series, Episode]]:

@@ -65,4 +65,8 @@ def _closed(episode: Episode, facts: ClusterFacts) -> Episode:
     has_lost_track = episode.kind == "not-ready" and not set(episode.nodes).isdisjoint(reach.unknown_readiness)
     if has_lost_track or any(until > episode.seen for _, until in reach.gaps):
         return replace(episode, until=episode.seen, ending="unknown")
+    links = [link for link in reach.links if (link.source, link.destination) in episode.links]
+    later = (each for link in links for each in link.outcomes if each.time > episode.last)
+    if links and all(each.response_time is None for each in later):
+        return replace(episode, until=episode.last, ending="unknown")
     return replace(episode, until=max(episode.since, episode.last or facts.now))

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Sequence
+from itertools import accumulate
 
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.diagnosis.episode import Episode, Span, Words, length_of, union
@@ -50,6 +51,11 @@ def _spans(outages: Sequence[Outage]) -> list[Span]:
     return union((each.since, each.since + each.length) for each in outages)
 
 
+def _most_at_once(outages: Sequence[Outage]) -> int:
+    steps = sorted(step for each in outages for step in ((each.since, 1), (each.end, -1)))
+    return max(accumulate(change for _, change in steps))
+
+
 def _role_counts(history: OutageHistory, outages: Sequence[Outage]) -> str:
     """Return a sentence for each role of some nodes that ended: how many ended, started and stayed in service."""
     by_role: defaultdict[Role, list[Outage]] = defaultdict(list)
@@ -60,11 +66,12 @@ def _role_counts(history: OutageHistory, outages: Sequence[Outage]) -> str:
         role, ended, started, fewest = history.turnover.count([each.member for each in group])
         who = counted(ended, f"{short('+'.join(sorted(role)))} node") if role else counted(ended, "node")
         text += f" {who}{'' if role else ' of unknown role'} ended and {started:,} started"
-        if fewest:
-            text += f", with never fewer than {fewest:,} in service"
         is_over = all(each.outcome == "replaced" for each in group)
         if is_over and (fewest or not role) and (short_for := length_of(_spans(group))) >= SECOND:
-            text += f"; for {duration(short_for)}, more had ended than started"
+            lacked = f"up to {most:,} nodes" if (most := _most_at_once(group)) > 1 else "1 node"
+            text += f". For {duration(short_for)}, the {'role' if role else 'cluster'} lacked {lacked}"
+        if fewest:
+            text += f", with never fewer than {fewest:,} in service"
         text += "."
     return text
 
@@ -90,11 +97,24 @@ def gone(command: str, history: OutageHistory, group: Sequence[Outage], episode:
     else:
         text += ", and left the digests." if episode.is_dropped else "."
         subject = "it has crashed, is cut off or was" if len(group) == 1 else "they have crashed, are cut off or were"
-        check = f"Check whether {subject} scaled down."
+        check = f"Check whether {subject} {'' if group[0].member.lived else 'replaced or '}scaled down."
     if any(each.start for each in group):
         text += _role_counts(history, group)
     evidence = [f"{_silent(episode.nodes)}, but those of other nodes did", fatal]
     return Words(text, list(filter(None, evidence)), command + only(episode.nodes), check)
+
+
+def gone_or_replaced(_: OutageHistory, __: Sequence[Outage], episode: Episode) -> Words:
+    """Describe nodes that ended at an unknown time, so that younger ones may or may not be their successors."""
+    they = "it is missing, or a younger node has replaced it"
+    if len(episode.nodes) > 1:
+        they = "some are missing, or younger nodes have replaced them"
+    return Words(
+        f"{names(episode.nodes)} left before the capture: either {they}.",
+        [_silent(episode.nodes)],
+        "state --wide",
+        "Check whether that was a rollout, or else a crash, a network fault or a scale-down.",
+    )
 
 
 def not_heard(command: str, group: Sequence[Outage], episode: Episode) -> Words:

@@ -149,6 +149,8 @@ class Outages:
     def _gone(self) -> Iterator[Episode]:
         """Rule 7: a node has not come back."""
         now = self._facts.now
+        if unproven := [each for each in self._left("gone") if self._history.turnover.may_be_replaced(each.member)]:
+            yield self._judge("unreachable", "warning", unproven, wording.gone_or_replaced)
         for series in _grouped(self._left("gone"), self._role_of).values():
             if any(each.start for each in series):  # fewer started than ended, and any of these may be missing
                 vacant, _ = self._roles.vacancy(series[0].member, now - 1, now)
@@ -161,7 +163,7 @@ class Outages:
 
     def with_ending(self, episode: Episode) -> Episode:
         """Return an episode of another rule. If one of its nodes stopped as it ended, it gets that time as its end."""
-        if episode.until is not None and episode.ending == "recovered":
+        if episode.until is not None and (episode.ending == "recovered" or episode.links):
             earliest = max(episode.since, episode.until - self._reach.silence - LAG)
             for outage in (each for node_id in episode.nodes for each in self._by_name[node_id]):
                 if outage.outcome in ("gone", "restarted", "replaced") and earliest < outage.since <= episode.until:

@@ -3,6 +3,9 @@
 
 Gossip does not show which node replaces which. So each start is only set off against one end, as in a ledger, and
 entries state nothing but the totals.
+
+An end before the capture counts at the latest possible time: when the capture first names the node. With an earlier
+time, a node that ran beside it for hours could pass for its successor.
 """
 
 from __future__ import annotations
@@ -72,10 +75,16 @@ class Turnover:
             fewest=self._roles.fewest(role, min(each.last for each in ended), until) if is_seen else 0,
         )
 
+    def may_be_replaced(self, end: Lifetime) -> bool:
+        """Return whether a node ended before the capture, and a younger one of its role may be its successor."""
+        if end.lived or self._roles.pod(end).number is not None:
+            return False
+        return any(each.lived and _is_younger(each, end) for each in self._starts[self._roles.of(end)])
+
     def _settle(self, role: Role) -> None:
         """Set the starts of a role off against its ends, in the order of time."""
         events = [(each.started, "start", each) for each in self._starts[role]]
-        events += [(_earliest_end(each), "end", each) for each in self._ends[role]]
+        events += [(each.last, "end", each) for each in self._ends[role]]
         spare: deque[Lifetime] = deque()
         shortages: list[list[Lifetime]] = []  # ends close to each other, of which some still lack a start
         waiting: list[deque[Lifetime]] = []  # for each shortage: the ends that lack a start
@@ -107,11 +116,6 @@ class Turnover:
                 yield other
 
 
-def _earliest_end(member: Lifetime) -> int:
-    """Return when a generation ended. If that was before the capture, it may have been soon after its start."""
-    return member.last if member.lived else member.started + _SAME_AGE
-
-
 def _take_start(spare: deque[Lifetime], end: Lifetime) -> Lifetime | None:
     """Remove and return the first start that may count for an end. ``spare`` is in the order of time."""
     place = bisect_left(spare, True, key=lambda start: _may_count(start, end))
@@ -123,5 +127,8 @@ def _take_start(spare: deque[Lifetime], end: Lifetime) -> Lifetime | None:
 
 
 def _may_count(start: Lifetime, end: Lifetime) -> bool:
-    is_younger = start.started > end.started + _SAME_AGE
-    return is_younger and start.started >= _earliest_end(end) - _OVERLAP
+    return _is_younger(start, end) and start.started >= end.last - _OVERLAP
+
+
+def _is_younger(one: Lifetime, other: Lifetime) -> bool:
+    return one.started > other.started + _SAME_AGE

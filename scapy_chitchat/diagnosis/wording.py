@@ -83,7 +83,8 @@ def _ending(entry: Incident) -> str:
     """Return sentences that say how long an entry lasted, unless its own words do, and how it was seen to end."""
     last, length = max(entry.episodes, key=lambda each: each.end), length_of(entry.times)
     has_length = entry.main.kind == "not-ready" and entry.main.words is not ingester_failed
-    text = f" That lasted {_about(length)}{' in all' * (len(entry.times) > 1)}." if length and not has_length else ""
+    lasted = f"at least {duration(length)}" if last.ending == "unknown" else _about(length)
+    text = f" That lasted {lasted}{' in all' * (len(entry.times) > 1)}." if length and not has_length else ""
     if last.ending == "unknown":
         return f"{text} The capture does not show its end."
     return text + (_ENDINGS.get(last.ending, "") if len({*last.nodes, *entry.main.nodes}) == 1 else "")
@@ -389,15 +390,14 @@ def too_large(is_late: bool, ends: Ends, ways: Sequence[Way], episode: Episode) 
     return words._replace(check="" if is_late else _MTU)
 
 
-def slow(response_time: int, usual: int, ways: Sequence[Way], episode: Episode) -> Words:
-    """Describe a slow node or link."""
-    answers = verb(episode, "answers/answer each other/answered/answered each other")
+def slow(response_time: int, usual: int, answers: Ends, ways: Sequence[Way], episode: Episode) -> Words:
+    """Describe a slow node or link. ``answers``: who sent the slow answers to whom."""
+    what = f"Answers {_between(answers)} {verb(episode, 'are/are/were')} slow"
+    if len(episode.nodes) == 1:
+        what = f"{names(episode.nodes)} {verb(episode, 'answers/answer/answered')} slowly"
     others = f"where other nodes {verb(episode, 'take/take/took')} {milliseconds(usual)}"
-    return _link_words(
-        f"{names(episode.nodes)} {answers} slowly: a median of {milliseconds(response_time)}, {others}.",
-        ways,
-        "were slow",
-    )
+    words = _link_words(f"{what}: a median of {milliseconds(response_time)}, {others}.", ways, "were slow")
+    return words._replace(check=f"If the distance does not explain that, check {CHECKS['slow']}.")
 
 
 def late_in_bursts(share: float, ways: Sequence[Way], episode: Episode) -> Words:

@@ -15,6 +15,7 @@ from scapy_chitchat.cluster.results.reachability import Link
 from scapy_chitchat.cluster.traffic.requests import Outcome
 from scapy_chitchat.diagnosis import Diagnosis, Problem
 from scapy_chitchat.diagnosis.links import failing_links
+from scapy_chitchat.diagnosis.log import EpisodeLog
 from tests.support.captures import KNOWN_FAULTS
 from tests.support.diagnosing import facts
 
@@ -110,6 +111,30 @@ def test_syns_that_only_old_nodes_ignore_are_of_another_version() -> None:
 @pytest.mark.parametrize(("ends", "reach"), [("ab", {"lags": {"b": 9}}), ("ba", {"starved": frozenset("b")})])
 def test_the_end_whose_keys_do_not_arrive_anywhere_is_named(ends: str, reach: dict[str, object]) -> None:
     assert accused(link(ends, [None] * 20), *OTHERS, **reach) == ["lossy b"]
+
+
+@pytest.mark.parametrize(("are_large", "way"), [(True, "from a to b"), (False, "from b to a")])
+def test_large_messages_are_not_said_to_come_from_a_node_that_sent_none(are_large: bool, way: str) -> None:
+    losing = link("ab", [None] * 20)
+    for outcome in losing.outcomes[:8] + losing.outcomes[12:]:
+        outcome.is_large = are_large
+    (episode,) = failing_links(facts(links=[losing], starved=frozenset("a")))
+    assert f"Large messages {way} are lost (heartbeats" in episode.words(episode).text
+
+
+@pytest.mark.parametrize(("later", "ending"), [([], "unknown"), ([None], "unknown"), ([0.4], "recovered")])
+def test_only_an_answer_shows_the_end_of_a_loss(later: list[float | None], ending: str) -> None:
+    losing, log = link("ab", [None] * 20), EpisodeLog()
+    losing.outcomes.pop()
+    log.look(failing_links(facts(links=[losing])), facts())
+    (episode,) = log.episodes([], facts(links=[link("ab", later), *OTHERS]))
+    assert episode.ending == ending
+
+
+def test_slow_answers_are_stated_only_of_captured_links() -> None:
+    links = [link("a" + other, [90] * 9 if other in "bc" else FAST) for other in "bcxyz"]
+    (episode,) = failing_links(facts(links=links))
+    assert episode.words(episode).text.startswith("Answers from 2 nodes (b and c) to a are slow")
 
 
 def test_late_answers_are_blamed_on_what_their_links_have_in_common() -> None:

@@ -10,8 +10,10 @@ import pytest
 
 from scapy_chitchat.cluster import Settings
 from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.inference.partitions import Split
+from scapy_chitchat.cluster.results.member_history import Lifetime, Past
 from scapy_chitchat.diagnosis.episode import goes_on
-from scapy_chitchat.diagnosis.finders import behind
+from scapy_chitchat.diagnosis.finders import behind, splits
 from tests.support.diagnosing import facts
 from tests.support.histories import found, node, problems, restarting
 from tests.support.scripted_messages import A, B, Telling
@@ -183,3 +185,32 @@ def test_how_often_a_node_changes_its_keys_is_known_after_ten_seconds(seconds, c
 @pytest.mark.parametrize(("changes", "problems"), [(99, 0), (100, 1)])
 def test_a_hundred_changes_a_second_are_many(changes, problems):
     assert [each.nodes for each in behind(facts(changes={"b": changes, "c": 1}))] == [["b"]] * problems
+
+
+@pytest.mark.parametrize(
+    ("age", "entry"), [(120, "note removed"), (121, "warning unreachable"), (995, "problem unreachable")]
+)
+def test_only_a_recent_start_excuses_an_end_before_the_capture(age, entry):
+    ended = Lifetime("a", started=-1000 * SECOND, lived=False, is_gone=True, services="searcher")
+    assert found(ended, Lifetime("b", started=-age * SECOND, services="searcher")) == [f"{entry} a"]
+
+
+def test_a_slow_renewal_says_how_many_nodes_were_missing_at_once():
+    lives = {
+        "a": (0, 50),
+        "b": (0, 55),
+        "c": (0, 95),
+        "d": (90, None),
+        "e": (99, None),
+        "f": (99, None),
+        "g": (0, None),
+    }
+    (entry,) = problems(*(node(name, *life, services="searcher") for name, life in lives.items()))
+    assert "For 49.0 s, the role lacked up to 2 nodes, with never fewer than 2 in service." in entry.text
+
+
+@pytest.mark.parametrize("start", [0, 40])
+def test_groups_are_not_apart_before_both_have_started(start):
+    split = Split([{0}, {1}], [["a"], ["b"]], 0, None, from_start=True, are_strangers=True, lost_from=None)
+    (episode,) = splits(facts(splits=[split], past=Past([node("a"), node("b", start)])))
+    assert (episode.since, episode.from_start) == (start * SECOND, not start)

@@ -35,7 +35,7 @@ def test_two_short_silences_are_a_warning_and_one_is_a_doubt():
     (entry,) = problems(HOST, silent("a", 100, 500))
     assert (entry.severity, entry.text) == ("warning", "a was not heard for 7.0 s, 2 times.")
     assert found(HOST, silent("a", 100)) == []
-    assert list(doubts(Engine([silent("a", 100)]).facts(True)["c"])) == ["For 7.0 s, the capture has no sign of a."]
+    assert list(doubts(Engine([silent("a", 100)]).facts(True)["c"], 1)) == ["For 7.0 s, the capture has no sign of a."]
 
 
 def test_the_fault_of_another_node_hides_no_count():

@@ -133,7 +133,9 @@ def when(problem: Problem, clock: Clock) -> str:
     since = f"before {clock.beginning}" if problem.from_start else clock.text(problem.since)
     if problem.until is None:
         return f"since {since}"
-    return f"{since} to {clock.text(problem.until)}" if problem.until > problem.since else f"at {since}"
+    if problem.until > problem.since:
+        return f"{since} to {clock.text(problem.until)}"
+    return since if problem.from_start else f"at {since}"
 
 
 def sentence(event: Event) -> str:

@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 _LEAVING = frozenset(("retiring", "decommissioning", "decommissioned"))
 """The values of Quickwit's key ``ingester.status`` after SIGTERM."""
 _YEAR = 365 * 86400 * SECOND
+_ID_UNITS = (1, 10**3, 10**6, SECOND)
+"""The units, in nanoseconds, in which a generation_id may count the time since 1970."""
 
 
 class Lifetime(msgspec.Struct, frozen=True, eq=False, gc=False):
@@ -138,6 +140,7 @@ def _start(tracker: Tracker, generation: int) -> int:
     """Return when a generation started; 0 if it is unknown. The capture's clock is preferred to that of the node."""
     life = tracker.lives[generation]
     appeared = life.first_seen if life.first_seen > tracker.clock.began + SECOND else 0
-    if has_start_as_id(tracker, generation) and not (appeared and life.lives_since):
-        return min(life.first_seen, tracker.ids[generation].generation_id)
-    return appeared
+    if appeared and life.lives_since:
+        return appeared
+    times = (tracker.ids[generation].generation_id * unit for unit in _ID_UNITS)
+    return next((min(life.first_seen, time) for time in times if abs(life.first_seen - time) < _YEAR), appeared)

@@ -361,7 +361,8 @@ def wrong_count(judge):
             for name in entry.said["nodes"]:
                 if sum(pod.name == name for pod in judge.story.machine_of(name).pods) <= int(restarts[1]):
                     yield entry
-        for role, fewest in re.findall(r"(\w+) nodes? ended and \d+ started, with never fewer than (\d+)", entry.text):
+        counts = r"(\w+) nodes? ended and \d+ started(?:\. For [^,]+, [^,.]+)?, with never fewer than (\d+)"
+        for role, fewest in re.findall(counts, entry.text):
             pods = [pod for machine in judge.story.machines if machine.role == role for pod in machine.pods]
             # a last heartbeat may reach the capture some rounds late
             for end in (pod.until for pod in pods if pod.name in entry.said["nodes"] and pod.until < inf):
