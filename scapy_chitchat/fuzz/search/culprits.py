@@ -225,17 +225,14 @@ class CulpritSearch:
 
         ``is_retry``: wait for a timer in any case, and for the age that the node had. Mostly, neither matters.
         """
-        failures, passes = [failed], 0
+        failures = [failed]
         age = failed.test.least_age if is_retry else 0.0
         wait = partial(self._wait_for, failures, for_timer=is_retry or failed.test.wait > TIMER_WAIT)
 
         def fails(deviations: list[Deviation]) -> bool:
-            nonlocal passes
             again = self.play(Test(deviations, failures[-1].test.last, wait(), age, keys=failed.test.keys))
             if again:
                 failures.append(again)
-            else:
-                passes += 1
             return again is not None
 
         suspects = self._suspects(failed, members)
@@ -246,7 +243,7 @@ class CulpritSearch:
         culprit = first_culprit(suspects, fails, seconds, start, lambda each: self._odds(each, failed))
         last = failures[-1]
         last = last._replace(test=last.test._replace(least_age=age), lag=max(each.lag for each in failures))
-        return self._blame(last, [culprit]) or (not passes and self._control_fails(last))
+        return self._blame(last, [culprit]) or self._control_fails(failed)
 
     def _wait_for(self, failures: Sequence[FailedTest], *, for_timer: bool) -> float:
         """Return the wait with which the last of these failures is likely to occur again."""
@@ -261,8 +258,6 @@ class CulpritSearch:
 
     def _bisect_slowly(self, failed: FailedTest) -> bool:
         """Look for one or two culprits, without any guess about the time that they need. Return True if that worked."""
-        if self._control_fails(failed):
-            return True
         failures = [failed]
 
         def fails(deviations: list[Deviation]) -> bool:

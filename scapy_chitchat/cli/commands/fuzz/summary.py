@@ -34,7 +34,7 @@ def summary(campaign: Campaign) -> Iterable[str]:
     progress = campaign.progress
     seconds, starting = progress.seconds + progress.preparing, progress.starting + progress.preparing
     sent = f"{counted(progress.cases, 'case')}, {counted(progress.messages, 'message')}"
-    yield f"{sent} in {seconds:.0f} s ({progress.rate:,.0f} cases per second)"
+    yield f"{sent} in {seconds:.0f} s: {progress.rate:,.0f} cases per second"
     yield (
         f"  {progress.sending:.0f} s for cases, {starting:.0f} s to start the node, "
         f"{progress.reducing:.0f} s to reduce findings"
