@@ -2,6 +2,7 @@
 """Python names of earlier versions that still work. Each use gives a DeprecationWarning that names the successor.
 
 A class that had such names inherits them from a class of this module. docs/reference/compatibility.md lists them.
+Every package may import this module, so it imports from them only for type annotations.
 """
 
 from __future__ import annotations
@@ -14,42 +15,15 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from scapy_chitchat.diagnosis.problem import Problem
-    from scapy_chitchat.node.members import Membership
-    from scapy_chitchat.node.probe_answers import ToldMember
-    from scapy_chitchat.records.identity import ChitchatId, Identified
+    from scapy_chitchat.records.identity import ChitchatId
 
 
-def _warn(name: str, successor: str) -> None:
+def warn(name: str, successor: str) -> None:
     """Give a DeprecationWarning: ``name`` is deprecated, and ``successor`` is to be used instead.
 
     Call this directly from what is deprecated: the warning then names the line of the user's code.
     """
     warnings.warn(f"{name} is deprecated: use {successor}", DeprecationWarning, stacklevel=3)
-
-
-class MembershipAsCluster:
-    """The base class that lets ``Cluster`` still create a ``Membership``, as it did in earlier versions.
-
-    A Membership is a cluster_id and its members.
-    """
-
-    def __new__(cls, *arguments: Any, **named: Any) -> Any:
-        """Return an instance of the class. If a cluster_id is given, return a Membership: this is deprecated."""
-        is_named = "cluster_id" in named or (arguments and isinstance(arguments[0], str))
-        if not is_named or MembershipAsCluster not in cls.__bases__:  # a class of a user's has its own arguments
-            return super().__new__(cls)
-        from scapy_chitchat.node.members import Membership
-
-        _warn("Cluster(cluster_id, members)", "Membership(cluster_id, members)")
-        return Membership(*arguments, **named)
-
-    @classmethod
-    def from_json(cls, text: str | bytes) -> Membership:
-        """Return the Membership that JSON describes. Deprecated."""
-        from scapy_chitchat.node.members import Membership
-
-        _warn("Cluster.from_json", "Membership.from_json")
-        return Membership.from_json(text)
 
 
 class MemberIdentity:
@@ -58,12 +32,11 @@ class MemberIdentity:
     __slots__ = ()
 
     @property
-    def identity(self: Identified) -> ChitchatId:
+    def identity(self: Any) -> ChitchatId:
         """Deprecated: the same as ``chitchat_id``."""
-        from scapy_chitchat.records.identity import id_of
-
-        _warn("Member.identity", "Member.chitchat_id")
-        return id_of(self)
+        warn("Member.identity", "Member.chitchat_id")
+        identity: ChitchatId = self.chitchat_id
+        return identity
 
 
 class AnswerUntold:
@@ -74,7 +47,7 @@ class AnswerUntold:
     @property
     def untold(self) -> tuple[str, ...]:
         """Deprecated: the node_id of each member that has keys, but none in the answers of the probed node."""
-        _warn("untold", "members, each with told_up_to and complete")
+        warn("untold", "members, each with told_up_to and complete")
         return untold(self.members)
 
 
@@ -85,7 +58,7 @@ class ProblemsInFigures:
 
     def problems_in(self, figures: object, coverage: object, now: int) -> list[Problem]:
         """Return the same as ``problems(now)``. Deprecated: ``figures`` and ``coverage`` are ignored."""
-        _warn("Diagnosis.problems_in(figures, coverage, now)", "Diagnosis.problems(now)")
+        warn("Diagnosis.problems_in(figures, coverage, now)", "Diagnosis.problems(now)")
         found: list[Problem] = self.problems(now)
         return found
 
@@ -104,7 +77,7 @@ class FormerReachFields:
     def __getattr__(self, name: str) -> Any:
         if name not in self._former_fields:
             raise AttributeError(f"'Reach' object has no attribute {name!r}")
-        _warn(f"Reach.{name}", self._SUCCESSORS.get(name, "Reach.past.members"))
+        warn(f"Reach.{name}", self._SUCCESSORS.get(name, "Reach.past.members"))
         return self._former_fields[name]
 
 
@@ -116,7 +89,7 @@ class StrategyDifferent:
     @property
     def different(self) -> int:
         """Deprecated: the same as ``single_cases``."""
-        _warn("Strategy.different", "Strategy.single_cases")
+        warn("Strategy.different", "Strategy.single_cases")
         return self.single_cases
 
 
@@ -126,7 +99,7 @@ def with_different(function: Callable[..., Any]) -> Any:
     @functools.wraps(function)
     def call(*arguments: Any, different: int | None = None, **named: Any) -> Any:
         if different is not None:
-            _warn("The argument different", "single_cases")
+            warn("The argument different", "single_cases")
             named["single_cases"] = different
         return function(*arguments, **named)
 
@@ -153,7 +126,7 @@ def with_plain_values(layer: type, writer: Callable[..., bytes]) -> Callable[...
             if not values:
                 return writer(item, **named)
         name = layer.__name__
-        _warn(f"{name}.pack without an item", f"bytes({name}(...))")
+        warn(f"{name}.pack without an item", f"bytes({name}(...))")
         _, *parameters = inspect.signature(writer).parameters.values()
         former = [each.replace(kind=each.POSITIONAL_OR_KEYWORD) for each in parameters if each.default is each.empty]
         return writer(layer(), **inspect.Signature(former).bind(*values, **named).arguments)
@@ -166,17 +139,17 @@ class TargetLook:
 
     def look(self: Any) -> Any:
         """Do the same as ``ask_all``. Deprecated."""
-        _warn("Target.look", "Target.ask_all")
+        warn("Target.look", "Target.ask_all")
         return self.ask_all()
 
     def look_at(self: Any, run: ChitchatId) -> Any:
         """Do the same as ``ask_about``. Deprecated."""
-        _warn("Target.look_at", "Target.ask_about")
+        warn("Target.look_at", "Target.ask_about")
         return self.ask_about(run)
 
     def may_hear(self: Any, messages: Iterable[bytes]) -> Any:
         """Do the same as ``may_send``. Deprecated."""
-        _warn("Target.may_hear", "Target.may_send")
+        warn("Target.may_hear", "Target.may_send")
         return self.may_send(messages)
 
 
@@ -186,10 +159,10 @@ class ViewRuns:
     @property
     def runs(self: Any) -> Any:
         """Deprecated: the same as ``generations``."""
-        _warn("Target.view.runs", "Target.view.generations")
+        warn("Target.view.runs", "Target.view.generations")
         return self.generations
 
 
-def untold(members: Iterable[ToldMember]) -> tuple[str, ...]:
+def untold(members: Iterable[Any]) -> tuple[str, ...]:
     """Return the node_ids of the ``members`` whose keys the probed node did not tell."""
     return tuple(member.node_id for member in members if member.max_version and not member.told_up_to)

@@ -62,6 +62,7 @@ OF_EVERYBODY = {"__version__", "deprecated"}
 NAMES_OF_USERS = "gives or runs what users write after `from scapy_chitchat import *`, so it takes the very names"
 EXPECTED = {
     ("analysis/start_probe.py", "node"): "--probe is the one case in which an analysis sends a message",
+    ("cluster/deprecated.py", "node"): "Cluster was the name of Membership, and still makes one",
     ("integration/contrib.py", ""): NAMES_OF_USERS,
 }
 """Imports that break the rule, each with its reason; "" is scapy_chitchat itself."""
@@ -198,6 +199,16 @@ def test_no_modules_import_each_other_in_a_circle() -> None:
         needs = {name: below for name, below in needs.items() if name not in free}
 
 
+def test_no_circle_of_imports_leaves_its_package() -> None:
+    """This also sees imports inside functions and for annotations. The root only hands out the names of others."""
+    imports = {name_of(path): set(imported_modules(path)) for path in modules()}
+    del imports["scapy_chitchat"]
+    assert "scapy_chitchat.wire.layers" in imports["scapy_chitchat.records.parts"], "it is inside a function"
+    for name, direct in imports.items():
+        outside = {each for each in direct if each.split(".")[:2] != name.split(".")[:2]}
+        assert name not in _reached(outside, imports)
+
+
 @cache
 def _top_level(path: Path) -> list[ast.stmt]:
     return ast.parse(path.read_text("utf-8")).body
@@ -216,8 +227,11 @@ def _imported_at_start(path: Path) -> Iterator[str]:
 def reached_from(start: str) -> set[str]:
     """The modules that are imported, directly or not, by those whose names begin with ``start``; these as well."""
     imports = {name_of(path): set(_imported_at_start(path)) for path in modules()}
+    return _reached({name for name in imports if name.startswith(start)}, imports)
+
+
+def _reached(found: set[str], imports: dict[str, set[str]]) -> set[str]:
     reached: set[str] = set()
-    found = {name for name in imports if name.startswith(start)}
     while found:
         reached |= found
         found = {name for each in found for name in imports.get(each, ())} - reached
