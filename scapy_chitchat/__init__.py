@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from scapy_chitchat.cluster import Cluster
     from scapy_chitchat.integration.session import ChitchatSession
     from scapy_chitchat.node.answering_machine import ChitchatNode_am, GossipSocket
-    from scapy_chitchat.node.members import Member, Membership
+    from scapy_chitchat.node.members import KeyValue, Member, Membership
     from scapy_chitchat.node.probe import ProbeError, probe
     from scapy_chitchat.records.checks import Finding, findings
     from scapy_chitchat.records.classes import (
@@ -39,6 +39,7 @@ if TYPE_CHECKING:
         SynRecord,
     )
     from scapy_chitchat.records.codec import DecodeError, decode, encode
+    from scapy_chitchat.records.identity import ChitchatId
     from scapy_chitchat.replay import ReplayResult, replay_captures
     from scapy_chitchat.sightings import sent_messages
     from scapy_chitchat.wire.binding import bind
@@ -58,7 +59,7 @@ if TYPE_CHECKING:
     )
     from scapy_chitchat.wire.packet import Malformed, NotDissected
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
 
 _HOMES = {
     "capture": ("CaptureError", "read_messages"),
@@ -68,7 +69,8 @@ _HOMES = {
     "wire.packet": ("Malformed", "NotDissected"),
     "node.answering_machine": ("ChitchatNode_am", "GossipSocket"),
     "integration.session": ("ChitchatSession",),
-    "node.members": ("Member", "Membership"),
+    "node.members": ("KeyValue", "Member", "Membership"),
+    "records.identity": ("ChitchatId",),
     "node.probe": ("ProbeError", "probe"),
     "records.checks": ("Finding", "findings"),
     "records.classes": (
@@ -102,6 +104,7 @@ __all__ = [
     "Chitchat",
     "ChitchatAck",
     "ChitchatBadCluster",
+    "ChitchatId",
     "ChitchatNode_am",
     "ChitchatSession",
     "ChitchatSyn",
@@ -110,6 +113,7 @@ __all__ = [
     "DecodeError",
     "Finding",
     "GossipSocket",
+    "KeyValue",
     "KeyValueOp",
     "KeyValueOpRecord",
     "Malformed",

@@ -90,10 +90,10 @@ def python_examples(page: Path) -> str:
 
 
 def test_the_pages_that_teach_python_have_examples() -> None:
-    assert {"README.md", "scapy.md"} <= {page.name for page in PAGES if python_examples(page)}
+    assert {"README.md", "scapy.md", "python.md"} <= {page.name for page in PAGES + REFERENCE if python_examples(page)}
 
 
-@pytest.mark.parametrize("page", list(filter(python_examples, PAGES)), ids=lambda page: page.name)
+@pytest.mark.parametrize("page", list(filter(python_examples, PAGES + REFERENCE)), ids=lambda page: page.name)
 def test_python_examples_print_what_the_page_shows(page, tmp_path, monkeypatch):
     shutil.copytree(ROOT / "pcaps", tmp_path / "pcaps")
     monkeypatch.chdir(tmp_path)

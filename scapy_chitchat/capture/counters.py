@@ -62,7 +62,10 @@ class Counters:
 
 
 def notes(counters: Counters, *, duplicates: bool = True) -> Iterator[str]:
-    """Yield a line for each kind of data that was lost, skipped or unreadable. ``duplicates``: also for those."""
+    """Yield a line for each kind of data that was lost, skipped or unreadable.
+
+    ``duplicates``: False to leave out the line about dropped copies of messages.
+    """
     for number, what, why in _losses(counters):
         if number:
             yield f"{counted(number, what)} {why}"

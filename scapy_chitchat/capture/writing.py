@@ -12,8 +12,10 @@ from typing import BinaryIO
 
 from scapy_chitchat.capture.files.frame import RAW_IP, Frame, Processes, RemarkedFrame, Remarks
 from scapy_chitchat.net.packets import Endpoints, ip_packets
+from scapy_chitchat.net.targets import split_target
 from scapy_chitchat.util.closed_output import DiscardingWriter
 from scapy_chitchat.util.output_files import FilePath, is_standard_output, is_stream, open_output
+from scapy_chitchat.wire.protocol import UDP_PORTS
 
 _RESOLUTION = struct.Struct("<HHBxxx")
 _NANOSECONDS = 9
@@ -209,8 +211,13 @@ class CaptureWriter:
             kind = _ReaderGoneError if isinstance(error, BrokenPipeError) else WriteError
             raise kind(error.errno, error.strerror, self._name) from None
 
-    def datagram(self, ends: Endpoints, data: bytes, nanoseconds: int, comment: str = "") -> None:
-        """Write a datagram as an IP packet. ``ends``: sender and receiver. ``nanoseconds``: the time since 1970."""
+    def datagram(self, ends: Endpoints | tuple[str, str], data: bytes, nanoseconds: int, comment: str = "") -> None:
+        """Write a datagram as an IP packet.
+
+        ``ends``: sender and receiver, also as a pair of IP:PORT. ``nanoseconds``: the time since 1970.
+        """
+        if len(ends) == 2:
+            ends = Endpoints(*split_target(ends[0], UDP_PORTS[0]), *split_target(ends[1], UDP_PORTS[0]))
         for packet in ip_packets(ends, data, self.packets + 1):
             self.write(packet, nanoseconds, comment)
 

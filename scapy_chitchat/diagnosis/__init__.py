@@ -60,7 +60,7 @@ class Diagnosis(ProblemsInFigures):
     """
 
     def __init__(self, cluster: Cluster, capture: str = "FILE") -> None:
-        """Diagnose the clusters of an engine. ``capture`` names the capture in the commands that problems suggest."""
+        """``cluster``: the engine. ``capture``: the name of the capture in the commands that problems suggest."""
         self._cluster = cluster
         self._capture = capture
         self._events: defaultdict[str | None, KeptEvents] = defaultdict(KeptEvents)
@@ -98,8 +98,9 @@ class Diagnosis(ProblemsInFigures):
 
         ``period``: return only those that overlap the time between this start and end. ``origin``: when the capture
         begins, if the engine has got only a later part of it. The times in suggested commands count from there, unless
-        ``dates`` makes them dates. ``with_dropped``: include the nodes that are gone and have left the digests. All
-        times are in nanoseconds since 1970.
+        ``dates`` makes them dates. ``with_dropped``: include the nodes that are gone and have left the digests.
+
+        All times are in nanoseconds since 1970.
         """
         all_facts = list(self._facts(max(now or 0, self._time), with_past=True))
         zero = None if dates else origin or min((facts.reach.began for facts in all_facts), default=0)

@@ -37,7 +37,7 @@ All of them use these terms:
 
 From Python, a campaign against a node that is started for it:
 
-    target = watched_target(("127.0.0.1", 7280), "my-node --listen {listen}")
+    target = watched_target("127.0.0.1:7280", "my-node --listen {listen}")
     campaign = Campaign(target, Plan(seconds=60), Path("findings"))
     campaign.run()
     for finding in campaign.progress.findings:
@@ -66,6 +66,7 @@ from scapy_chitchat.fuzz.strategies import (
     variation,
 )
 from scapy_chitchat.fuzz.strategies.draw import Context
+from scapy_chitchat.fuzz.strategies.pause import Pause
 from scapy_chitchat.fuzz.strategies.registry import STRATEGIES, Case, CaseMessages, Strategy, case, cases
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.workflows.campaign import Campaign, CampaignProgress, Plan
@@ -79,6 +80,7 @@ __all__ = [
     "CaseMessages",
     "Context",
     "Known",
+    "Pause",
     "Plan",
     "Report",
     "Strategy",

@@ -13,7 +13,7 @@ from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net import interfaces
 from scapy_chitchat.net.packets import Endpoints, ip_packets
 from scapy_chitchat.net.queues import Queue, queue_at
-from scapy_chitchat.net.targets import is_here
+from scapy_chitchat.net.targets import address_of, is_here
 from scapy_chitchat.net.udp import Address, connected_to
 from scapy_chitchat.node import requests
 from scapy_chitchat.node.cluster_guard import ClusterGuard
@@ -21,7 +21,7 @@ from scapy_chitchat.replay.messages import Outgoing
 from scapy_chitchat.replay.rewrite import UNCHANGED, Rewriting
 from scapy_chitchat.replay.tally import Tally
 from scapy_chitchat.util.waiting import wait_until_ready
-from scapy_chitchat.wire.protocol import MAX_DATAGRAM
+from scapy_chitchat.wire.protocol import MAX_DATAGRAM, UDP_PORTS
 
 LONGEST_SLEEP = 0.5
 """Seconds. Ctrl-C may come just before a system call and is only noticed after it. A capture may also ask for a pause
@@ -45,9 +45,15 @@ QUIET_SECONDS = 0.05
 """Seconds without an answer after which a node on another machine has probably read everything."""
 
 
+def _socket_address(address: Address | str) -> Address:
+    """Return HOST:PORT as a tuple. Channels have no guard, so the host may be any machine."""
+    return address_of(address, UDP_PORTS[0], allow_remote=True) if isinstance(address, str) else address
+
+
 class ToNode:
     """Sends messages to a node from one socket, and counts its answers in ``tally``.
 
+    ``address``: HOST:PORT, or a tuple. It may be on any machine.
     ``window``: True to send a message only when the node's socket has room for it. The kernel reports the room if the
     node is on this machine. Otherwise the socket counts as empty when the node has answered all messages, or is silent
     for a moment.
@@ -55,13 +61,13 @@ class ToNode:
 
     def __init__(
         self,
-        address: Address,
+        address: Address | str,
         tally: Tally,
         on_answer: Callable[[CapturedMessage], None] | None = None,
         *,
         window: bool = False,
     ) -> None:
-        self.socket = connected_to(address)
+        self.socket = connected_to(_socket_address(address))
         self.socket.setblocking(False)
         self._window = window
         self._address = self.socket.getpeername()
@@ -171,11 +177,11 @@ _READ_ANSWERS_EVERY = 32
 class ToFile:
     """Writes messages to a capture file. A ``Rewriting`` says which addresses the packets get."""
 
-    def __init__(self, path: str, wish: Rewriting, target: Address | None = None) -> None:
-        """``wish``: how to rewrite the packets' addresses. ``target``: a new destination for all packets, if given."""
+    def __init__(self, path: str, wish: Rewriting, target: Address | str | None = None) -> None:
+        """``wish``: how to rewrite the packets' addresses. ``target``: a new destination for all, as HOST:PORT."""
+        self._target = _socket_address(target) if target else None
         self._writer = CaptureWriter(path)
         self._rewriting = wish
-        self._target = target
         self._start: int | None = None
 
     def send(self, message: Outgoing) -> None:

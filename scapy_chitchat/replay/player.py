@@ -52,9 +52,12 @@ def play(
 ) -> Tally:
     """Send each message through ``channel`` when it is due. Return the counts of sent, skipped and answered messages.
 
+    ``channel``: a ``ToNode``, ``ToFile`` or ``ToInterface``.
     ``patience``: how many seconds to wait for the last answers. ``watch``: called after every few messages, to update a
     status line. ``pauses``: called before a long pause, with its length in seconds. ``seconds``: the time after which
-    no more is sent. After an exception, ``messages.tally`` has what was sent before.
+    no more is sent.
+
+    After an exception, ``messages.tally`` has what was sent before.
     """
     tally, is_live = messages.tally, messages.captures.has_pipes
     started = time.perf_counter()

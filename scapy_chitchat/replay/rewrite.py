@@ -44,8 +44,8 @@ class LoopbackAddresses:
     """
 
     def __init__(self, taken: Iterable[str] = ()) -> None:
-        """``taken``: IP addresses that must not be assigned, such as the address of the node that gets the messages."""
-        self._taken = set(taken)
+        """``taken``: IP addresses that must not be assigned, such as the receiver's. A port is ignored."""
+        self._taken = {split_address(address)[0] for address in taken}
         self._given: dict[str, str] = {}
         self._used: set[str] = set()
         self._next = int(ip_address("127.1.0.1"))

@@ -111,8 +111,8 @@ class NodeUnderTest:
 
         ``cases``: the result of ``read_finding``, the ``CASE`` of a case.py, a list of cases, or how many to generate
         with ``seed`` and ``strategies``. A case has messages, as bytes or layers, and pauses in seconds.
-        ``known``: findings that are no failure, by place or symptom, with wildcards; ``"crate"`` stands for those of
-        the published crate. ``state``: True to check the node's state and costs, too. ``capture``: a file whose keys
+        ``known``: a list of patterns for findings that are no failure, as for ``Known``; ``["crate"]`` allows the known
+        bugs of chitchat. ``state``: True to check the node's state and costs, too. ``capture``: a file whose keys
         and messages generated cases use.
 
         Raises TypeError or ValueError for a wrong argument, and ValueError if there is no case, if all contain

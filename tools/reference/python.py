@@ -1,21 +1,28 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The page of the Python API: the names that tools/surface/declared.py lists, with their docstrings."""
+"""The two pages of the Python API: the names that tools/surface/declared.py lists, with their docstrings."""
 
 from __future__ import annotations
 
 import ast
+import dataclasses
 import inspect
+import pkgutil
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from enum import Enum
+from itertools import groupby
+from pathlib import Path
 from textwrap import dedent, fill
 from typing import Any
 
+import msgspec
 from scapy.packet import Packet
 
 from scapy_chitchat.records import classes
 from scapy_chitchat.wire import conditions
-from tools.reference.markdown import code, paragraph, table
-from tools.surface.declared import API, Name
+from tools.reference.markdown import OutOfStepError, code, paragraph, table
+from tools.reference.python_types import INTERNAL, OTHERS, check_explained, has_entry, shown_type
+from tools.surface.declared import ADVANCED, EVERYDAY, Name
 from tools.surface.sources import definitions, member
 
 _CONSTANTS = definitions(classes) | definitions(conditions)
@@ -23,33 +30,80 @@ _CONSTANTS = definitions(classes) | definitions(conditions)
 _ARGUMENT = re.compile(r"(?:^|(?<=\.)\s+)(?=(?:`\w+`, )*`\w+`: |Raises )")
 """The place in a paragraph at which the description of an argument, or of the errors, begins."""
 
+_ERROR = re.compile(r"(?<=[Rr]aises )[A-Z]\w+|\b[A-Z]\w+Error\b")
+
 
 def page() -> Iterator[str]:
+    """Yield the page of the everyday names."""
     yield "# Python API"
     yield paragraph(
-        """Later releases [keep](compatibility.md) all that this page lists. Import a name from `scapy_chitchat`, unless
-        its heading names a module below that. Times are nanoseconds since 1970, unless a text says otherwise. For
-        examples, see [Scapy and Python](../scapy.md), [replay](../replay.md#from-python) and
-        [troubleshooting](../troubleshooting.md#from-python). An attribute without a text means the same as the
-        [JSON key](json.md) or the [term](../glossary.md) of its name."""
+        """This page has the everyday names, and [Advanced Python API](python-advanced.md) the others. Later releases
+        [keep](compatibility.md) both. For more examples, see [Scapy and Python](../scapy.md),
+        [replay](../replay.md#from-python) and [troubleshooting](../troubleshooting.md#from-python)."""
     )
-    yield "\n".join(
-        f"- {_link(job, job)}: {', '.join(_link(code(each.name), _title(each)) for each in names)}"
-        for job, names in API.items()
+    yield Path(__file__).with_name("python_opening.md").read_text("utf-8").strip()
+    yield "## Find a name"
+    yield paragraph(
+        """A heading says what to import: `probe` means `from scapy_chitchat import probe`, and `fuzz.cases` means
+        `from scapy_chitchat.fuzz import cases`. A heading with "from" describes a result that you do not import."""
     )
-    for job, names in API.items():
+    yield paragraph(
+        """Addresses are texts such as `"127.0.0.1:7280"` or `"[::1]:7280"`. Times are nanoseconds since 1970, unless a
+        text says otherwise. A field without a text means the same as the [JSON key](json.md) or the
+        [term](../glossary.md) of its name; [protocol.md](../protocol.md) has the fields of layers. Types without a
+        heading are [at the end](#other-types)."""
+    )
+    yield _index(EVERYDAY)
+    yield "On the other page:"
+    yield _index(ADVANCED, "python-advanced.md")
+    yield from _entries(EVERYDAY)
+    yield "## Other types"
+    yield "A program does not need to import these, and their names may change."
+    yield table(("Type", "Meaning"), ((code(name), text) for name, text in OTHERS.items()))
+    yield paragraph(f"Internal, beyond [what was released](compatibility.md): {code(*INTERNAL)}.")
+
+
+def advanced_page() -> Iterator[str]:
+    """Yield the page of the other names."""
+    yield "# Advanced Python API"
+    yield paragraph(
+        """These are the parts behind the [everyday names](python.md). That page says
+        [how to import a name](python.md#find-a-name), and has the [types without a heading](python.md#other-types)."""
+    )
+    yield _index(ADVANCED)
+    yield from _entries(ADVANCED)
+
+
+def _index(jobs: dict[str, list[Name]], file: str = "") -> str:
+    return "\n".join(
+        f"- [{job}]({file}#{_anchor(job)}): "
+        + ", ".join(f"[`{each.name}`]({file}#{_anchor(_heading(each))})" for each in names)
+        for job, names in jobs.items()
+    )
+
+
+def _entries(jobs: dict[str, list[Name]]) -> Iterator[str]:
+    anchors = [_anchor(_heading(name)) for names in jobs.values() for name in names]
+    if shared := {each for each in anchors if anchors.count(each) > 1}:
+        raise OutOfStepError(f"tools/surface/declared.py: headings of one page share the anchors {sorted(shared)}")
+    for job, names in jobs.items():
         yield f"## {job}"
         for name in names:
-            yield f"### {code(_title(name))}"
-            yield from _description(name)
+            yield f"### {_heading(name)}"
+            for is_list, blocks in groupby(_description(name), lambda block: block.startswith("- ")):
+                yield ("\n" if is_list else "\n\n").join(blocks)
 
 
-def _title(name: Name) -> str:
-    return name.name if name.result_of else name.path
+def _heading(name: Name) -> str:
+    try:
+        pkgutil.resolve_name(f"{name.module}:{name.name}")
+    except (ImportError, AttributeError) as error:
+        raise OutOfStepError(f"tools/surface/declared.py: {name.path} cannot be imported: {error}") from None
+    return f"{name.name}, from `{name.result_of}`" if name.result_of else code(name.path)
 
 
-def _link(text: str, heading: str) -> str:
-    return f"[{text}](#{re.sub('[.,]', '', heading.lower()).replace(' ', '-')})"
+def _anchor(heading: str) -> str:
+    return re.sub(r"[^\w ]", "", heading.lower()).replace(" ", "-")
 
 
 def _description(name: Name) -> Iterator[str]:
@@ -59,9 +113,8 @@ def _description(name: Name) -> Iterator[str]:
     elif not isinstance(thing, type):
         yield from _text(_CONSTANTS[name.name].text)
     elif issubclass(thing, Packet):
+        yield _call(name.name, (f"{field.name}={_value(field.default)}" for field in thing.fields_desc))
         yield from _text(thing.__doc__)
-        if thing.fields_desc:
-            yield paragraph(f"[Fields](../protocol.md): {code(*(field.name for field in thing.fields_desc))}.")
     else:
         yield from _class(name)
 
@@ -71,29 +124,59 @@ def _class(name: Name) -> Iterator[str]:
     has_own_init = "def __init__" in inspect.getsource(thing) and not issubclass(thing, Exception)
     if has_own_init:
         yield _signature(name.name, thing.__init__)
+    elif name.is_input:
+        yield _call(name.name, _fields(thing, members))
     yield from _text(thing.__doc__)
     if has_own_init:
         yield from _text(thing.__init__.__doc__)
-    if name.result_of:
-        yield f"You get it from `{name.result_of}`."
-    methods = [
-        each
-        for each in members
-        if inspect.isfunction(getattr(thing, each, None)) or inspect.ismethod(getattr(thing, each, None))
-    ]
-    attributes = {each: member(thing, each) for each in members if each not in methods}
-    if attributes:
-        rows = ((code(key), _type(each.type), each.text.replace("``", "`")) for key, each in attributes.items())
-        yield table(("Attribute", "Type", "Meaning"), rows)
-    for method in methods:
-        yield from _function(f"{name.name}.{method}", getattr(thing, method))
+    kinds = {each: _kind(getattr(thing, each, None)) for each in members}
+    for title in ("Fields", "Properties"):
+        if attributes := [each for each in members if kinds[each] == title]:
+            yield f"{title}:"
+            yield from _attributes(thing, attributes)
+    for each in members:
+        if kinds[each] == "Methods":
+            yield from _function(f"{name.name}.{each}", getattr(thing, each))
 
 
-def _type(annotation: str) -> str:
-    """Return the type of an attribute as code, with the exported names of records."""
-    exported = annotation.replace("NodeDigest", "NodeDigestRecord")
-    exported = exported.replace("DeltaItem", "NodeOpRecord | KeyValueOpRecord | SetMaxVersionOpRecord")
-    return code(exported) if exported else ""
+def _kind(attribute: object) -> str:
+    if inspect.isfunction(attribute) or inspect.ismethod(attribute):
+        return "Methods"
+    return "Properties" if isinstance(attribute, property) or inspect.ismethoddescriptor(attribute) else "Fields"
+
+
+def _attributes(of: type, names: list[str]) -> Iterator[str]:
+    """Yield attributes as the items of a list. Neighbours without a text share an item."""
+    for text, group in groupby(names, lambda name: member(of, name).text.replace("``", "`")):
+        typed = code(*(f"{name}: {shown_type(member(of, name).type, of)}" for name in group))
+        yield _item(f"{typed}. {text}")
+
+
+def _fields(of: type, promised: list[str]) -> Iterator[str]:
+    """Yield the parameters of a data class, with their defaults."""
+    fields: Iterable[Any] = ()
+    if issubclass(of, msgspec.Struct):
+        fields = msgspec.structs.fields(of)
+    elif dataclasses.is_dataclass(of):
+        fields = dataclasses.fields(of)
+    made = {each.name: each.default_factory() for each in fields if callable(each.default_factory)}
+    parameters = [each for each in inspect.signature(of).parameters.values() if each.name in promised]
+    for kind, group in groupby(parameters, lambda each: each.kind):
+        if kind is inspect.Parameter.KEYWORD_ONLY:
+            yield "*"
+        for each in group:
+            default = made.get(each.name, each.default)
+            yield each.name if default is each.empty else f"{each.name}={_value(default)}"
+
+
+def _value(default: object) -> str:
+    """Return a default as a program would write it. An object of options is taken to have its own defaults."""
+    if isinstance(default, Enum):
+        return repr(default.value)
+    if isinstance(default, list):  # the default of a layer is of a subclass
+        return repr(list(default))
+    is_plain = type(default).__module__ == "builtins" or isinstance(default, tuple)
+    return repr(default) if is_plain else f"{type(default).__name__}()"
 
 
 def _function(title: str, function: Any) -> Iterator[str]:
@@ -102,26 +185,41 @@ def _function(title: str, function: Any) -> Iterator[str]:
 
 
 def _signature(title: str, function: Any) -> str:
-    """Return a block of code with the parameters and the result of a function, as its source has them."""
+    """Return the parameters and the result of a function. A parameter shows its type if that has an entry."""
     (definition,) = ast.parse(dedent(inspect.getsource(function))).body
     arguments = definition.args
     arguments.args = [each for each in arguments.args if each.arg not in ("self", "cls")]
     for each in filter(None, (*arguments.args, *arguments.kwonlyargs, arguments.vararg, arguments.kwarg)):
-        each.annotation = None
+        annotation = ast.unparse(each.annotation)
+        each.annotation = ast.Name(shown_type(annotation, function)) if has_entry(annotation) else None
+    for defaults in (arguments.defaults, arguments.kw_defaults):
+        for place, default in enumerate(defaults):
+            if default and re.search(r"\b[A-Z_]{2,}\b", source := ast.unparse(default)):  # users know no constants
+                defaults[place] = ast.Name(_value(eval(source, inspect.unwrap(function).__globals__)))
     parameters = ast.unparse(arguments).replace("lambda :", "lambda:")  # Python 3.10 writes the blank
-    result = f" -> {ast.unparse(definition.returns)}".removesuffix(" -> None")
-    return f"```python\n{fill(f'{title}({parameters}){result}', 100, subsequent_indent='    ')}\n```"
+    return _call(title, [parameters], shown_type(ast.unparse(definition.returns), function))
+
+
+def _call(title: str, parameters: Iterable[str], result: str = "None") -> str:
+    """Return a signature as a block of code, with lines that end only after commas."""
+    line = f"{title}({', '.join(parameters)}) -> {result}".removesuffix(" -> None")
+    lines = fill(re.sub("(?<!,) ", "\0", line), 100, subsequent_indent="    ", break_on_hyphens=False)
+    return f"```python\n{lines}\n```".replace("\0", " ")
 
 
 def _text(docstring: str | None) -> Iterator[str]:
     """Yield a docstring as Markdown. Indented lines are code, and the descriptions of arguments become a list."""
+    check_explained(_ERROR.findall(docstring or ""))
     for block in filter(None, inspect.cleandoc(docstring or "").replace("``", "`").split("\n\n")):
-        if block.startswith("    ") or not block.endswith((".", ":")) or "  # " in block:
+        if re.search(r"(?m)^    |  # ", block) or not block.endswith((".", ":")):
             yield f"```python\n{dedent(block)}\n```"
             continue
         introduction, *items = _ARGUMENT.split(block)
         if introduction:
             yield paragraph(introduction)
-        if arguments := [item for item in items if item.startswith("`")]:
-            yield "\n".join("- " + paragraph(item).replace("\n", "\n  ") for item in arguments)
-        yield from (paragraph(item) for item in items if item not in arguments)
+        yield from (_item(item) for item in items if item.startswith("`"))
+        yield from (paragraph(item) for item in items if not item.startswith("`"))
+
+
+def _item(text: str) -> str:
+    return "- " + paragraph(text).replace("\n", "\n  ")

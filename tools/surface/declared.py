@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The Python API, grouped by job. docs/reference/python.md shows it, and released.json freezes it.
+"""The Python API, grouped by job. docs/reference/python*.md show it, and released.json freezes it.
 
 Nothing else is added to released.json. So to promise a name, or a method or attribute of a class, add it here.
 """
@@ -21,6 +21,8 @@ class Name(NamedTuple):
     """The promised members of a class, separated by blanks. ``*`` stands for the fields of a result."""
     result_of: str = ""
     """How users get an instance, if the path is not promised."""
+    is_input: bool = False
+    """Whether users make instances of this data class, so that the reference shows its constructor."""
 
     @property
     def module(self) -> str:
@@ -52,7 +54,7 @@ class Name(NamedTuple):
 
 _JSON = "* as_dict as_json"
 
-API = {
+EVERYDAY = {
     "Sniff and craft with Scapy": [
         Name("ChitchatSession", "counters"),
         Name("Chitchat"),
@@ -75,9 +77,9 @@ API = {
         Name("encode"),
         Name("DecodeError", "code offset reason stream partial"),
         Name("Message"),
-        *(Name(f"{name}Record", "* as_dict") for name in ("Syn", "SynAck", "Ack", "BadCluster")),
-        *(Name(f"{name}Record", "* ip port") for name in ("NodeDigest", "NodeOp")),
-        *(Name(f"{name}Record", "*") for name in ("KeyValueOp", "SetMaxVersionOp")),
+        *(Name(f"{name}Record", "* as_dict", is_input=True) for name in ("Syn", "SynAck", "Ack", "BadCluster")),
+        *(Name(f"{name}Record", "* ip port", is_input=True) for name in ("NodeDigest", "NodeOp")),
+        *(Name(f"{name}Record", "*", is_input=True) for name in ("KeyValueOp", "SetMaxVersionOp")),
     ],
     "Replay and probe": [
         Name("replay_captures"),
@@ -86,12 +88,11 @@ API = {
             "replay.Tally",
             "sent bytes skipped not_selected added ended_early answers answered unanswered dropped seconds late",
         ),
-        Name("replay.Rewriting", "*"),
-        Name("replay.Choice", "*"),
+        Name("replay.Rewriting", "*", is_input=True),
+        Name("replay.Choice", "*", is_input=True),
         Name("probe"),
         Name("node.probe.Answer", "members is_complete *", result_of="probe()"),
         Name("node.probe_answers.ToldMember", "* keys", result_of="probe().members"),
-        Name("node.members.KeyValue", "*", result_of="Member.keys"),
         Name("ProbeError"),
     ],
     "Analyse a cluster": [
@@ -99,30 +100,39 @@ API = {
         Name("Analysis", "ok *"),
         Name("diagnosis.Problem", _JSON),
         Name("cluster.ClusterState", _JSON),
-        *(Name(f"cluster.{name}State", "*") for name in ("Node", "KeyValue", "Observer", "Replica")),
-        Name("cluster.Settings", "*"),
-    ],
-    "Fuzz a node": [
-        Name("testing.node.NodeUnderTest", "address assert_survives replay_capture"),
-        Name("fuzz.watched_target"),
-        Name("fuzz.Campaign", "run progress"),
-        Name("fuzz.Plan", "*"),
-        Name("fuzz.Known", "of"),
-        Name("fuzz.Report", "of *"),
-        Name("fuzz.CampaignProgress", "cases messages findings"),
-        Name("fuzz.CampaignFinding", "kind group title cause messages folder"),
-        Name("fuzz.read_finding"),
-        Name("fuzz.TargetDownError"),
-        Name("fuzz.cases"),
-        Name("fuzz.case"),
-        Name("fuzz.Case", "* name"),
-        Name("fuzz.Context", "cluster_id receiver captured"),
+        *(Name(f"cluster.{name}State", "*") for name in ("Node", "KeyValue")),
     ],
     "Answer as a node": [
         Name("ChitchatNode_am"),
         Name("GossipSocket"),
-        Name("Membership", "* from_json answer"),
-        Name("Member", "* keys"),
+        Name("Membership", "* from_json answer", is_input=True),
+        Name("Member", "* keys", is_input=True),
+        Name("KeyValue", "*", is_input=True),
+    ],
+    "Fuzz a node": [
+        Name("testing.node.NodeUnderTest", "address assert_survives replay_capture"),
+        Name("fuzz.read_finding"),
+        Name("fuzz.TargetDownError"),
+        Name("fuzz.cases"),
+        Name("fuzz.Case", "* name"),
+        Name("fuzz.Pause", "seconds"),
+        Name("fuzz.Context", "cluster_id receiver captured", is_input=True),
+        Name("ChitchatId", "*", is_input=True),
+    ],
+}
+"""The names of python.md."""
+
+ADVANCED = {
+    "Run a fuzzing campaign": [
+        Name("fuzz.watched_target"),
+        Name("fuzz.Target", "close"),
+        Name("fuzz.Campaign", "run progress"),
+        Name("fuzz.Plan", "*", is_input=True),
+        Name("fuzz.Known", "of"),
+        Name("fuzz.Report", "of *"),
+        Name("fuzz.CampaignProgress", "cases messages findings"),
+        Name("fuzz.CampaignFinding", "kind group title cause messages folder"),
+        Name("fuzz.case"),
     ],
     "Follow a cluster message by message": [
         Name("Cluster", "events feed finish at followed coverage estimates figures glance reach each_second forget"),
@@ -130,6 +140,10 @@ API = {
         Name("diagnosis.Diagnosis", "see problems forget"),
         Name("sent_messages"),
         Name("sightings.Sightings", "take finish corrections"),
+        Name("cluster.Settings", "*", is_input=True),
+    ],
+    "Results of the engine": [
+        *(Name(f"cluster.{name}State", "*") for name in ("Observer", "Replica")),
         *(
             Name(f"cluster.{name}", "*")
             for name in ("Step", "Rung", "Coverage", "PairCoverage", "Estimates", "Estimate")
@@ -140,7 +154,7 @@ API = {
     ],
     "Write captures, tables and metrics": [
         Name("capture.writing.CaptureWriter", "datagram close"),
-        Name("net.packets.Endpoints", "*"),
+        Name("net.packets.Endpoints", "*", is_input=True),
         Name("export.exporting.export"),
         Name("export.columns.Columns", "add event is_full take"),
         Name("export.columns.TableBatch", "*"),
@@ -149,13 +163,13 @@ API = {
         Name("metrics.families.written"),
     ],
     "Parts of reading and replaying": [
-        Name("capture.Datagram", "* nanoseconds"),
-        Name("capture.Counters", "*"),
+        Name("capture.Datagram", "* nanoseconds", is_input=True),
+        Name("capture.Counters", "*", is_input=True),
         Name("capture.notes"),
         Name("capture.expand"),
         Name("replay.Messages", "tally"),
         Name("replay.play"),
-        Name("replay.Pace", "*"),
+        Name("replay.Pace", "*", is_input=True),
         Name("replay.Outgoing", "*"),
         *(
             Name(f"replay.{name}")
@@ -163,5 +177,8 @@ API = {
         ),
     ],
 }
+"""The names of python-advanced.md."""
 
-NAMES = [name for names in API.values() for name in names]
+SHOWN = [name for names in (EVERYDAY | ADVANCED).values() for name in names]
+
+NAMES = [*SHOWN, Name("KeyValue", "*", result_of="Member.keys")]  # also released as a result

@@ -12,7 +12,7 @@ NEXT = 1000
 
 
 class Pause(bytes):
-    """A pause among the messages of a case. It is of type ``bytes``, so that it can be in the list of messages."""
+    """A pause among the messages of a case. It is of type ``bytes`` as they are, but do not send it: wait."""
 
     def __new__(cls, milliseconds: int) -> Pause:
         """Return a pause of at least 1 ms."""

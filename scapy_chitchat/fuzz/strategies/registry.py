@@ -96,6 +96,7 @@ class Case(NamedTuple):
     number: int
     """Counts the cases of the strategy, from 0."""
     messages: CaseMessages
+    """The datagrams to send, in order. Check each with ``isinstance(message, Pause)``: a pause is no datagram."""
 
     @property
     def name(self) -> str:
@@ -115,7 +116,11 @@ def case(strategy: str, seed: int, number: int, context: Context) -> Case:
 
 
 def cases(seed: int, strategies: Sequence[str] = (), context: Context = ANY_NODE, first: int = 0) -> Iterator[Case]:
-    """Yield cases without end, of these strategies or of all. ``first``: the number of cases to skip."""
+    """Yield cases without end.
+
+    ``strategies``: names as ``fuzz list`` prints them. The default leaves out ``new-versions``, and also ``keys``
+    unless the context has ``captured`` messages. ``first``: the number of cases to skip.
+    """
     left_out = (NEW_VERSIONS,) if context.captured else (NEW_VERSIONS, KEYS)
     usable = [name for name in STRATEGIES if name not in left_out]
     chosen = [STRATEGIES[name] for name in strategies or usable]

@@ -119,7 +119,7 @@ class Target(TargetLook):
         ``patience``: seconds without an answer that are a failure. ``allow_remote``: True if the node may read
         addresses of other machines, to which it then sends gossip. ``neighbours``: the other nodes to start, which join
         the target. ``name``: the node_id, for the placeholder ``{node_id}`` in the command.
-        ``address``: a tuple, or HOST:PORT. Raises TypeError or ValueError for a wrong argument.
+        ``address``: HOST:PORT, or a tuple. ``oracles``: internal. Raises TypeError or ValueError for a wrong argument.
         """
         address = checked_address(address, allow_remote=allow_remote)
         check_type("command", command, str | None, "a text")
@@ -196,7 +196,7 @@ class Target(TargetLook):
         self.pulse.stop()
 
     def close(self) -> None:
-        """End the same nodes as ``end``, and close the sockets. The target cannot be used any more."""
+        """End the nodes that were started, and close the sockets. The target cannot be used any more."""
         self.end()
         for neighbour in self.neighbours:
             neighbour.close()

@@ -56,8 +56,8 @@ class Campaign:
     ) -> None:
         """``folder``: gets a folder for each finding. ``watch``: called often, without arguments, to show ``progress``.
 
-        ``captured`` and ``corpus``: real messages and earlier cases, for the strategies that change them.
-        ``explorer``: keeps the cases that reach new code. ``warn``: called with a text to show at once.
+        ``captured``: the bytes of real messages, for the strategies that change them.
+        ``corpus``, ``explorer``: internal, for coverage. ``warn``: called with a text to show at once.
         Raises TypeError for a wrong argument.
         """
         check_type("target", target, Target, "the result of watched_target")
@@ -73,7 +73,7 @@ class Campaign:
         target.backtraces = False  # a finding is tried again, this time with a backtrace
         self.plan = plan
         self.folder = Path(folder)
-        self.progress = CampaignProgress()
+        self.progress: CampaignProgress = CampaignProgress()
         self.keys: KeySearch | None = None
         """The search of the strategy ``keys``, once it has begun."""
         self.is_patient = False
