@@ -9,6 +9,8 @@ from math import inf
 from statistics import median
 from typing import TYPE_CHECKING, NamedTuple
 
+import msgspec
+
 from scapy_chitchat.capture.files.rotated import series_of
 from scapy_chitchat.util.text import one_line
 
@@ -42,6 +44,14 @@ class Statement(NamedTuple):
     heartbeat: int
     answered: int
     """The heartbeat in the Syn that a SynAck answers; 0 for a Syn."""
+
+
+class _SeenTwice(msgspec.Struct):
+    """A datagram that both captures of a pair have, with its time by the clock of each."""
+
+    in_first: int
+    in_second: int
+    direction: Direction
 
 
 class ClockChange(NamedTuple):
@@ -84,7 +94,7 @@ class Clocks:
         self._exchanges: dict[tuple[Direction, int], list[Statement]] = {}
         """The statements by the direction and the heartbeat of the Syn."""
         self._older: dict[tuple[Direction, int], list[Statement]] = {}
-        self._in_both: dict[tuple[int, int], list[tuple[int, int, Direction]]] = {}
+        self._in_both: dict[tuple[int, int], list[_SeenTwice]] = {}
         self._answers: dict[tuple[int, int], int] = {}
         """The least time from a Syn in one capture to its answer in another."""
         self._most_ahead: dict[int, int] = {}
@@ -100,7 +110,7 @@ class Clocks:
 
     def add(self, statement: Statement) -> None:
         """Note a Syn or SynAck, and how its time differs from those of the same exchange in other captures."""
-        _, _, direction, heartbeat, answered = statement
+        direction, heartbeat, answered = statement.direction, statement.heartbeat, statement.answered
         key = (direction.back, answered) if answered else (direction, heartbeat)
         if len(self._exchanges) >= MOST_COMPARED:
             self._older, self._exchanges = self._exchanges, {}
@@ -112,7 +122,8 @@ class Clocks:
                 self._answers[pair] = min(answer.time - syn.time, self._answers.get(pair, answer.time - syn.time))
             elif other.heartbeat == heartbeat:
                 one, two = (other, statement) if other.capture < statement.capture else (statement, other)
-                self._in_both.setdefault((one.capture, two.capture), []).append((one.time, two.time, direction))
+                in_both = self._in_both.setdefault((one.capture, two.capture), [])
+                in_both.append(_SeenTwice(one.time, two.time, direction))
         if len(exchange) < _ENOUGH:
             exchange.append(statement)
 
@@ -190,26 +201,25 @@ def _difference_text(nanoseconds: int) -> str:
     return f"{text} {'behind' if nanoseconds < 0 else 'ahead'}"
 
 
-def _difference(
-    pair: tuple[int, int], in_both: list[tuple[int, int, Direction]], known: int | None
-) -> Difference | None:
+def _difference(pair: tuple[int, int], in_both: list[_SeenTwice], known: int | None) -> Difference | None:
     """Return how far the second clock of a pair of captures is ahead of the first; None if more datagrams are needed.
 
-    ``in_both``: for each datagram in both captures, its time in the first, its time in the second, and its Direction.
+    ``in_both``: the datagrams that both captures have.
     ``known``: the earlier result. On a slow link, it holds as long as no datagram arrives before it was sent.
     """
-    start = _first_after_step([other - time for time, other, _ in in_both])
+    start = _first_after_step([each.in_second - each.in_first for each in in_both])
     by_direction: dict[Direction, list[int]] = defaultdict(list)
-    for time, other, direction in in_both[start:]:
-        by_direction[direction].append(other - time)
+    for each in in_both[start:]:
+        by_direction[each.direction].append(each.in_second - each.in_first)
     if known is not None and len(in_both) < _ENOUGH and not any(each.back in by_direction for each in by_direction):
         return None
     least, *_, most = sorted([median(delays) for delays in by_direction.values()] * 2)
     if known is not None and most - least > SET and least - SLIGHT <= known <= most + SLIGHT:
         return Difference(known, {})
     # the clock was set between the last datagram before the step and the first one after it
-    around = zip(pair, in_both[start - 1][:2], in_both[start][:2], strict=True)
-    since = {capture: (before + after) // 2 for capture, before, after in around} if start else {}
+    before, after = in_both[start - 1], in_both[start]
+    times = (before.in_first + after.in_first) // 2, (before.in_second + after.in_second) // 2
+    since = dict(zip(pair, times, strict=True)) if start else {}
     return Difference((least + most) / 2, since)
 
 

@@ -12,8 +12,7 @@ import msgspec
 from scapy_chitchat.wire.protocol import MessageType
 
 if TYPE_CHECKING:
-    from scapy_chitchat.sightings.endpoints import Direction
-    from scapy_chitchat.sightings.reorder_buffer import Sighting
+    from scapy_chitchat.sightings.endpoints import Direction, Sighting
 
 COPIED_WITHIN = 10**6
 """The longest time in nanoseconds between two copies of a datagram in one capture. An equal one that comes later was
@@ -31,15 +30,29 @@ _MOST_EQUAL = 32
 """The number of equal datagrams that are remembered."""
 
 
+class _SentDatagram(msgspec.Struct):
+    """A datagram that was released: its time, and the captures that have shown it."""
+
+    time: int
+    captures: set[int]
+
+
+class _Succession(msgspec.Struct):
+    """Sightings that follow each other quickly in one capture: the time of the last one, and their number."""
+
+    time: int
+    count: int
+
+
 class _EqualDatagrams(msgspec.Struct):
     """The datagrams with equal bytes that one node has sent to another."""
 
     time: int = 0
     """The time of the last sighting."""
-    sent: list[tuple[int, set[int]]] = []
-    """The time of each recent datagram that was released, and the captures that have shown it."""
-    in_a_row: dict[int, tuple[int, int]] = {}
-    """By capture: the time of its last sighting, and the number of those in quick succession up to that one."""
+    sent: list[_SentDatagram] = []
+    """The recent ones that were released."""
+    in_a_row: dict[int, _Succession] = {}
+    """The last sightings of each capture."""
 
 
 class Copies:
@@ -58,20 +71,20 @@ class Copies:
         self._began: dict[int, int] = {}
         self._seen: OrderedDict[tuple[Direction, bytes], _EqualDatagrams] = OrderedDict()
 
-    def learn(self, sighting: Sighting, held: list[tuple[int, int, Sighting]]) -> None:
+    def learn(self, sighting: Sighting, held: list[Sighting]) -> None:
         """Learn from the SynAck ``sighting`` how many copies its capture has of the datagrams of the two nodes.
 
-        ``held``: the sender's waiting messages, as tuples: heartbeat, number in the order of capture, sighting.
+        ``held``: the sender's waiting messages.
         """
-        now, _, message, direction, *_ = sighting
+        now, message, direction = sighting.time, sighting.message, sighting.direction
         capture, data = message.datagram.capture, message.datagram.data
         number = 1
-        for _, _, (time, _, other, its_direction, *_) in held:
-            if its_direction is direction and other.datagram.data == data:
-                if other.datagram.capture != capture:
+        for other in held:
+            if other.direction is direction and other.message.datagram.data == data:
+                if other.message.datagram.capture != capture:
                     self.exist = True
                 else:
-                    number += abs(now - time) <= COPIED_WITHIN
+                    number += abs(now - other.time) <= COPIED_WITHIN
         if number > 1:
             self.exist = True
             for known in (direction.sender.copies_sent, direction.receiver.copies_received):
@@ -86,27 +99,27 @@ class Copies:
 
     def has(self, sighting: Sighting) -> bool:
         """Count ``sighting``, and return True if it is a copy of an earlier message."""
-        now, _, message, direction, *_ = sighting
+        now, message, direction = sighting.time, sighting.message, sighting.direction
         capture, data = message.datagram.capture, message.datagram.data
         seen = self._remember(direction, data, now)
-        is_syn_ack = sighting[4] == MessageType.SynAck
+        is_syn_ack = sighting.kind == MessageType.SynAck
         began = self._began.setdefault(capture, now)
-        last, earlier = seen.in_a_row.get(capture, (now, 0))
-        earlier = earlier if now - last <= COPIED_WITHIN else 0
-        seen.in_a_row[capture] = now, earlier + 1
+        last = seen.in_a_row.get(capture)
+        earlier = last.count if last and now - last.time <= COPIED_WITHIN else 0
+        seen.in_a_row[capture] = _Succession(now, earlier + 1)
         if is_syn_ack and len(data) <= IN_ONE_FRAME:
             counts = direction.copies.setdefault(capture, deque(maxlen=_COUNTED))
             counts.append(counts.pop() + 1 if earlier and counts else 1)
         if not (earlier if is_syn_ack else earlier % self._copy_count(direction, capture)):
-            seen.sent = [each for each in seen.sent[-_MOST_EQUAL:] if each[0] >= now - REMEMBERED]
+            seen.sent = [each for each in seen.sent[-_MOST_EQUAL:] if each.time >= now - REMEMBERED]
             # a rotated file does not repeat the end of the one before
             same = (
-                shown
-                for time, shown in seen.sent
-                if capture not in shown and (is_syn_ack or time >= began - COPIED_WITHIN)
+                each.captures
+                for each in seen.sent
+                if capture not in each.captures and (is_syn_ack or each.time >= began - COPIED_WITHIN)
             )
             if (shown := next(same, None)) is None:
-                seen.sent.append((now, {capture}))
+                seen.sent.append(_SentDatagram(now, {capture}))
                 return False
             shown.add(capture)
         self.count += 1

@@ -6,22 +6,19 @@ from __future__ import annotations
 from bisect import insort
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING, TypeAlias
+from operator import attrgetter
+from typing import TYPE_CHECKING
 
 from scapy_chitchat.capture import CapturedMessage, CaptureError
 from scapy_chitchat.records.outlines import heartbeat_of, outline
 from scapy_chitchat.sightings.clocks import MILLISECOND, SECOND, ClockChange, Clocks, Statement
 from scapy_chitchat.sightings.copies import Copies
-from scapy_chitchat.sightings.endpoints import Direction, Endpoint, NodeEndpoints
+from scapy_chitchat.sightings.endpoints import Direction, Endpoint, NodeEndpoints, Sighting, ends_of
 from scapy_chitchat.wire.headers import stated_type
 from scapy_chitchat.wire.protocol import MessageType
 
 if TYPE_CHECKING:
     from scapy_chitchat.records.outlines import Digest
-
-Sighting: TypeAlias = "tuple[int, int, CapturedMessage, Direction, int, int, int]"
-"""Time, number, message, direction, type, the heartbeat of the sender, and that of the Syn that a SynAck answers. A
-heartbeat that the message does not have is 0."""
 
 HELD = 20 * MILLISECOND
 """How long a message is held."""
@@ -53,6 +50,8 @@ NEVER = 1 << 64
 SYN, SYN_ACK, ACK = int(MessageType.Syn), int(MessageType.SynAck), int(MessageType.Ack)
 _BAD_CLUSTER = int(MessageType.BadCluster)
 _WITH_DIGEST = (SYN, SYN_ACK)
+_BY_TIME = attrgetter("time", "number")
+_BY_HEARTBEAT = attrgetter("heartbeat", "number")
 
 
 class Sightings:
@@ -108,17 +107,16 @@ class Sightings:
     def __setstate__(self, state: dict[str, object]) -> None:
         self.__dict__.update(state)
         for sighting in self._held:
-            _, number, _, direction, _, heartbeat, _ = sighting
-            if heartbeat and number not in self._released:
-                insort(direction.sender.held, (heartbeat, number, sighting))
+            if sighting.heartbeat and sighting.number not in self._released:
+                insort(sighting.direction.sender.held, sighting, key=_BY_HEARTBEAT)
 
     def take(self, message: CapturedMessage) -> list[CapturedMessage]:
         """Take the next captured message, and return those that were held long enough, in order of sending."""
-        _, _, _, source, port, destination, to_port, data, _, _, _, capture, _, network = message.datagram
-        ends = source, port, destination, to_port, network
-        direction = self._endpoints.directions.get(ends) or self._endpoints.direction(ends)
+        datagram = message.datagram
+        data, capture = datagram.data, datagram.capture
+        direction = self._endpoints.directions.get(ends_of(datagram)) or self._endpoints.direction(datagram)
         sender = direction.sender
-        now = message.datagram.nanoseconds
+        now = datagram.nanoseconds
         kind = stated_type(data)
         if kind == SYN and data == sender.syn:
             heartbeat, answered = sender.syn_heartbeat, 0
@@ -143,36 +141,35 @@ class Sightings:
             sender.heartbeat, sender.heartbeat_at = heartbeat, now
         self._number = number = self._number + 1
         self._bytes += len(data)
-        self._insert((now, number, message, direction, kind, heartbeat, answered))
+        self._insert(Sighting(now, number, message, direction, kind, heartbeat, answered))
         if now >= self._next_look:
             self._compare_clocks(now)
         elif self._learnt and self._hold != NEVER:
             self._arrange_again({})
         due = self._latest - self._hold
-        earliest, *_ = self._held[0]
-        if earliest < due or self._bytes > MOST_BYTES or len(self._held) > MOST_HELD:
+        if self._held[0].time < due or self._bytes > MOST_BYTES or len(self._held) > MOST_HELD:
             return self._release(due)
         return []
 
     def _insert(self, sighting: Sighting) -> None:
-        now, number, message, direction, kind, heartbeat, _ = sighting
-        sender = direction.sender
+        now, kind, heartbeat = sighting.time, sighting.kind, sighting.heartbeat
+        sender = sighting.direction.sender
         if kind == SYN and (heartbeat > sender.syn_heartbeat or not heartbeat):
-            sender.add_syn(message.datagram.data, heartbeat, now)
+            sender.add_syn(sighting.message.datagram.data, heartbeat, now)
         if heartbeat:
-            held, entry = sender.held, (heartbeat, number, sighting)
-            is_higher = not held or held[-1][0] < heartbeat
+            held = sender.held
+            is_higher = not held or held[-1].heartbeat < heartbeat
             if kind == SYN_ACK and (not is_higher or self._copies.exist):
                 self._copies.learn(sighting, held)
             if is_higher:
-                held.append(entry)
+                held.append(sighting)
             else:
-                insort(held, entry)
+                insort(held, sighting, key=_BY_HEARTBEAT)
         if now >= self._latest:
             self._latest = now
             self._held.append(sighting)
         else:
-            insort(self._held, sighting)
+            insort(self._held, sighting, key=_BY_TIME)
 
     # --- digests ---
 
@@ -283,8 +280,8 @@ class Sightings:
 
         ``moved``: the new corrections of the clocks, by the index of the capture.
         """
-        held = [sighting for sighting in self._held if sighting[1] not in self._released]
-        self._bytes = sum(len(message.datagram.data) for _, _, message, *_ in held)
+        held = [sighting for sighting in self._held if sighting.number not in self._released]
+        self._bytes = sum(len(sighting.message.datagram.data) for sighting in held)
         self._learnt = False
         self._corrects = True
         self._held.clear()
@@ -293,16 +290,17 @@ class Sightings:
         for capture, change in moved.items():
             if capture in self._last:
                 self._last[capture] -= change.by
-        for _, _, _, direction, *_ in held:
-            direction.sender.held.clear()
-        for now, number, message, before, kind, heartbeat, answered in held:
-            _, _, _, source, port, destination, to_port, _, _, _, _, capture, _, network = message.datagram
-            if capture in moved and message.datagram.nanoseconds >= moved[capture].since:
-                now -= moved[capture].by
-            direction = self._endpoints.direction((source, port, destination, to_port, network))
-            if direction is not before and kind in _WITH_DIGEST:
-                heartbeat, answered = self._read_heartbeats(message, direction)
-            self._insert((now, number, message, direction, kind, heartbeat, answered))
+        for sighting in held:
+            sighting.direction.sender.held.clear()
+        for sighting in held:
+            datagram = sighting.message.datagram
+            if datagram.capture in moved and datagram.nanoseconds >= moved[datagram.capture].since:
+                sighting.time -= moved[datagram.capture].by
+            direction = self._endpoints.direction(datagram)
+            if direction is not sighting.direction and sighting.kind in _WITH_DIGEST:
+                sighting.heartbeat, sighting.answered = self._read_heartbeats(sighting.message, direction)
+            sighting.direction = direction
+            self._insert(sighting)
 
     def copies(self) -> int:
         """Return how many captured messages were skipped because they are copies."""
@@ -331,14 +329,13 @@ class Sightings:
     def _release(self, until: int) -> list[CapturedMessage]:
         held, released = self._held, self._released
         out: list[CapturedMessage] = []
-        while held and (held[0][0] < until or self._bytes > MOST_BYTES or len(held) > MOST_HELD):
+        while held and (held[0].time < until or self._bytes > MOST_BYTES or len(held) > MOST_HELD):
             sighting = held.popleft()
-            time, number, message, *_ = sighting
-            self._bytes -= len(message.datagram.data)
-            if released and number in released:
-                released.discard(number)
+            self._bytes -= len(sighting.message.datagram.data)
+            if released and sighting.number in released:
+                released.discard(sighting.number)
             else:
-                self._add_to(out, sighting, time)
+                self._add_to(out, sighting, sighting.time)
         return out
 
     def _is_too_late(self, time: int, capture: int) -> bool:
@@ -352,13 +349,14 @@ class Sightings:
 
     def _add_to(self, out: list[CapturedMessage], sighting: Sighting, sent_at: int) -> None:
         """Append a message with the time ``sent_at`` to ``out``, after those sent before it. Do not append copies."""
-        time, number, message, direction, kind, heartbeat, answered = sighting
+        time, message, direction = sighting.time, sighting.message, sighting.direction
+        kind, heartbeat, answered = sighting.kind, sighting.heartbeat, sighting.answered
         sender = direction.sender
         if heartbeat:
             held = sender.held
             # remove it first: among damaged messages, one that goes before it could release it again
-            del held[0 if held[0][1] == number else [other for _, other, _ in held].index(number)]
-            while held and held[0][0] < heartbeat and self._append_earlier(held[0][2], sent_at, out):
+            held.remove(sighting)
+            while held and held[0].heartbeat < heartbeat and self._append_earlier(held[0], sent_at, out):
                 pass
         if self._compares and self._is_too_late(time, message.datagram.capture):
             return
@@ -391,8 +389,8 @@ class Sightings:
                     # each message that a node reads raises its heartbeat: it cannot have read more than it states next
                     while (
                         held
-                        and held[0][0] - sender.stated <= sender.read + 1
-                        and self._append_earlier(held[0][2], sent_at, out)
+                        and held[0].heartbeat - sender.stated <= sender.read + 1
+                        and self._append_earlier(held[0], sent_at, out)
                     ):
                         pass
                     sender.read += 1
@@ -413,30 +411,26 @@ class Sightings:
         Append nothing if ``sighting`` is None, if its time is more than DISORDER after ``next_sent_at``, or if too many
         messages wait for each other.
         """
-        if sighting is None:
+        if sighting is None or sighting.time > next_sent_at + DISORDER or self._nested == MOST_NESTED:
             return False
-        time, number, *_ = sighting
-        if time > next_sent_at + DISORDER or self._nested == MOST_NESTED:
-            return False
-        self._released.add(number)
+        self._released.add(sighting.number)
         self._corrects = True
         self._nested += 1
-        self._add_to(out, sighting, min(next_sent_at, time))
+        self._add_to(out, sighting, min(next_sent_at, sighting.time))
         self._nested -= 1
         return True
 
     def _corrected(self, message: CapturedMessage, direction: Direction, sent_at: int) -> CapturedMessage:
         """Return a message with the time ``sent_at`` and the nodes' own addresses, which ``direction`` has."""
         datagram = message.datagram
-        source, port, network = direction.sender.place
-        destination, to_port, _ = direction.receiver.place
+        sender, receiver = direction.sender.place, direction.receiver.place
         right = datagram._replace(
             time=sent_at * 10**datagram.decimals // 10**9,
-            source=source,
-            source_port=port,
-            destination=destination,
-            destination_port=to_port,
-            network=network,
+            source=sender.ip,
+            source_port=sender.port,
+            destination=receiver.ip,
+            destination_port=receiver.port,
+            network=sender.network,
         )
         if right == datagram:
             return message
@@ -459,9 +453,8 @@ def _digest(data: bytes, limit: int) -> Digest | None:
 
 def _still_held(direction: Direction, kind: int, heartbeat: int) -> Sighting | None:
     """Return the first waiting message with this direction, type and sender's heartbeat (0: any), or None."""
-    for stated, _, sighting in direction.sender.held:
-        _, _, _, its_direction, its_kind, _, _ = sighting
-        if its_direction is direction and its_kind == kind and (not heartbeat or stated == heartbeat):
+    for sighting in direction.sender.held:
+        if sighting.direction is direction and sighting.kind == kind and heartbeat in (0, sighting.heartbeat):
             return sighting
     return None
 

@@ -12,7 +12,7 @@ from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.outlines import outline
 from scapy_chitchat.sightings import Sightings, clocks, reorder_buffer
 from scapy_chitchat.sightings.clocks import _first_after_step
-from scapy_chitchat.sightings.endpoints import Endpoint
+from scapy_chitchat.sightings.endpoints import Endpoint, NetworkPlace
 from tests.support.scripted_gossip import A, B, Gossip, contents, end, in_time, seen, swapped, through
 from tests.support.scripted_messages import MS, Who, digest
 
@@ -86,7 +86,7 @@ def test_who_is_spoken_to_is_not_the_one_who_speaks() -> None:
 
 
 def test_of_two_runs_at_one_address_the_younger_speaks_until_the_other_one_rises() -> None:
-    endpoint, again = Endpoint(("127.0.0.1", 7280, "")), Who(1, generation=2)
+    endpoint, again = Endpoint(NetworkPlace("127.0.0.1", 7280, "")), Who(1, generation=2)
     peers = []
     for heartbeat in (7, 8):
         said = digest({A: (heartbeat, 0, 0), again: (3, 0, 0)})

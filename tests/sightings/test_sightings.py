@@ -11,7 +11,7 @@ import pytest
 from scapy_chitchat import Cluster, read_messages, sent_messages
 from scapy_chitchat.sightings import Sightings
 from scapy_chitchat.sightings.copies import Copies
-from scapy_chitchat.sightings.endpoints import NodeEndpoints
+from scapy_chitchat.sightings.endpoints import NodeEndpoints, Sighting
 from tests.support import PCAPS
 from tests.support.scripted_gossip import (
     TROUBLES,
@@ -194,18 +194,18 @@ def test_a_node_whose_clock_was_set_back_is_the_run_whose_heartbeat_rises():
     stage = Sightings(["a.pcap"])
     for message in gossip.sent + after.sent:
         stage.take(message)
-    speaker = stage._endpoints.direction((*end(A.address), *end(B.address), "")).sender
+    speaker = stage._endpoints.direction(gossip.sent[2].datagram).sender
     assert speaker.generation.generation_id == 3
 
 
 def test_what_was_expected_and_never_came_hides_nothing_later():
     gossip = Gossip()
     gossip.round(A, B)
-    direction = NodeEndpoints().direction((*end(A.address), *end(B.address), ""))
+    direction = NodeEndpoints().direction(gossip.sent[2].datagram)
     direction.copies[0] = [2]
 
     def sighting(later):
-        return START + later * MS, later, gossip.sent[2], direction, 2, 0, 0
+        return Sighting(START + later * MS, later, gossip.sent[2], direction, kind=2, heartbeat=0, answered=0)
 
     copies = Copies()
     assert not copies.has(sighting(0))
