@@ -1,23 +1,18 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Counts the messages of one cluster: types over time, bytes by prefix of the key, digest sizes, errors.
-
-The outline of a message, which the engine needs as well, has nearly all of this. Records are made only of messages with
-errors or warnings, and of those that the capture cut short.
-"""
+"""Counts the messages of one cluster: types over time, bytes by prefix of the key, digest sizes, errors."""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
 from operator import attrgetter
 from typing import NamedTuple
 
 from scapy_chitchat.capture import CapturedMessage
-from scapy_chitchat.records.checks import Finding, key_sizes, plain_sections
-from scapy_chitchat.records.outlines import outline
+from scapy_chitchat.records.checks import Finding
+from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.sections import delta_of, digest_of
 from scapy_chitchat.report.bins import Bins, count_bounded
 from scapy_chitchat.util.text import printable
@@ -49,18 +44,17 @@ class MessageFigures(NamedTuple):
 
 def figures_of(message: CapturedMessage) -> MessageFigures:
     """Return what the report counts of a message: type, protocol version, sizes, and the errors and warnings in it."""
-    if not message.datagram.cut:
-        with suppress(ValueError):  # a node refuses it
-            parts = message.outline = message.outline or outline(message.data, message.limit)  # for the engine, too
-            sections = plain_sections(parts, message.data)
-            if sections is not None:
-                entries = 0 if parts.digest is None else len(parts.digest[0].heads)
-                sizes = [size for each in sections for size in each.key_sizes]
-                return MessageFigures(parts.type, parts.version, entries, sizes)
+    # a copy, because the engine keeps the message for a while, and records take much memory
+    message = CapturedMessage(message.datagram, message.limit)
     record, findings = message.message, message.findings
     if record is None:
         return MessageFigures(message._kind, findings=findings)
-    return MessageFigures(record.type, record.version, len(digest_of(record)), key_sizes(delta_of(record)), findings)
+    sizes = [(op.key, _length(op.key) + _length(op.value)) for op in delta_of(record) if type(op) is KeyValueOp]
+    return MessageFigures(record.type, record.version, len(digest_of(record)), sizes, findings)
+
+
+def _length(text: str) -> int:
+    return len(text) if text.isascii() else len(text.encode("utf-8", "surrogatepass"))
 
 
 @dataclass(slots=True)

@@ -48,15 +48,15 @@ def test_traffic_is_counted_by_type_and_time() -> None:
     assert charts._digest(traffic.digests, CLOCK).entries == [3, None, None, 3]
 
 
-def test_the_quick_reader_says_what_the_careful_one_does(verdicts: list[dict[str, Any]]) -> None:
+def test_the_figures_are_those_of_the_record(verdicts: list[dict[str, Any]]) -> None:
     found = 0
     for each in verdicts[::5]:
         data = bytes.fromhex(each["hex"])
-        quick, careful = (CapturedMessage(Datagram(1, 1, 9, "1.2.3.4", 1, "1.2.3.5", 1, data, False)) for _ in "ab")
-        said, record = figures_of(quick), careful.message
-        assert list(said.findings) == list(careful.findings)
+        message = CapturedMessage(Datagram(1, 1, 9, "1.2.3.4", 1, "1.2.3.5", 1, data, False))
+        said, record = figures_of(message), message.message
+        assert list(said.findings) == list(message.findings)
         if record is not None:
-            found += bool(careful.findings)
+            found += bool(message.findings)
             keys = sum(type(item).__name__ == "KeyValueOp" for item in delta_of(record))
             assert (said.type, said.digest_entries, len(said.key_sizes)) == (record.type, len(digest_of(record)), keys)
     assert found > 10
