@@ -147,6 +147,7 @@ def test_a_message_on_loopback_is_given_once(kind: type[ChitchatSession]) -> Non
     assert began.wait(PATIENCE)
     sent = [b"%d" % number for number in range(20)]
     with socket.socket(type=socket.SOCK_DGRAM) as sender:
+        sender.bind(("127.0.0.1", port))
         for data in sent:
             sender.sendto(data, ("127.0.0.1", port))
     assert eventually(lambda: sent[-1] in seen)

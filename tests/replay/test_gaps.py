@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""With ``fill_gaps``, a real node ends with every key of a capture, and never with less than without it."""
+"""With ``fill_gaps``, a node ends with every key of a capture, and never with less than without it."""
 
 import gc
 import random
@@ -7,28 +7,14 @@ import tracemalloc
 
 import pytest
 
-from scapy_chitchat import encode, read_messages
-from scapy_chitchat.capture.writing import CaptureWriter
+from scapy_chitchat import decode, read_messages
 from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeDigest, NodeOp, SetMaxVersionOp, SynAck
 from scapy_chitchat.records.sections import sections
 from scapy_chitchat.replay import Messages, Rewriting
-from scapy_chitchat.replay.gaps import GapFiller, find_late_keys
+from scapy_chitchat.replay.gaps import GapFiller, GapFinder, find_late_keys, halves
 from tests.replay.trials import NONE, piped, replayed, trial
 from tests.support import PCAPS
-from tests.support.replaying import HERE
-
-MEMBER = "a", 1, "127.0.0.9:7280"
-
-
-def ack(start, *versions, collected=0, value="v"):
-    return Ack(delta=(NodeOp(*MEMBER, collected, start), *(KeyValueOp(f"k{n}", value, n, "Set") for n in versions)))
-
-
-def saved(folder, messages):
-    with CaptureWriter(folder / "gaps.pcapng") as writer:
-        for number, message in enumerate(messages):
-            writer.datagram(HERE, encode(message), number)
-    return folder / "gaps.pcapng"
+from tests.support.replaying import MEMBER, ack, saved, store
 
 
 @pytest.mark.long
@@ -63,6 +49,26 @@ def test_sections_in_any_order(peer, tmp_path, seed):
     capture, rewriting = saved(tmp_path, messages), Rewriting(nodes={"a": "renamed a"})
     _, plain = replayed(capture, release, rewriting, verify=False)
     _, filled = replayed(piped(capture) if seed % 2 else capture, release, rewriting, fill_gaps=True, verify=False)
+    check_no_key_is_lost(messages, plain, filled)
+
+
+def stored(messages):
+    members = []
+    for message in messages:
+        store(members, message)
+    return {(member.node_id, 1, key.key): (key.version, key.value) for member in members for key in member.keys}
+
+
+@pytest.mark.parametrize("reads_ahead", [False, True])
+def test_sections_in_any_order_by_the_rules_of_the_protocol(reads_ahead):
+    for seed in range(60):
+        messages = list(shuffled_sections(random.Random(seed)))
+        filler = GapFiller(find_late_keys(messages) if reads_ahead else {}, lambda _: not reads_ahead)
+        filled = [part for message in messages for part in filler.fill(message)]
+        check_no_key_is_lost(messages, stored(messages), stored(filled))
+
+
+def check_no_key_is_lost(messages, plain, filled):
     outdated, since_reset = set(), []
     for (section,) in (sections(message.delta) for message in messages):
         start, ops = section.node.from_version_excluded, [op for op in section.changes if type(op) is KeyValueOp]
@@ -71,7 +77,7 @@ def test_sections_in_any_order(peer, tmp_path, seed):
             since_reset.clear()
         since_reset += [(op.key, op.version) for op in ops if op.status == "Set"]
     for key, version in [*since_reset, *((key, version) for (_, _, key), (version, _) in plain.items())]:
-        assert version in outdated or filled.get(("a", 1, key), NONE)[0] >= version, (release, key)
+        assert version in outdated or filled.get(("a", 1, key), NONE)[0] >= version, key
 
 
 def test_late_keys_keep_their_versions_even_if_they_need_more_datagrams(peer, tmp_path):
@@ -90,6 +96,70 @@ def test_a_pipe_gives_late_keys_new_versions_only_if_the_member_is_not_the_real_
     assert versions == ({"k3": 3, "k1": 4, "k2": 5, "k4": 6} if nodes else {"k3": 3, "k4": 4})
     assert result.ok == bool(nodes)
     assert "save the capture" in (result.warnings if nodes else result.failures)[0]
+
+
+def test_a_delta_that_outgrows_a_datagram_is_divided(tmp_path):
+    values = [random.Random(n).randbytes(25_000).hex() for n in range(6)]
+    capture = saved(tmp_path, [ack(6, 7), *(ack(n, n + 1, value=value) for n, value in enumerate(values))])
+    messages = Messages([capture], rewriting=Rewriting(fill_gaps=True))
+    sent = [decode(each.data) for each in messages]
+    assert stored(sent) == {("a", 1, f"k{n}"): (n, value) for n, value in enumerate([*values, "v"], 1)}
+    assert (messages.tally.added, messages.tally.skipped) == (len(sent) - 7, {})
+
+
+@pytest.mark.parametrize(
+    ("rewriting", "reason"),
+    [
+        (Rewriting(nodes={"a": random.Random(1).randbytes(30_000).hex()}), "too large"),
+        (Rewriting(nodes={"a": "b"}, fill_gaps=True), "two nodes of one delta"),
+    ],
+)
+def test_other_messages_that_cannot_be_rewritten_are_skipped(tmp_path, rewriting, reason):
+    large = ack(0, 1, 2, name="b", value=random.Random(2).randbytes(25_000).hex())
+    messages = Messages([saved(tmp_path, [Ack(delta=ack(0, 1).delta + large.delta)])], rewriting=rewriting)
+    assert "Ack" not in [each.kind for each in messages]
+    assert [reason in text for text in messages.tally.skipped] == [True]
+
+
+def test_a_message_is_divided_between_sections_then_between_keys_then_after_its_digest():
+    digest, other = (NodeDigest(*MEMBER, 1, 0, 1),), ack(0, 1, name="b")
+    assert halves(Ack(delta=ack(0, 1, 2).delta + other.delta)) == [ack(0, 1, 2), other]
+    assert halves(ack(0, 1, 2, 3)) == [ack(0, 1), ack(1, 2, 3)]
+    assert halves(SynAck(digest=digest, delta=other.delta)) == [SynAck(digest=digest), other]
+    assert halves(other) == halves(SynAck(digest=digest)) == []
+
+
+@pytest.mark.parametrize("is_renamed", [False, True])
+def test_unforeseen_late_keys_are_renumbered_or_counted_as_lost(is_renamed):
+    filler = GapFiller({}, lambda _: is_renamed)
+    held = stored(part for each in (ack(2, 3), ack(0, 1, 2, 3), ack(3, 4)) for part in filler.fill(each))
+    versions = {key: version for (_, _, key), (version, _) in held.items()}
+    assert versions == ({"k3": 3, "k1": 4, "k2": 5, "k4": 6} if is_renamed else {"k3": 3, "k4": 4})
+    assert (filler.renumbered, filler.lost) == ((["a"], 0) if is_renamed else ([], 2))
+
+
+def test_late_keys_do_not_lower_the_version_that_a_section_reaches():
+    messages = [Ack(delta=(*ack(2).delta, SetMaxVersionOp(5))), ack(0, 1)]
+    _, filled = GapFiller(find_late_keys(messages), lambda _: False).fill(messages[0])
+    assert filled.delta == (*ack(0, 1).delta, SetMaxVersionOp(5))
+
+
+@pytest.mark.parametrize(
+    ("messages", "held", "is_ignored"),
+    [
+        ([ack(0, 1), ack(1, 2)], 0, False),
+        ([ack(0, 1), ack(2, 3)], 1, True),
+        ([ack(0, 1), ack(2, 3)], 3, False),
+        ([ack(0, 1), ack(1, 6, collected=5)], 1, True),
+        ([ack(2, 3), ack(0, 1)], 1, True),
+        ([ack(2, 3), ack(0, 6, collected=5)], 0, False),
+    ],
+)
+def test_a_delta_counts_as_ignored_after_a_gap_and_until_a_reset(messages, held, is_ignored):
+    finder = GapFinder()
+    for message in messages:
+        finder.see(message.delta)
+    assert finder.ignored([NodeDigest(*MEMBER, 1, 0, held)]) == ["a"] * is_ignored
 
 
 @pytest.mark.parametrize("name", ["v0-three-nodes.pcap", "v0-gc-resets.pcap.gz"])

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Where replays go: a socket that takes datagrams, a fresh real node; and what a capture carries for one."""
+"""Where replays go: a socket that takes datagrams, a mock, a fresh real node; and what a capture carries for one."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import json
 import socket
 import subprocess
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
@@ -15,7 +15,9 @@ from typing import Any
 from scapy_chitchat import Chitchat, ChitchatSyn, DecodeError, Member, Membership, decode, encode, read_messages
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.packets import Endpoints
-from scapy_chitchat.records.classes import Ack, KeyValueOp
+from scapy_chitchat.node.members import KeyValue
+from scapy_chitchat.records.classes import Ack, KeyValueOp, Message, NodeOp
+from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.records.sections import delta_of, digest_of, sections
 from tests.support import PCAPS
 from tests.support.commands import COMMAND
@@ -23,6 +25,7 @@ from tests.support.commands import COMMAND
 THREE = PCAPS / "v0-three-nodes.pcap"
 CLUSTER = next(read_messages(THREE)).message.cluster_id
 HERE = Endpoints("127.0.0.1", 7281, "127.0.0.1", 7280)
+MEMBER = "a", 1, "127.0.0.9:7280"
 REPLAY = [*COMMAND, "replay"]
 
 
@@ -46,9 +49,33 @@ class Sink:
                 return found
 
 
+def store(members: list[Member], message: Message) -> None:
+    """Change the members as a node would (docs/protocol.md, "What a reader does with a section")."""
+    known = {id_of(member): member for member in members}
+    for entry in digest_of(message):
+        known.setdefault(id_of(entry), Member(entry.node_id, entry.gossip_advertise_addr, entry.generation_id))
+    members[:] = known.values()
+    for section in sections(delta_of(message)):
+        member, start = known.get(id_of(section.node)), section.node.from_version_excluded
+        if member is None or start > member.max_version:
+            continue
+        if section.node.last_gc_version > max(member.last_gc_version, member.max_version):
+            if start:
+                continue
+            member.key_values, member.max_version, member.last_gc_version = [], 0, section.node.last_gc_version
+        keys = {each.key: each for each in member.keys}
+        for op in section.changes:
+            if isinstance(op, KeyValueOp) and op.version > member.max_version:
+                keys[op.key] = KeyValue(op.key, op.value, op.version, op.status)
+        member.key_values, member.max_version = list(keys.values()), max(member.max_version, section.reached)
+
+
 @contextmanager
-def mock_node(cluster_id: str, answers: int = 10**9) -> Iterator[tuple[str, list[bytes]]]:
-    """The address of a node that falls silent after so many datagrams, and all that it has read."""
+def mock_node(cluster_id: str, answers: int = 10**9, *, stores: bool = False) -> Iterator[tuple[str, list[bytes]]]:
+    """The address of a node that falls silent after so many datagrams, and all that it has read.
+
+    ``stores``: whether it keeps the members and keys that it gets, and tells of them in its answers.
+    """
     cluster, taken = Membership(cluster_id, [Member("mock", "127.0.0.1:7280")]), []
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as node, socket.socket(type=socket.SOCK_DGRAM) as last:
         node.bind(("127.0.0.1", 0))
@@ -59,6 +86,8 @@ def mock_node(cluster_id: str, answers: int = 10**9) -> Iterator[tuple[str, list
                 taken.append(received[0])
                 with suppress(DecodeError):
                     message = decode(received[0])
+                    if stores and getattr(message, "cluster_id", cluster_id) == cluster_id:
+                        store(cluster.members, message)
                     if len(taken) <= answers and message.type in ("Syn", "SynAck"):
                         answer = cluster.answer(message) if message.type == "Syn" else Ack()
                         node.sendto(encode(answer), received[1])
@@ -127,3 +156,17 @@ def at_moments(path: Path, *seconds: float) -> Path:
         for second in seconds:
             out.datagram(HERE, bytes(Chitchat() / ChitchatSyn(cluster_id="c")), round((10**9 + second) * 10**9))
     return path
+
+
+def ack(start: int, *versions: int, collected: int = 0, value: str = "v", name: str = "a") -> Ack:
+    """An Ack with one section, which has the key ``kN`` for each version N."""
+    node = NodeOp(name, *MEMBER[1:], collected, start)
+    return Ack(delta=(node, *(KeyValueOp(f"k{n}", value, n, "Set") for n in versions)))
+
+
+def saved(folder: Path, messages: Iterable[Message | bytes]) -> Path:
+    """A capture of these messages."""
+    with CaptureWriter(folder / "saved.pcapng") as writer:
+        for number, message in enumerate(messages):
+            writer.datagram(HERE, message if isinstance(message, bytes) else encode(message), number)
+    return folder / "saved.pcapng"

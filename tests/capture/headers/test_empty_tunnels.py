@@ -41,3 +41,11 @@ def test_a_gre_keepalive_and_its_answer_get_no_note() -> None:
     answer = IP(proto=47) / bytes(4)
     assert notes_about(answer) == ""
     assert notes_about(IP(proto=47) / bytes.fromhex("00000800") / answer) == ""
+
+
+def test_a_datagram_that_only_begins_like_a_tunnel_stays_a_datagram() -> None:
+    data = bytes.fromhex("002f0000 00070800") + bytes(40)  # GUE, and then GRE of a version that does not exist
+    frame = bytes(IP() / UDP(sport=5000, dport=6080) / data)
+    datagram = DatagramReader().read(Frame(1, 0, 0, RAW_IP, frame, len(frame)))
+    assert datagram
+    assert (datagram.data, datagram.tunnel) == (data, ())

@@ -80,10 +80,9 @@ def test_cases_fit_into_a_datagram_whatever_the_names_of_the_target_are(cluster:
 def test_a_giant_name_fills_what_a_long_cluster_id_leaves() -> None:
     """It would be cut otherwise, and a node reads no message that is cut."""
     context = Context("c" * 200, CONTEXT.receiver)
-    for number in range(STRATEGIES["traps"].single_cases):
-        for message in case("traps", 1, number, context).messages:
-            if len(message) > 60_000:
-                decode(message)
+    traps = [case("traps", 1, number, context) for number in range(STRATEGIES["traps"].single_cases)]
+    giants = [decode(message) for trap in traps for message in trap.messages if len(message) > 60_000]
+    assert context.cluster_id in [giant.cluster_id for giant in giants if giant.type == "Syn"]
 
 
 @pytest.mark.long

@@ -1,0 +1,123 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""The helpers that find, check, replace and write parts of a message."""
+
+import pytest
+from scapy.layers.inet import IP, UDP
+
+from scapy_chitchat import Chitchat, DecodeError, decode, encode, findings
+from scapy_chitchat.records import errors
+from scapy_chitchat.records.checks import DIGEST_NEAR_LIMIT, finding, is_plain
+from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeDigest, NodeOp, Syn, SynAck
+from scapy_chitchat.records.codec import item_bytes
+from scapy_chitchat.records.outlines import count_items, outline
+from scapy_chitchat.records.places import length_fields, with_blocks
+from scapy_chitchat.records.sections import sections, with_ids
+from scapy_chitchat.wire.protocol import STREAM_LIMIT, BlockType
+from scapy_chitchat.wire.stream import block_bytes
+
+ADDRESS = "127.0.0.1:7280"
+NODE, KEY = NodeOp("a", 1, ADDRESS, 0, 0), KeyValueOp("k", "v" * 200, 1, "Set")
+
+
+def digest(*names):
+    return tuple(NodeDigest(name, 1, ADDRESS, 1, 0, 0) for name in names)
+
+
+def uncompressed(*items):
+    return block_bytes(BlockType.Uncompressed, b"".join(item_bytes(item, 1) for item in items)) + b"\0"
+
+
+@pytest.mark.parametrize("port", [7280, 4000])
+def test_any_layer_of_a_packet_leads_to_its_message(port):
+    syn = Syn(cluster_id="c")
+    packet, header = IP(bytes(IP() / UDP(sport=port, dport=port) / encode(syn))), Chitchat(encode(syn))
+    for layer in (packet, packet[UDP], packet.lastlayer(), header, header.payload, IP() / header):
+        assert decode(layer) == syn
+
+
+@pytest.mark.parametrize("data", [5, "text", None])
+def test_what_has_no_bytes_is_not_decoded(data):
+    with pytest.raises(TypeError, match="must be bytes or a Scapy packet"):
+        decode(data)
+
+
+MESSAGES = {
+    "plain": encode(SynAck(digest=digest("a", "b"), delta=(NODE, KEY))),
+    "plain without a digest": encode(Ack(delta=(NODE, KEY))),
+    "trailing-bytes": encode(Ack()) + b"x",
+    "digest-near-limit": encode(SynAck(digest=digest("a" * DIGEST_NEAR_LIMIT))),
+    "unsorted-digest": encode(SynAck(digest=digest("b", "a"))),
+    "reset": encode(Ack(delta=(NodeOp("a", 1, ADDRESS, 5, 0),))),
+    "unusual-blocks": with_blocks(Ack(), "delta", uncompressed(NODE, KEY)),
+}
+
+
+@pytest.mark.parametrize("name", MESSAGES)
+def test_only_a_message_without_findings_is_plain(name):
+    data = MESSAGES[name]
+    codes = [] if name.startswith("plain") else [name]
+    assert [each.code for each in findings(data)] == codes
+    assert is_plain(outline(data, STREAM_LIMIT), data) == (not codes)
+
+
+def test_a_finding_and_an_error_name_only_the_details_that_they_have():
+    full, bare = finding("reset", 1, "why", "delta").as_dict(), finding("reset", 1).as_dict()
+    assert full.keys() - bare.keys() == {"detail", "stream"}
+    assert str(DecodeError("cut", 1, "why")) == "cut at byte 1: why"
+
+
+def test_items_are_counted_up_to_a_limit():
+    data = encode(SynAck(digest=digest("a", "b", "c"), delta=(NODE, KEY)))
+    assert (count_items(data, 9), count_items(data, 2), count_items(encode(Ack()), 9)) == (5, None, 0)
+    assert count_items(data[:20], 9) == count_items(data[:2], 9) == 9
+
+
+def test_the_lengths_of_an_item_are_found():
+    assert length_fields(NODE, item_bytes(NODE, 0), 0) == [(1, 2), (12, 1)]
+
+
+def test_the_blocks_of_one_stream_are_replaced():
+    replaced = with_blocks(SynAck(1, digest=digest("a"), delta=(NODE,)), "digest", uncompressed(*digest("b")))
+    assert decode(replaced) == SynAck(1, digest=digest("b"), delta=(NODE,))
+
+
+def test_ids_are_replaced_in_whichever_list_a_message_has():
+    def new(member):
+        return member._replace(node_id="b")
+
+    assert with_ids(Syn(digest=digest("a"), cluster_id="c"), new).digest == digest("b")
+    assert with_ids(Ack(delta=(NODE,)), new).delta[0].node_id == "b"
+
+
+@pytest.mark.parametrize("delta", [[KEY], [KEY, NODE]])
+def test_sections_begin_with_a_node(delta):
+    with pytest.raises(ValueError, match="before any Node"):
+        sections(delta)
+
+
+@pytest.mark.parametrize(
+    ("item", "reason"),
+    [
+        (KeyValueOp("k", "v", 1, "Gone"), "KeyValueOp.status: 'Gone' is none of Set, "),
+        (KeyValueOp("k", "v", -1, "Set"), "KeyValueOp.version: -1 does not fit"),
+        ("text", "'text' (is no item|does not belong)"),
+    ],
+)
+def test_a_wrong_item_is_named_alone_and_after_right_ones(item, reason):
+    with pytest.raises(ValueError, match=reason):
+        item_bytes(item, 0)
+    with pytest.raises(ValueError, match=reason):
+        encode(SynAck(digest=digest("a"), delta=(NODE, KEY, item)))
+
+
+def test_a_type_of_a_later_version_is_explained(monkeypatch):
+    assert errors.why_unencodable(Ack()) == ""
+    monkeypatch.setattr(errors, "first_version", lambda _: 1)
+    assert errors.why_unencodable(Ack()) == "version: Ack needs 1"
+    assert errors.why_refused(encode(Ack()), STREAM_LIMIT).reason == "type 2 needs version 1"
+
+
+def test_only_a_counted_digest_has_too_many_entries():
+    entries = ("wrong",) * 2**16
+    assert "at most 65,535" in errors.why_unencodable(SynAck(0, digest=entries))
+    assert "does not belong" in errors.why_unencodable(SynAck(1, digest=entries))
