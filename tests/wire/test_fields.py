@@ -179,7 +179,7 @@ def test_every_field_says_by_parameters_what_it_depends_on() -> None:
                 if getattr(field, parameter, None)
             ]
             assert set(depends) <= set(names), (layer, field.name)
-            assert measured_by(field) is None or measured_by(field) in names
+            assert not measured_by(field) or measured_by(field) in names
 
 
 # --- reading ---
