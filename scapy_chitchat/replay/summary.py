@@ -96,10 +96,13 @@ def _why_late(messages: Messages) -> str:
     return "either the capture has grown meanwhile, or two keys of a member have the same version"
 
 
+def _shortened(text: str) -> str:
+    return text if len(text) <= _LONGEST_EXAMPLE else f"{text[:_LONGEST_EXAMPLE]} …"
+
+
 def remote_value(op: KeyValueOp) -> str:
     """Return the warning about a key-value that has the address of another machine."""
-    text = printable(f"{op.key}={op.value}")
-    example = text if len(text) <= _LONGEST_EXAMPLE else f"{text[:_LONGEST_EXAMPLE]} …"
+    example = _shortened(printable(f"{op.key}={op.value}"))
     return (
         f"values still hold what may be addresses of other machines, such as {example}: "
         "the node's application may connect to them, unless you run it in a network namespace"
@@ -149,7 +152,8 @@ def failures_of(messages: Messages, guard: ClusterGuard | None) -> Iterator[str]
         elif guard.is_silent:
             why = "the node did not say whether it is in their cluster"
         elif guard.others:
-            why = f"the node is not in cluster {' or '.join(map(repr, sorted(guard.others)[:5]))}"
+            names = sorted(map(repr, guard.others), key=lambda name: (len(name), name))
+            why = f"the node is not in cluster {_shortened(' or '.join(names[:5]))}"
         yield (
             f"left out {counted(skipped, 'SynAck or Ack message')}: {why}. To send them, name the node's cluster "
             "with --cluster-id; the node then keeps their members and keys"
@@ -162,7 +166,8 @@ def _why_nothing_was_sent(messages: Messages) -> str:
     if skipped:
         advice = "".join(f"; {text}" for reason, text in _ADVICE.items() if skipped[reason])
         return f"nothing to send, all messages were skipped: {_counts(skipped)}{advice}"
-    if messages.senders and not any(map(messages.sender.means, messages.senders)):
+    hosts = (name.rpartition(":")[0].strip("[]") for name in messages.senders if not names_a_node(name))
+    if messages.senders and not any(map(messages.sender.means, (*messages.senders, *hosts))):
         by_name = names_a_node(messages.sender.patterns)
         alike = {name for name in messages.senders if names_a_node(name) == by_name}
         senders = _first_names(alike or messages.senders)

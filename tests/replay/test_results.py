@@ -133,8 +133,9 @@ def test_a_node_that_does_not_tell_everything_is_not_verified(replay, monkeypatc
     assert not result.verified
 
 
-def test_a_replay_of_nothing_has_one_failure_and_no_warning(replay):
-    result = replay(SYN, choice=Choice(frozenset({"Ack"}), "127.0.0.1:7281"), rewriting=Rewriting(nodes={"x": "y"}))
+@pytest.mark.parametrize("sender", ["127.0.0.1:7281", "127.0.0.1"])
+def test_a_replay_of_nothing_has_one_failure_and_no_warning(replay, sender):
+    result = replay(SYN, choice=Choice(frozenset({"Ack"}), sender), rewriting=Rewriting(nodes={"x": "y"}))
     assert ["passes the filters" in line for line in result.failures + result.warnings] == [True]
 
 
