@@ -10,7 +10,6 @@ import pytest
 from scapy_chitchat.cluster import Cluster
 from scapy_chitchat.cluster.traffic import cluster_ids
 from scapy_chitchat.cluster.traffic import decoding as engine
-from scapy_chitchat.report import traffic as page
 from scapy_chitchat.report.bins import FIRST_WIDTH, Bins
 from scapy_chitchat.report.collector import Collector
 from scapy_chitchat.report.liveness import SubjectLiveness
@@ -33,7 +32,7 @@ def test_of_two_moments_the_worse_is_shown(turned: bool) -> None:
     assert (worse.alive, worse.judged, worse.phi) == (3, 4, 6.0)
 
 
-def test_each_message_is_decoded_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_each_message_is_outlined_once(monkeypatch: pytest.MonkeyPatch) -> None:
     decoded: Counter[bytes] = Counter()
     read = engine.outline
 
@@ -41,7 +40,7 @@ def test_each_message_is_decoded_once(monkeypatch: pytest.MonkeyPatch) -> None:
         decoded[data] += 1
         return read(data, *more)
 
-    for module in (engine, page, cluster_ids, reorder_buffer):
+    for module in (engine, cluster_ids, reorder_buffer):
         monkeypatch.setattr(module, "outline", counted)
     cluster = Cluster()
     collector = Collector(cluster)
@@ -49,4 +48,6 @@ def test_each_message_is_decoded_once(monkeypatch: pytest.MonkeyPatch) -> None:
     for message in sent_messages(messages):
         collector.message(message)
         cluster.feed(message)
-    assert decoded == Counter(message.data for message in messages)
+    sent = Counter(message.data for message in messages)
+    assert decoded.keys() == sent.keys()
+    assert decoded <= sent  # the engine remembers a message that comes again

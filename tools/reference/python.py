@@ -59,7 +59,7 @@ def page() -> Iterator[str]:
     yield from _entries(EVERYDAY)
     yield "## Other types"
     yield "A program does not need to import these, and their names may change."
-    yield table(("Type", "Meaning"), ((code(name), text) for name, text in OTHERS.items()))
+    yield table(("Type", "Meaning"), ((code(name), text) for name, text in sorted(OTHERS.items())))
     yield paragraph(f"Internal, beyond [what was released](compatibility.md): {code(*INTERNAL)}.")
 
 
