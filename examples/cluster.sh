@@ -17,6 +17,18 @@ fail() {
     exit 1
 }
 
+# Only chitchat 0.13, without optimization. The links give the programs the paths of the full build, which replaces them.
+build() {
+    command -v cargo >/dev/null ||
+        fail "real nodes need Rust 1.91 or later (rustup.rs); for a simulated one, see 'Without Rust' in docs/guide.md."
+    echo "Building the nodes, only this once." >&2
+    cargo build --no-default-features --manifest-path tests/peer/Cargo.toml --target-dir tests/peer/target
+    mkdir -p tests/peer/target/release
+    for program in chitchat-peer job-runner; do
+        [ -x tests/peer/target/release/$program ] || ln -sf ../debug/$program tests/peer/target/release/
+    done
+}
+
 # Opened for reading, too, a FIFO takes the command even if the node has ended.
 tell() { [ -p "$folder/$1" ] && echo "$2" 1<>"$folder/$1"; }
 
@@ -67,11 +79,7 @@ work() {
 
 case ${1:-}/${2:-} in
 start/)
-    if [ ! -x "$peer" ]; then
-        command -v cargo >/dev/null || fail "the nodes are written in Rust: install Rust 1.91 or later, from rustup.rs."
-        echo "Building the nodes, which takes a few minutes the first time." >&2
-        cargo build --release --manifest-path tests/peer/Cargo.toml
-    fi
+    [ -x "$peer" ] || build
     mkdir -p $folder
     echo $$ >$folder/started
     for node in alice bob carol; do stop $node >/dev/null || true; done

@@ -88,6 +88,15 @@ def test_the_example_cluster_says_how_to_add_addresses_and_leaves_no_node(tmp_pa
     assert not any(path.is_fifo() for path in (tmp_path / "build" / "cluster").iterdir())
 
 
+@needs_unix("shell scripts")
+def test_without_rust_the_example_cluster_points_to_the_simulation(tmp_path):
+    (tmp_path / "dirname").symlink_to(shutil.which("dirname"))
+    environment = {"PATH": str(tmp_path), "CHITCHAT_PEER": str(tmp_path / "none")}
+    done = subprocess.run([ROOT / "examples" / "cluster.sh", "start"], env=environment, capture_output=True, text=True)
+    (line,) = done.stderr.splitlines()
+    assert (done.returncode, "'Without Rust' in docs/guide.md" in line) == (1, True)
+
+
 @pytest.mark.parametrize("program", dumpcap_tcpdump.PROGRAMS)
 def test_promiscuous_mode_is_not_asked_for_on_any(program, monkeypatch):
     """libpcap 1.10.5, pcap_activate_linux in pcap-linux.c: it warns of that."""

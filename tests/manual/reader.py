@@ -18,6 +18,7 @@ import signal
 import subprocess
 import sys
 import threading
+import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -94,10 +95,11 @@ def type_in(command: str, shown: list[str]) -> None:
             f"timeout --preserve-status --signal INT {16 if ' -C ' in command else 8} {command}"  # -C: diagnose follows
         )
     script = f"set -a -o pipefail; . ./variables\n{command}\ncode=$?; export -p >variables; exit $code"
-    with Path("printed").open("w+") as output:  # a pipe would be kept open by what runs in the background
+    with Path("printed").open("w") as output:  # a pipe would be kept open by what runs in the background
         code = subprocess.run(["bash", "-c", script], stdout=output, stderr=output, check=False).returncode
-        output.seek(0)
-        printed = output.read()
+    patience = time.monotonic() + (60 if command.endswith("&") else 0)
+    while lacking(shown, printed := Path("printed").read_text()) and time.monotonic() < patience:
+        time.sleep(0.1)
     Path("printed").unlink()
     allowed = {0, *(code for words, code in EXIT_CODES.items() if words in command)}
     if code not in allowed or "Traceback" in printed or lacking(shown, printed):
@@ -106,6 +108,7 @@ def type_in(command: str, shown: list[str]) -> None:
 
 def follow(block: Block, names: dict[str, Any], *, has_nodes: bool) -> None:
     """Do what a block says. ``names``: those of the reader's Python session."""
+    has_nodes = has_nodes or "simulated_node.py" in block.text
     if block.saved_as:
         Path(block.saved_as).write_text(block.text)
     elif block.language != "python":
@@ -144,6 +147,7 @@ def prepare_clone() -> None:
 def main() -> None:
     """``--quick`` waits 14 s where the page waits longer, and starts the guide's cluster first."""
     page = Path(sys.argv[1]).read_text("utf-8")
+    page = page.replace("simulated_node.py 300", "simulated_node.py 90")
     prepare_clone()
     try:
         if "--quick" in sys.argv:

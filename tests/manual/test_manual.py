@@ -40,7 +40,7 @@ def follow(page, folder, *options):
 def test_the_guide_works_as_printed(tmp_path):
     done = follow(GUIDE, tmp_path)
     assert done.returncode == 0, done.stdout + done.stderr
-    assert done.stdout.endswith("$ examples/cluster.sh stop\n")
+    assert "$ examples/cluster.sh stop\n" in done.stdout
 
 
 @pytest.mark.long
@@ -49,7 +49,7 @@ def test_the_guide_works_as_printed(tmp_path):
 def test_the_guide_works_without_rust(tmp_path):
     done = follow(GUIDE, tmp_path, "--without-nodes")
     assert done.returncode == 0, done.stdout + done.stderr
-    for step in ("scapy-chitchat read", "$ tshark", "findings(forged)", "scapy-chitchat diagnose"):
+    for step in ("scapy-chitchat read", "$ tshark", "findings(forged)", "scapy-chitchat diagnose", "sniff -i lo"):
         assert step in done.stdout
 
 

@@ -34,8 +34,9 @@ class NoPeer(Exception):
 def peer_program() -> Path:
     """The chitchat-peer program. Raises NoPeer where it is not built: that takes minutes, and nobody asked for it."""
     program = Path(os.environ.get("CHITCHAT_PEER", FOLDER / "target" / "release" / "chitchat-peer"))
-    if not program.exists():
-        raise NoPeer("tests/peer is not built: cargo build --release --manifest-path tests/peer/Cargo.toml")
+    is_quick_build = program.resolve().parent == (FOLDER / "target" / "debug").resolve()  # of examples/cluster.sh
+    if not program.exists() or is_quick_build:
+        raise NoPeer("tests/peer is not built in full: cargo build --release --manifest-path tests/peer/Cargo.toml")
     return program
 
 

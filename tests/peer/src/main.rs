@@ -2,11 +2,16 @@
 //! that hold our own reading of the protocol against theirs.
 //!
 //! `oracle` says what a node makes of a message, `node` runs nodes, `bench`
-//! measures the crate's decoder. The README shows each.
+//! measures the crate's decoder. The README shows each. Without the feature
+//! `all-versions`, there is only `node`, and only with 0.13.
 
+#![cfg_attr(not(feature = "all-versions"), allow(dead_code))]
+
+#[cfg(feature = "all-versions")]
 mod bench;
 mod crash;
 mod node;
+#[cfg(feature = "all-versions")]
 mod oracle;
 mod version;
 
@@ -39,8 +44,10 @@ fn main() -> ExitCode {
 
 fn run(mut arguments: lexopt::Parser) -> anyhow::Result<()> {
     match arguments.next()? {
+        #[cfg(feature = "all-versions")]
         Some(Arg::Value(program)) if program == "oracle" => oracle::main(arguments),
         Some(Arg::Value(program)) if program == "node" => node::main(arguments),
+        #[cfg(feature = "all-versions")]
         Some(Arg::Value(program)) if program == "bench" => bench::main(arguments),
         Some(Arg::Short('h') | Arg::Long("help")) => {
             println!("{USAGE}");

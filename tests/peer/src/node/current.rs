@@ -140,8 +140,12 @@ macro_rules! speaks_two {
     };
 }
 
+#[cfg(feature = "all-versions")]
 current_node!(V0_9, chitchat_0_9);
+#[cfg(feature = "all-versions")]
 current_node!(V0_10, chitchat_0_10);
+#[cfg(feature = "all-versions")]
 current_node!(V0_11, chitchat_0_11);
+#[cfg(feature = "all-versions")]
 speaks_two!(V0_12, chitchat_0_12);
 speaks_two!(V0_13, chitchat_0_13);

@@ -8,6 +8,7 @@
 mod command;
 mod config;
 mod current;
+#[cfg(feature = "all-versions")]
 mod old;
 mod state;
 mod workload;
@@ -77,13 +78,21 @@ fn start(runtime: &Runtime, mut config: NodeConfig) -> anyhow::Result<NamedNode>
 
 async fn spawn(config: &NodeConfig) -> anyhow::Result<Arc<dyn RealNode>> {
     Ok(match config.version {
+        #[cfg(feature = "all-versions")]
         Version::V0_5 => Arc::new(old::V0_5::spawn(config).await?),
+        #[cfg(feature = "all-versions")]
         Version::V0_7 => Arc::new(old::V0_7::spawn(config).await?),
+        #[cfg(feature = "all-versions")]
         Version::V0_9 => Arc::new(current::V0_9::spawn(config).await?),
+        #[cfg(feature = "all-versions")]
         Version::V0_10 => Arc::new(current::V0_10::spawn(config).await?),
+        #[cfg(feature = "all-versions")]
         Version::V0_11 => Arc::new(current::V0_11::spawn(config).await?),
+        #[cfg(feature = "all-versions")]
         Version::V0_12 => Arc::new(current::V0_12::spawn(config).await?),
         Version::V0_13 => Arc::new(current::V0_13::spawn(config).await?),
+        #[cfg(not(feature = "all-versions"))]
+        other => anyhow::bail!("this build lacks chitchat {other}: use `cargo build --release`"),
     })
 }
 
