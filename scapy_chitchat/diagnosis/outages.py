@@ -1,7 +1,21 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Judge the outages of nodes (history.py). The rules have the numbers of docs/reference/diagnosis.md.
+"""Judge the outages of nodes (history.py).
 
 Each outage belongs to the first rule that fits it. No rule asks what an operator meant: gossip does not show that.
+
+1. The node started with another cluster_id: a warning.
+2. The same generation was heard again: a warning, of the kind ``paused`` if its heartbeat proves a stall.
+3. A name restarted, or a role was renewed, three times without an announcement, or several times with a long outage in
+   all: one warning for the names, and one for the roles. Four restarts are a problem while the series lasts.
+4. The outage was long, the generation_id did not rise, or the role of the old node is unknown: a warning.
+5. Any other restart or renewal: a note.
+6. The node announced its shutdown: a note, unless it leaves a service without a node or a hole in a StatefulSet for
+   long, or does not end. An announcement right after the start does not count in rule 3.
+7. The node has not come back: a problem. It is a warning if its role has new nodes, if it ended before the capture and
+   its role has a younger node, or if its Deployment or StatefulSet still has pods and no hole.
+
+Outages that begin within five rounds are one entry. If the capturing nodes miss half of the cluster or more, the entry
+is about them, because they may be cut off themselves. Leaving the digests ends an outage only for the metrics.
 """
 
 from __future__ import annotations
