@@ -7,7 +7,6 @@ This is a simulation. It answers Syns, but it starts no exchange, and stores not
 """
 
 import sys
-import threading
 from contextlib import suppress
 
 from scapy_chitchat import ChitchatNode_am, GossipSocket, Member, Membership
@@ -21,9 +20,7 @@ if __name__ == "__main__":
         listening = GossipSocket(ADDRESS)
     except OSError as error:
         sys.exit(f"Cannot listen at {ADDRESS}: {error.strerror}. End the program that uses this port.")
-    answer = ChitchatNode_am(cluster=cluster, opened_socket=listening, verbose=False)
-    node = threading.Thread(target=answer, daemon=True)
-    node.start()
+    node = ChitchatNode_am(cluster=cluster, opened_socket=listening, verbose=False).bg()
     with suppress(KeyboardInterrupt):
         print(f"a simulated alice listens on {ADDRESS}", flush=True)
         node.join(seconds)

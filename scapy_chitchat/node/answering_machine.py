@@ -91,6 +91,9 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
             ChitchatNode_am(cluster=cluster, opened_socket=listening)()
         ChitchatNode_am(cluster=cluster, iface="eth0", allow_remote=True)()
 
+    The call runs until Ctrl-C. ``.bg()`` in its place answers in a thread, and returns a sniffer with ``stop()``. To
+    join a running cluster, send one of its nodes a Syn whose digest names the member.
+
     Unless ``allow_remote`` is set, it answers only nodes on this machine, and all members must have loopback addresses:
     a node sends gossip to every member that it reads about, and could join a real cluster.
     """

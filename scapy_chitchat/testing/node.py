@@ -106,6 +106,7 @@ class NodeUnderTest:
         """Send cases. If the node fails, raise an AssertionError that names the finding and the folder of its case.
 
         The call waits for timers of the application, which takes 10 s for given cases and about a minute for a count.
+        A case with pauses is sent, and counted, a second time with longer ones.
         A finding, or a case with played members, is tried as by ``fuzz reproduce``: this restarts the node, takes about
         a minute to pass, and writes no folder.
 
