@@ -20,8 +20,11 @@ import sys
 import threading
 import time
 from collections.abc import Iterator
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any, NamedTuple
+
+import pytest
 
 from tests.support import ROOT
 
@@ -120,7 +123,8 @@ def follow(block: Block, names: dict[str, Any], *, has_nodes: bool) -> None:
         if not block.text.startswith(">>> "):
             if "# until Ctrl-C" in block.text:
                 threading.Timer(3, os.kill, (os.getpid(), signal.SIGINT)).start()
-            exec(block.text, names)
+            with pytest.raises(AssertionError) if "# ends with an AssertionError" in block.text else nullcontext():
+                exec(block.text, names)
             return
         session = doctest.DocTestParser().get_doctest(block.text, names, "the page", None, 0)
         options = doctest.ELLIPSIS | doctest.NORMALIZE_WHITESPACE | doctest.IGNORE_EXCEPTION_DETAIL
