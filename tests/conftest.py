@@ -22,6 +22,7 @@ import pytest
 
 from tests.support import ROOT
 from tests.support.captures import SHARED, capture_paths, is_quick, name_of
+from tests.support.loopback_only import confine_to_loopback
 from tests.support.namespaces import NOT_IN_KERNEL, NoNamespaces, check_namespaces
 from tests.support.peers import NoPeer, peer_program
 
@@ -72,6 +73,13 @@ def verdicts() -> list[dict[str, Any]]:
     """Messages, as ``hex``, with what a real node read of them, its Debug text, as ``0.13``."""
     with gzip.open(ROOT / "tests" / "verdicts.jsonl.gz", "rt", encoding="utf-8") as lines:
         return [json.loads(line) for line in lines]
+
+
+@pytest.fixture(autouse=True)
+def _loopback_only(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep every test from sending to another machine. Tests with namespaces have networks of their own."""
+    if "namespaces" not in request.fixturenames:
+        confine_to_loopback(monkeypatch)
 
 
 @pytest.fixture(autouse=True)

@@ -11,6 +11,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from scapy.layers.inet import IP, UDP
@@ -255,7 +256,8 @@ def test_what_is_no_target_is_said(target: str) -> None:
         split_target(target, 7280)
 
 
-def test_a_name_without_an_address_is_said() -> None:
+def test_a_name_without_an_address_is_said(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(socket, "getaddrinfo", Mock(side_effect=socket.gaierror(socket.EAI_NONAME, "unknown name")))
     with pytest.raises(ProbeError, match=r"nowhere\.invalid"):
         probe("nowhere.invalid:7280", "test")
 

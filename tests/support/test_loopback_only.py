@@ -1,0 +1,52 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""With a broken guard, a test fails before anything is sent. The sockets here are fakes, in case that is broken too."""
+
+from __future__ import annotations
+
+import socket
+from unittest.mock import Mock
+
+import pytest
+
+from scapy_chitchat.net import targets
+from tests.support import PCAPS
+from tests.support.commands import run
+from tests.support.loopback_only import confine_to_loopback
+
+REMOTE = "192.0.2.1"
+
+
+@pytest.fixture
+def sent(monkeypatch: pytest.MonkeyPatch) -> Mock:
+    """Stands in for the system calls that send. Every socket appears to be connected to another machine."""
+    system_call = Mock()
+    monkeypatch.setattr(socket.socket, "send", system_call)
+    monkeypatch.setattr(socket.socket, "sendto", system_call)
+    monkeypatch.setattr(socket.socket, "connect", lambda sock, _: sock.bind(("127.0.0.1", 0)))
+    monkeypatch.setattr(socket.socket, "getpeername", lambda _: (REMOTE, 7280))
+    confine_to_loopback(monkeypatch)
+    return system_call
+
+
+@pytest.mark.parametrize(
+    "command",
+    [["probe"], ["replay", PCAPS / "v0-three-nodes.pcap", "--to"], ["fuzz", "run", "-n", "1", "--to"]],
+    ids=lambda command: command[0],
+)
+def test_a_broken_guard_sends_nothing(command, sent, monkeypatch, tmp_path) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(targets, "is_here", lambda _: True)
+    with pytest.raises(pytest.fail.Exception, match=f"tried to send to {REMOTE}"):
+        run(*command, f"{REMOTE}:7280", "--cluster-id", "c")
+    sent.assert_not_called()
+
+
+@pytest.mark.parametrize("host", ["127.0.0.9", "::1", "::ffff:127.0.0.1", "localhost"])
+def test_loopback_is_allowed(host: str, sent: Mock) -> None:
+    with socket.socket(type=socket.SOCK_DGRAM) as sock:
+        sock.sendto(b"x", (host, 7280))
+    sent.assert_called_once()
+
+
+def test_every_test_is_confined_without_asking() -> None:
+    assert socket.socket.sendto.__name__ == "checked_send"
