@@ -74,6 +74,18 @@ def is_here(address: Address) -> bool:
         return ip_address(as_in_packets(probe.getsockname()[0])) == ip  # only its own packets have that source
 
 
+def local_address(ip: str, port: int) -> Address | None:
+    """Return the socket address for an IP address and port from a packet, or None if it isn't on this machine."""
+    candidates: list[Address]
+    if ":" not in ip:
+        candidates = [(ip, port)]
+    elif ip_address(ip).is_link_local:  # packets don't carry the zone, so try each interface
+        candidates = [(ip, port, 0, zone) for zone, _ in socket.if_nameindex()]
+    else:
+        candidates = [(ip, port, 0, 0)]
+    return next(filter(is_here, candidates), None)
+
+
 @lru_cache(maxsize=4096)
 def stays_here(address: str, own: str = "") -> bool:
     """Return True if gossip to ``address`` stays on this machine, where it reaches no real cluster.

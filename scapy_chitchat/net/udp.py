@@ -6,6 +6,7 @@ from __future__ import annotations
 import errno
 import socket
 import sys
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from types import TracebackType
@@ -18,7 +19,12 @@ LARGEST_DATAGRAM = 65535
 """The most bytes that a datagram can have."""
 BUFFER_SIZE = 4 * 1024 * 1024
 """The requested size of the buffers for sending and receiving, in bytes. The system may give less."""
-
+MACOS_DATAGRAM_LIMIT = 9216
+"""The largest datagram that macOS can send (``net.inet.udp.maxdgram``), with the default send buffer."""
+FULL_QUEUE_SECONDS = 2.0
+"""How long to keep retrying a packet while the interface's send queue is full."""
+_RETRY_INTERVAL = 0.001
+"""Seconds between two such attempts."""
 
 _Result = TypeVar("_Result")
 
@@ -31,8 +37,27 @@ def _with_unix_error(call: Callable[..., _Result], *arguments: Any) -> _Result:
         raise ConnectionRefusedError(errno.ECONNREFUSED, "Connection refused") from None
 
 
+def send_with_retries(send: Callable[..., int], *arguments: Any) -> int:
+    """Call a socket's ``send`` or ``sendto``, and retry for up to FULL_QUEUE_SECONDS while it fails with ENOBUFS.
+
+    That is how macOS reports a full send queue, as do Linux's packet sockets. The queue belongs to the interface, so
+    ``select`` can't wait for it.
+    """
+    deadline = time.monotonic() + FULL_QUEUE_SECONDS
+    while True:
+        try:
+            return send(*arguments)
+        except OSError as error:
+            if error.errno != errno.ENOBUFS or time.monotonic() >= deadline:
+                raise
+        time.sleep(_RETRY_INTERVAL)
+
+
 class _UdpSocket(socket.socket):
-    """A socket that raises ConnectionRefusedError on every system if an earlier datagram reached a closed port."""
+    """A UDP socket that behaves the same on every system.
+
+    It waits for a full send queue, and raises ConnectionRefusedError if an earlier datagram reached a closed port.
+    """
 
     def recv(self, *arguments: Any) -> bytes:
         return _with_unix_error(super().recv, *arguments)
@@ -41,10 +66,10 @@ class _UdpSocket(socket.socket):
         return _with_unix_error(super().recvfrom, *arguments)
 
     def send(self, *arguments: Any) -> int:
-        return _with_unix_error(super().send, *arguments)
+        return _with_unix_error(send_with_retries, super().send, *arguments)
 
     def sendto(self, *arguments: Any) -> int:
-        return _with_unix_error(super().sendto, *arguments)
+        return _with_unix_error(send_with_retries, super().sendto, *arguments)
 
 
 def connected_to(address: Address) -> socket.socket:
@@ -80,7 +105,7 @@ IP_RECVERR, IPV6_RECVERR = 11, 25
 
 
 class Line:
-    """A UDP socket that sends to one address and receives answers from any address. It never blocks.
+    """A UDP socket that sends to one address and receives answers from any address. It never waits for one.
 
     A node that listens at all addresses of its machine may answer from another one than was asked. On systems other
     than Linux, such answers are not received.

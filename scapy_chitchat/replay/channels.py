@@ -13,8 +13,8 @@ from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net import interfaces
 from scapy_chitchat.net.packets import Endpoints, ip_packets
 from scapy_chitchat.net.queues import Queue, queue_at
-from scapy_chitchat.net.targets import address_of, is_here
-from scapy_chitchat.net.udp import Address, connected_to
+from scapy_chitchat.net.targets import address_of, is_here, local_address
+from scapy_chitchat.net.udp import Address, connected_to, send_with_retries
 from scapy_chitchat.node import requests
 from scapy_chitchat.node.cluster_guard import ClusterGuard
 from scapy_chitchat.replay.messages import Outgoing
@@ -270,9 +270,9 @@ class ToInterface:
         self._sent_at[hash((*ends, message.data))] = time.time_ns()
         for packet in ip_packets(ends, message.data, self._ident, self._mtu):
             if self._packets and ":" not in ends.source:
-                self._packets.sendto(packet, (ends.destination, 0))
+                send_with_retries(self._packets.sendto, packet, (ends.destination, 0))
             else:
-                self._frames.sendto(header + packet, (self._name, 0 if header else ether_type))
+                send_with_retries(self._frames.sendto, header + packet, (self._name, 0 if header else ether_type))
 
     def wait(self, seconds: float) -> None:
         """Sleep for ``seconds``."""
@@ -292,8 +292,8 @@ def guard_of_listeners(rewriting: Rewriting) -> Callable[[Datagram, str | None],
 
     @lru_cache(maxsize=4096)
     def guard_at(ip: str, port: int) -> ClusterGuard | None:
-        address = rewriting.endpoint(ip, port)
-        return ClusterGuard(address, rewriting.cluster_id) if is_here(address) and queue_at(address) else None
+        address = local_address(*rewriting.endpoint(ip, port))
+        return ClusterGuard(address, rewriting.cluster_id) if address and queue_at(address) else None
 
     def allows(datagram: Datagram, cluster_id: str | None) -> bool:
         guard = guard_at(datagram.destination, datagram.destination_port)

@@ -1,0 +1,72 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Everything that sends retries after ENOBUFS, which is how macOS reports a full send queue."""
+
+from __future__ import annotations
+
+import errno
+import socket
+from contextlib import closing
+from itertools import cycle
+from unittest.mock import Mock
+
+import pytest
+
+from scapy_chitchat import probe, read_messages, replay_captures
+from scapy_chitchat.fuzz.targets.sockets import TargetSockets
+from scapy_chitchat.net import udp
+from tests.support.replaying import CLUSTER, THREE, Sink, mock_node
+
+QUEUE_FULL = OSError(errno.ENOBUFS, "No buffer space available")
+
+
+@pytest.fixture
+def congested(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Make two out of three attempts fail on the product's sockets."""
+    failures = cycle([True, True, False])
+
+    def congest(name: str) -> None:
+        send = getattr(socket.socket, name)
+
+        def congested_send(sock: socket.socket, *arguments: object) -> int:
+            if type(sock) is not socket.socket and next(failures):
+                raise QUEUE_FULL
+            return send(sock, *arguments)
+
+        monkeypatch.setattr(socket.socket, name, congested_send)
+
+    congest("send")
+    congest("sendto")
+
+
+@pytest.mark.usefixtures("congested")
+def test_a_replay_sends_every_message() -> None:
+    with mock_node(CLUSTER) as (address, received):
+        result = replay_captures(THREE, address, asap=True, verify=False)
+    assert result.ok
+    assert {captured.data for captured in read_messages(THREE)} <= set(received)
+
+
+@pytest.mark.usefixtures("congested")
+def test_a_probe_gets_its_answer() -> None:
+    with mock_node("c") as (address, _):
+        assert probe(address, "c").is_complete
+
+
+@pytest.mark.usefixtures("congested")
+def test_the_fuzzer_sends_each_datagram_once() -> None:
+    sink = Sink()
+    with sink.socket, closing(TargetSockets(sink.address)) as sockets:
+        sockets.tell(b"first")
+        sockets.tell(b"second")
+        assert sink.taken() == [b"first", b"second"]
+
+
+def test_a_queue_that_stays_full_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(udp, "FULL_QUEUE_SECONDS", 0.01)
+    with pytest.raises(OSError, match="No buffer space"):
+        udp.send_with_retries(Mock(side_effect=QUEUE_FULL), b"x")
+
+
+def test_other_errors_are_not_retried() -> None:
+    with pytest.raises(PermissionError):
+        udp.send_with_retries(Mock(side_effect=[PermissionError(), 1]), b"x")

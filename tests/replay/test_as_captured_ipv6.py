@@ -1,0 +1,46 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""``replay --as-captured`` delivers IPv6 packets to a node on this machine, after asking for the node's cluster."""
+
+from __future__ import annotations
+
+import socket
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from scapy_chitchat import encode
+from scapy_chitchat.capture.writing import CaptureWriter
+from scapy_chitchat.net.packets import Endpoints
+from scapy_chitchat.records.classes import NodeDigest, Syn
+from tests.support.lab import socket_in
+from tests.support.namespaces import namespace
+from tests.support.peers import eventually, running
+from tests.support.replaying import MEMBER, REPLAY, ack
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("namespaces", "peer")
+@pytest.mark.parametrize("ip", ["::1", "fd00::1", "fe80::1"])
+def test_a_node_gets_the_messages_of_its_own_cluster_only(ip: str, tmp_path: Path) -> None:
+    node = {"version": "0.13", "node_id": "n", "listen": "[::]:7280", "advertise": "[::1]:7280", "interval": 10**8}
+
+    def replay(cluster_id: str) -> subprocess.CompletedProcess[str]:
+        capture = tmp_path / f"{cluster_id}.pcapng"
+        with CaptureWriter(capture) as writer:
+            for message in (Syn(cluster_id=cluster_id, digest=(NodeDigest(*MEMBER, 1, 0, 1),)), ack(0, 1)):
+                writer.datagram(Endpoints(ip, 7281, ip, 7280), encode(message), 1)
+        return subprocess.run([*inside, *REPLAY, "--as-captured", "-i", "lo", capture], capture_output=True, text=True)
+
+    with (
+        namespace() as inside,
+        running(node, within=inside) as nodes,
+        socket_in(inside, socket.AF_INET6, socket.SOCK_DGRAM) as sender,
+    ):
+        sender.bind(("::", 7281))  # receives the node's answers
+        subprocess.run([*inside, "ip", "addr", "replace", f"{ip}/128", "dev", "lo", "nodad"], check=True)
+        refused = replay("other")
+        assert (refused.returncode, "cluster" in refused.stderr) == (1, True), refused.stderr
+        delivered = replay("test")
+        assert delivered.returncode == 0, delivered.stderr
+        assert eventually(lambda: nodes.known("n").get("a", {}).get("max_version") == 1)
