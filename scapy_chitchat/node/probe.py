@@ -21,7 +21,7 @@ from typing import TypeAlias, cast
 from scapy_chitchat.deprecated import AnswerUntold
 from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.targets import NoSuchHostError, addresses_of
-from scapy_chitchat.net.udp import Address, Line
+from scapy_chitchat.net.udp import MACOS_DATAGRAM_LIMIT, Address, Line
 from scapy_chitchat.node.members import Member, Membership
 from scapy_chitchat.node.probe_answers import CollectedAnswers, ToldMember
 from scapy_chitchat.node.requests import VERSIONS, ask, syn, telling_nothing
@@ -35,6 +35,12 @@ MOST_ANSWERS = 4096
 
 MOST_FRUITLESS = 3
 """After so many answers in a row without anything new, the probe ends."""
+
+MACOS_HINT = (
+    "if the node runs on macOS, its answer may be larger than the sysctl net.inet.udp.maxdgram allows "
+    f"({MACOS_DATAGRAM_LIMIT:,} bytes by default)"
+)
+"""A possible reason for a missing answer. The probe can't tell which system a node runs on."""
 
 
 class ProbeError(Exception):
@@ -138,7 +144,7 @@ class _Probe:
         self.timeout = timeout
         self.tries = tries
         self.collected = CollectedAnswers(self.name if any(address[3:]) else "")
-        self.answers = self.size = 0
+        self.answers = self.size = self.largest_answer = 0
         self.sent = self.arrived = 0.0  # the last question, the last answer
         self.digests: list[float] = []  # the times of answers with a digest
         self.version = versions[0]  # of the last answer
@@ -216,7 +222,9 @@ class _Probe:
         if self.is_too_large:
             return "it has so many members that a request for their keys is too large"
         if self.syn_is_silent and not self.collected.has_digest:
-            return "it does not answer Syns, so heartbeats and members without keys are unknown"
+            reason = "it does not answer Syns, so heartbeats and members without keys are unknown"
+            may_be_limited = self.largest_answer <= MACOS_DATAGRAM_LIMIT
+            return f"{reason}; {MACOS_HINT}" if may_be_limited else reason
         return _STOPPED
 
     def _explain_silence(self) -> ProbeError:
@@ -231,7 +239,8 @@ class _Probe:
         kind = " or ".join(f"V{version}" for version in sorted(set(islice(cycle(self.versions), self.tries))))
         return NoAnswerError(
             f"no answer from {self.name} to {self.tries} Syn of {kind}: check address, port and firewalls; nodes "
-            "before 0.8 have another protocol, those before 0.12 only V0, and a node that has panicked does not answer"
+            "before 0.8 have another protocol, those before 0.12 only V0, and a node that has panicked does not "
+            f"answer; {MACOS_HINT}"
         )
 
     # --- one question ---
@@ -282,6 +291,7 @@ class _Probe:
         self.version = message.version
         self.answers += 1
         self.size += len(data)
+        self.largest_answer = max(self.largest_answer, len(data))
         if isinstance(message, SynAck):
             self.syn_is_silent = False
             if not late:
