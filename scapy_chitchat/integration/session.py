@@ -58,6 +58,10 @@ _CUT = (
     "ChitchatSession got a message without its end. Any filter of Scapy cuts frames at 65,535 bytes, "
     "so sniff on loopback without a filter."
 )
+_CUT_BY_LIBPCAP = (
+    "ChitchatSession got a message without its end, because Scapy has libpcap truncate frames at 65,535 bytes. "
+    "On Linux, sniff without conf.use_pcap and without a filter. Otherwise, capture with tcpdump or dumpcap."
+)
 
 buffers.raise_default_size()
 
@@ -121,8 +125,7 @@ class ChitchatSession(DefaultSession):
             self._warn_of_missing_fragments(inf)
             raise
         if packet and (message := self.process(packet)):
-            if is_live and self.counters.cut:
-                self._warn_once(_CUT)
+            self._warn_of_truncation(sock, is_packet_socket=is_live)
             yield message
         joined, self._joined = self._joined, []
         yield from joined
@@ -151,6 +154,15 @@ class ChitchatSession(DefaultSession):
         if buffers.drops(receiver) > self._harmless_drops[receiver]:
             self._warn_once(_DROPPED)
         return True
+
+    def _warn_of_truncation(self, sock: SuperSocket, *, is_packet_socket: bool) -> None:
+        """Warn once if a live capture has truncated a message. The advice wouldn't help with a capture file."""
+        if not self.counters.cut:
+            return
+        if is_packet_socket:
+            self._warn_once(_CUT)
+        elif hasattr(sock, "pcap_fd"):
+            self._warn_once(_CUT_BY_LIBPCAP)
 
     def _warn_of_missing_fragments(self, before: float) -> None:
         """Warn if first fragments from before a time have come without any others. ``before``: since 1970."""
@@ -195,6 +207,7 @@ class BytesSession(ChitchatSession):
         for datagram in self._datagrams_in(layer, data, seconds, len(data)):
             made = _new_packet(datagram, Raw)
             made.time = seconds
+            self._warn_of_truncation(sock, is_packet_socket=is_live)
             yield made
 
 

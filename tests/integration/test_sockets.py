@@ -75,6 +75,15 @@ def test_only_a_live_capture_is_blamed_for_a_message_without_its_end(warned, fam
 
 
 @pytest.mark.parametrize("kind", [ChitchatSession, BytesSession])
+@pytest.mark.parametrize(("data", "warnings"), [(LARGEST, 1), (SYN, 0)], ids=["largest", "small"])
+def test_a_message_that_libpcap_truncates_gets_one_warning(kind, data, warnings, warned):
+    reader, sock = kind(), MockSocket(bytes(ETHER / in_ip(data))[:65_535])
+    sock.ins, sock.pcap_fd = None, Mock()
+    assert len([*reader.recv(sock), *reader.recv(sock)]) == 2
+    assert ["libpcap truncate" in line for line in warned] == [True] * warnings
+
+
+@pytest.mark.parametrize("kind", [ChitchatSession, BytesSession])
 @pytest.mark.parametrize("nothing", [{"layer": None}, {"frame": b""}])
 def test_a_socket_may_have_no_frame(kind, nothing):
     reader, sock = kind(), MockSocket()
