@@ -75,7 +75,7 @@ def main() -> None:
         sys.exit(code)
     except common.CommandFailed as failure:
         common.complain(str(failure))
-        sys.exit(failure.code)
+        _exit_after_failure(failure.code)
     except OSError as error:
         name = error.filename
         if not name and error.errno in (ENOSPC, EDQUOT, EFBIG):  # errors about other files have a name
@@ -83,6 +83,17 @@ def main() -> None:
             discard(sys.stdout.fileno())
         cause = error.strerror or str(error) or type(error).__name__
         common.complain(f"{name}: {cause}" if name else cause)
-        sys.exit(common.BAD_INPUT)
+        _exit_after_failure(common.BAD_INPUT)
     except KeyboardInterrupt:
-        sys.exit(common.INTERRUPTED)
+        _exit_after_failure(common.INTERRUPTED)
+
+
+def _exit_after_failure(code: int) -> None:
+    """Exit with ``code``. Python would replace it with 120 if standard output still held text that it can't write."""
+    from scapy_chitchat.util.closed_output import discard
+
+    try:
+        sys.stdout.flush()
+    except (OSError, KeyboardInterrupt):  # Ctrl-C, if the output is blocked
+        discard(sys.stdout.fileno())
+    sys.exit(code)

@@ -3,6 +3,8 @@
 
 Printing then raises no error, so the command writes its files and returns its exit code. A command that should end
 early says so with ``only_printing`` or ``on_closed_output``.
+
+Standard error is where failures are reported, so its own failures, such as a full disk, are ignored.
 """
 
 from __future__ import annotations
@@ -15,6 +17,8 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from typing import Any
+
+from scapy_chitchat.util.waiting import is_other_end_closed
 
 _actions: list[Callable[[], None]] = []
 
@@ -34,6 +38,12 @@ def only_printing(code: Callable[[], int]) -> AbstractContextManager[None]:
     return on_closed_output(lambda: sys.exit(code()))
 
 
+def run_closed_output_action() -> None:
+    """Call the action of the innermost ``on_closed_output`` block, if there is one."""
+    if _actions:
+        _actions[-1]()
+
+
 def discard(descriptor: int) -> None:
     """Discard all that is written to an open descriptor from now on."""
     with open(os.devnull, "wb") as nowhere:
@@ -41,16 +51,21 @@ def discard(descriptor: int) -> None:
 
 
 class DiscardingWriter(io.BufferedWriter):
-    """Writes to a file, and discards the data once the reader is gone. Other errors are raised.
+    """Writes to a file, and discards the data once the reader is gone.
+
+    Other errors are raised for standard output. For standard error, the text that couldn't be written is dropped.
 
     This is no raw file: there, a Ctrl-C just after a write would make the buffer write the same bytes again.
     """
 
     def __init__(self, file: io.FileIO, *, is_standard_output: bool) -> None:
         self.is_standard_output = is_standard_output
-        """True if ``on_closed_output`` is about this file."""
+        """True if this writes to standard output, and False if it writes to standard error."""
         self._is_action_due = False
-        status = os.fstat(file.fileno())
+        self._is_discarding = False
+        self._descriptor = file.fileno()  # fileno() would raise if another thread had just closed the file
+        status = os.fstat(self._descriptor)
+        self._is_pipe_or_socket = stat.S_ISFIFO(status.st_mode) or stat.S_ISSOCK(status.st_mode)
         self._errors = {errno.EPIPE, errno.ECONNRESET}
         if sys.platform == "win32":
             self._errors.add(errno.EINVAL)
@@ -77,14 +92,38 @@ class DiscardingWriter(io.BufferedWriter):
         if self._is_action_due:
             self._act()
 
+    def has_lost_reader(self) -> bool:
+        """Return True if the reader has gone, even if no write has failed yet. Any thread may call this.
+
+        A closed terminal only counts after a failed write: a command that survived its SIGHUP is meant to keep running.
+        """
+        if self._is_discarding:
+            return True
+        return self._is_pipe_or_socket and is_other_end_closed(self._descriptor, to_write=True)
+
     def _failed(self, error: OSError) -> None:
-        if error.errno not in self._errors:
+        if error.errno in self._errors:
+            self._is_discarding = True
+            discard(self.fileno())
+            super().flush()
+            self._is_action_due = self.is_standard_output
+        elif self.is_standard_output:
             raise error
-        discard(self.fileno())
-        super().flush()
-        self._is_action_due = self.is_standard_output
+        else:
+            self._drop_buffer()
+
+    def _drop_buffer(self) -> None:
+        """Throw away the buffered bytes, but keep the file, because the disk may have room again later."""
+        descriptor = self.fileno()
+        original = os.dup(descriptor)
+        try:
+            discard(descriptor)
+            super().flush()  # the only way to empty a BufferedWriter
+        finally:
+            os.dup2(original, descriptor)
+            os.close(original)
 
     def _act(self) -> None:
         if _actions and sys.exc_info()[0] is None:  # the action must not hide an error that is being handled
             self._is_action_due = False
-            _actions[-1]()
+            run_closed_output_action()

@@ -88,6 +88,13 @@ def on_ctrl_c(action: Callable[[], None]) -> Iterator[None]:
         signal.signal(signal.SIGINT, before)
 
 
+def press_ctrl_c() -> None:
+    """Do what Ctrl-C does, even in a process that ignores it. Call this from the main thread."""
+    if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:  # a shell does so for programs in the background
+        _handle_ctrl_c(_raise_interrupt)
+    signal.raise_signal(signal.SIGINT)
+
+
 def end_at_once() -> None:
     """End the process without any cleanup, as Ctrl-C ends a program that has no handler."""
     signal.signal(signal.SIGINT, signal.SIG_DFL)
@@ -131,14 +138,12 @@ def set_deadline() -> None:
 def _terminate(number: int, _: object) -> None:
     for each in _available(_TERMINATING):  # a repeat would move the deadline
         signal.signal(each, signal.SIG_IGN)
-    if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:  # a shell does so for programs in the background
-        _handle_ctrl_c(_raise_interrupt)
     if hasattr(signal, "setitimer"):
         deadline = time.monotonic() + DEADLINE
         signal.signal(signal.SIGALRM, lambda *_: _unblock(number, deadline))
         signal.setitimer(signal.ITIMER_REAL, BLOCKED_AFTER, _UNBLOCK_EVERY)
         atexit.register(signal.setitimer, signal.ITIMER_REAL, 0)
-    signal.raise_signal(signal.SIGINT)
+    press_ctrl_c()
 
 
 def _unblock(number: int, deadline: float) -> None:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Waits for one socket or pipe, in any thread, and however many files the process has open."""
+"""Waits for one socket or pipe, or checks on it, in any thread, and however many files the process has open."""
 
 from __future__ import annotations
 
@@ -15,3 +15,12 @@ def wait_until_ready(descriptor: int, seconds: float, *, to_write: bool = False)
         poller = select.poll()
         poller.register(descriptor, select.POLLOUT if to_write else select.POLLIN)
         return bool(poller.poll(seconds * 1000))
+
+
+def is_other_end_closed(descriptor: int, *, to_write: bool = False) -> bool:
+    """Return True if a pipe or socket has lost its writer or, with ``to_write``, its reader. Windows can't tell."""
+    if not hasattr(select, "poll"):
+        return False
+    poller = select.poll()
+    poller.register(descriptor, select.POLLOUT if to_write else select.POLLIN)
+    return any(events & (select.POLLERR | select.POLLHUP) for _, events in poller.poll(0))

@@ -9,6 +9,7 @@ import shlex
 import signal
 import socket
 import subprocess
+import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -21,12 +22,13 @@ import pytest
 from scapy_chitchat import read_messages
 from scapy_chitchat.fuzz.findings.finding import write_finding
 from tests.support import PCAPS
-from tests.support.commands import COMMAND, run
+from tests.support.commands import COMMAND, PROGRAM, run
 from tests.support.fuzzing import some_finding
 from tests.support.options import USES
 from tests.support.peers import PATIENCE, eventually
+from tests.support.replaying import at_moments
 from tests.support.sniffing import SYN, needs_root, send
-from tests.support.systems import IS_ROOT, needs_unix, unix_module
+from tests.support.systems import IS_ROOT, needs_linux, needs_unix, unix_module
 from tools.reference.exit_codes import OWN
 
 pytestmark = needs_unix("terminals and FIFOs")
@@ -34,6 +36,7 @@ pytestmark = needs_unix("terminals and FIFOs")
 THREE = PCAPS / "v0-three-nodes.pcap"
 KILLED = PCAPS / "quickwit-metastore-killed.pcap.gz"
 EMPTY_SYN_ACK = b"\x53\xb0\0\1\0\0\0"
+FULL_DISK = Path("/dev/full")
 
 CODES = {
     "read {three}": 0,
@@ -68,6 +71,11 @@ CODES = {
 Start = Callable[..., "subprocess.Popen[bytes]"]
 
 
+def command_with_grace(seconds: float) -> list[str]:
+    setup = f"from scapy_chitchat.util import reader_watch; reader_watch.GRACE_SECONDS = {seconds}"
+    return [sys.executable, "-c", f"{setup}; {PROGRAM}"]
+
+
 @pytest.fixture
 def port() -> Iterator[int]:
     """The port of a node that answers each Syn, and never learns anything."""
@@ -92,18 +100,19 @@ def port() -> Iterator[int]:
 
 @pytest.fixture
 def start(port: int, tmp_path: Path) -> Iterator[Start]:
-    """A function that starts a command line, with arguments for Popen."""
+    """A function that starts a command line, with another GRACE_SECONDS as ``grace``, and arguments for Popen."""
     with ExitStack() as stack:
         silent = stack.enter_context(socket.socket(type=socket.SOCK_DGRAM))
         silent.bind(("127.0.0.1", 0))
         names = {"three": THREE, "killed": KILLED, "port": port, "node": f"127.0.0.1:{port}"}
         names["silent"] = f"127.0.0.1:{silent.getsockname()[1]}"
 
-        def start(line: str, **given: Any) -> subprocess.Popen[bytes]:
+        def start(line: str, *, grace: float | None = None, **given: Any) -> subprocess.Popen[bytes]:
+            command = COMMAND if grace is None else command_with_grace(grace)
             words = [word.format(**names) for word in shlex.split(line)]
             env = os.environ | {"HOME": str(tmp_path), "XDG_CONFIG_HOME": str(tmp_path), "TERM": "xterm"}
             usual = {"stdin": subprocess.PIPE, "stdout": subprocess.DEVNULL, "stderr": subprocess.PIPE, "cwd": tmp_path}
-            process = stack.enter_context(subprocess.Popen([*COMMAND, *words], env=env, **usual | given))
+            process = stack.enter_context(subprocess.Popen([*command, *words], env=env, **usual | given))
             stack.callback(process.kill)
             return process
 
@@ -153,6 +162,100 @@ def test_every_command_keeps_its_code_and_its_files(line: str, start: Start, tmp
         assert files_with(stdout=pipe) == expected
         assert files_with(stderr=pipe) == expected
         assert files_with(stdout=terminal, stderr=terminal) == expected
+    if FULL_DISK.exists():
+        with FULL_DISK.open("wb") as full:
+            assert files_with(stderr=full.fileno()) == expected
+
+
+@pytest.mark.long
+@needs_linux("/dev/full")
+@pytest.mark.parametrize("unbuffered", ["", "1"])
+@pytest.mark.parametrize(
+    ("line", "code"), [("read {three}", 1), ("read -c 1 {three}", 1), ("read missing", 1), ("read --no-such", 2)]
+)
+def test_a_full_disk_under_both_outputs_keeps_the_code(
+    line: str, code: int, unbuffered: str, start: Start, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("PYTHONUNBUFFERED", unbuffered)
+    with FULL_DISK.open("wb") as full:
+        assert end_of(start(line, stdout=full, stderr=full))[0] == code
+
+
+def feed(process: subprocess.Popen[bytes]) -> None:
+    """Write a whole capture to a command's standard input, and leave the pipe open like a silent live capture."""
+    assert process.stdin
+    with suppress(BrokenPipeError):
+        process.stdin.write(THREE.read_bytes())
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("line", "code"),
+    [
+        ("read - --from nobody", 0),
+        ("read - --from nobody -w -", 0),
+        ("read - --summary", 0),
+        ("timeline - --node nobody", 0),
+        ("state -", 0),
+        ("follow * -", 0),
+        ("replay - -w -", 0),
+        ("read - -w out", 130),
+        ("diagnose -", 130),
+        ("report - -o out", 130),
+        ("export - --jsonl -o out", 130),
+        ("replay - -w out", 130),
+        ("replay - --to {node} --cluster-id c --type Syn", 130),
+        ("replay - --to {node} --cluster-id c --type Syn --asap -v", 130),
+        ("replay {three} --to {node} --cluster-id c --type Syn --loop 0", 130),
+    ],
+)
+def test_a_command_with_endless_input_stops_without_its_reader(line: str, code: int, start: Start) -> None:
+    with closed() as output:
+        process = start(line, grace=0.1, stdout=output, bufsize=0)
+    feed(process)
+    process.wait(PATIENCE)
+    ended, said = end_of(process)
+    assert "Traceback" not in said
+    assert (ended, "standard output was closed" in said) == (code, code == 130), said
+
+
+@pytest.mark.long
+def test_a_named_pipe_without_a_writer_does_not_keep_a_command_alive(start: Start, tmp_path: Path) -> None:
+    os.mkfifo(tmp_path / "fifo")
+    with closed() as output:
+        assert end_of(start("read fifo", grace=0.1, stdout=output)) == (0, "")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("command", ["read -v", "replay"])
+def test_a_pipe_that_ends_is_saved_in_full(command: str, start: Start, tmp_path: Path) -> None:
+    with closed() as output:
+        process = start(f"{command} - -w out", grace=PATIENCE, stdout=output)
+    process.communicate(THREE.read_bytes(), timeout=PATIENCE)
+    assert (process.returncode, count_of(tmp_path / "out")) == (0, count_of(THREE))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("source", ["file", "finished pipe", "live pipe with a limit"])
+def test_a_replay_that_will_end_outlasts_the_grace_period(source: str, start: Start, tmp_path: Path) -> None:
+    capture = at_moments(tmp_path / "in", 0, 1)
+    reading, writing = os.pipe()
+    with open(reading, "rb") as pipe, open(writing, "wb", 0) as writer, capture.open("rb") as file, closed() as output:
+        writer.write(capture.read_bytes())
+        if source == "finished pipe":
+            writer.close()
+        limit = "--seconds 2" if source == "live pipe with a limit" else ""
+        stdin = file if source == "file" else pipe
+        assert end_of(start("replay - -v --to {node} " + limit, grace=0, stdin=stdin, stdout=output))[0] == 0
+
+
+@pytest.mark.long
+@needs_root
+@pytest.mark.parametrize(("line", "code"), [("sniff", 0), ("sniff -w out", 0), ("diagnose --seconds 0", 1)])
+def test_a_silent_interface_does_not_keep_a_command_alive(line: str, code: int, start: Start) -> None:
+    with closed() as output:
+        ended, said = end_of(start(line + " -i lo --port {port}", grace=0.1, stdout=output))
+    assert (ended, "listening on lo" in said, "Traceback" in said) == (code, True, False)
 
 
 @pytest.mark.long

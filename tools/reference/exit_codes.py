@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from scapy_chitchat.util.reader_watch import GRACE_SECONDS
 from tools.reference.markdown import check_keys, code, paragraph, table
 from tools.reference.options import commands
 
@@ -12,7 +13,7 @@ COMMON = {
     0: "The command did its work.",
     1: "The input cannot be read, or the command could not do all of its work.",
     2: "An option or an argument is wrong.",
-    130: "Ctrl-C, SIGTERM or SIGHUP stopped the command.",
+    130: "Ctrl-C, SIGTERM or SIGHUP stopped the command, or it had endless input and its output was closed.",
 }
 """The codes of all commands, unless OWN gives them another meaning."""
 
@@ -85,6 +86,17 @@ def page() -> Iterator[str]:
     yield paragraph(
         f"""These commands have no other codes: {code(*(name for names in OWN if not OWN[names] for name in names))}.
         The tables below show only the codes that a command adds, or that have a more exact meaning there."""
+    )
+    yield paragraph(
+        """The exit code doesn't change if standard error can't be written, for example because the disk is full. You
+        only lose the messages."""
+    )
+    yield paragraph(
+        f"""A command with endless input stops when the program that reads its output exits, as in
+        `tcpdump -U -w - | scapy-chitchat replay --to NODE -v - | head`. If the command only prints, it exits quietly
+        with 0, unless it has already failed. Otherwise it stops as if you had pressed Ctrl-C. A command can't tell
+        whether a pipe will ever end, so it first waits up to {GRACE_SECONDS:g} seconds for that. To be sure that a
+        large capture is read to its end, pass its file name instead of piping it in."""
     )
     for names, meanings in OWN.items():
         if meanings:

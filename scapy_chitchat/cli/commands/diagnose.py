@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import sys
 import time
-from contextlib import nullcontext
+from contextlib import ExitStack
 from dataclasses import dataclass
 from glob import escape
 from textwrap import wrap
@@ -31,6 +31,7 @@ from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.util import shell
 from scapy_chitchat.util.closed_output import on_closed_output
 from scapy_chitchat.util.output_files import is_stream
+from scapy_chitchat.util.reader_watch import watching_reader
 
 _FOUND_PROBLEMS = 3  # an exit code
 _MOST_LINES = 20
@@ -120,7 +121,10 @@ def _read_live(live: LiveOptions, options: DiagnoseOptions, probing: ProbeOption
             is_rotated=bool(live.file_size),
             poll=probe.poll if probe else None,
         )
-        with nullcontext() if live.seconds else on_closed_output(source.stop):  # the reader of -w - may leave
+        with ExitStack() as stack:
+            if not live.seconds:
+                stack.enter_context(on_closed_output(source.stop))  # the reader of -w - may leave
+                stack.enter_context(watching_reader(source.stop))
             part.read()
         ended_at = time.time_ns()
     if source.is_interrupted:

@@ -48,7 +48,10 @@ def follow(key: Key, files: Files, options: FollowOptions) -> int:
     settings = options.settings(follow=(literal(key), nodes), follow_limit=options.last + 1)
     source = FileInput(files, options)
     reader = EngineReader(source, EngineFeed(Cluster(settings)))
-    with source.until_ctrl_c("interrupted: this is the state at the last message that was read"):
+    with (
+        only_printing(source.exit_code),
+        source.until_ctrl_c("interrupted: this is the state at the last message that was read"),
+    ):
         reader.read()
     steps = [step for step in reader.cluster.followed() if not options.cluster or step.cluster_id in options.cluster]
     is_shortened = False

@@ -55,9 +55,13 @@ def _show(sources: Sources, output: Output, options: ReadOptions, period: TimeRa
     """Print the messages that pass the filters, and write their frames to the file of ``-w``."""
     from scapy_chitchat.analysis.message_filters import Selection
     from scapy_chitchat.capture.writing import CaptureWriter
+    from scapy_chitchat.cli.reading.endless_input import stopping_live_pipes
 
+    saves_up_to_count = saves_file(options.write) and options.count > 0
     with ExitStack() as opened:
         writer = opened.enter_context(CaptureWriter(options.write)) if options.write else None
+        if not saves_up_to_count:
+            opened.enter_context(stopping_live_pipes(sources))
         opened.enter_context(sources.progress())
         # workers print in batches, which would delay messages that arrive through a pipe
         if options.jobs > 1 and not options.count and not sources.has_pipes:

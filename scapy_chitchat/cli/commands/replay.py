@@ -9,13 +9,14 @@ import socket
 import sys
 import time
 from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
 from datetime import timedelta
 from math import inf
 from typing import Annotated, ClassVar
 
 from scapy_chitchat.analysis.formatting.times import TimeRange
-from scapy_chitchat.capture import CapturedMessage
+from scapy_chitchat.capture import CapturedMessage, CaptureSet
 from scapy_chitchat.cli.common import (
     BAD_INPUT,
     INTERRUPTED,
@@ -43,10 +44,12 @@ from scapy_chitchat.cli.options.shared import (
     To,
     Types,
     Write,
+    saves_file,
     target_address,
 )
 from scapy_chitchat.cli.printing.message_formats import JsonPrinter, LinePrinter
 from scapy_chitchat.cli.reading.captures import Sources
+from scapy_chitchat.cli.reading.endless_input import stopping_live_pipes, stopping_without_reader
 from scapy_chitchat.net.udp import Address
 from scapy_chitchat.replay.channels import is_loopback
 from scapy_chitchat.replay.pace import Pace
@@ -239,6 +242,7 @@ def replay(
             "--loop with --new-generation, --heartbeat-offset or --fill-gaps reads the capture again, "
             "which is not possible with a pipe: save the capture to a file"
         )
+    writes_to_standard_output = bool(target.write) and not saves_file(target.write)
     if target.write:
         run = replay_to_file(plan, target.write, address)
     elif address:
@@ -247,13 +251,13 @@ def replay(
         run = _to_interface(plan, target)
 
     def output_closed() -> None:
-        if target.write:  # only -w - writes there meanwhile
+        if writes_to_standard_output:
             sys.exit(BAD_INPUT if sources.failed else 0)
         if not (timing.loop or timing.seconds):  # it would never end
             raise KeyboardInterrupt
 
     with on_closed_output(output_closed):
-        is_finished = _play(run, timing.seconds or inf, waits=not target.write)
+        is_finished = _play(run, timing, waits=not target.write)
 
     sys.stdout.flush()
     out = sys.stderr if answers.json else sys.stdout
@@ -264,25 +268,35 @@ def replay(
         _complain_of("interrupted, so nothing was verified" if target.verify else "interrupted", *run.warnings())
         return INTERRUPTED
     result = run.result()
-    if result.verified:
-        print(verified(run.messages, result.members, result.keys), file=out, flush=True)
+    if result.members and result.ok:
+        print(verified(run.messages, result.members, result.keys, is_complete=result.verified), file=out, flush=True)
     _complain_of(period.note(), *result.warnings, *result.failures)
     return BAD_INPUT if result.failures or sources.failed else 0
 
 
-def _play(run: Replay, seconds: float, *, waits: bool) -> bool:
+def _play(run: Replay, timing: TimingOptions, *, waits: bool) -> bool:
     """Send the messages, with a status line. Return False after Ctrl-C. ``waits``: pauses take real time."""
     started = time.perf_counter()
     status = StatusLine(lambda: _progress(run.messages.tally, time.perf_counter() - started))
     run.messages.captures.show_progress = lambda _: status.update()
     gc.freeze()  # a collection that checks the objects of all modules would take longer than many a gap
     try:
-        run.play(seconds, status.update, _report_pause if waits else lambda _: None)
+        with _stopping_if_endless(run.messages.captures, timing):
+            run.play(timing.seconds or inf, status.update, _report_pause if waits else lambda _: None)
     except KeyboardInterrupt:
         return False
     finally:
         status.clear()
     return True
+
+
+def _stopping_if_endless(captures: CaptureSet, timing: TimingOptions) -> AbstractContextManager[None]:
+    """Return a context in which a replay that might never end is interrupted if nobody reads its output."""
+    if timing.seconds:
+        return nullcontext()
+    if not timing.loop:
+        return stopping_without_reader()
+    return stopping_live_pipes(captures)
 
 
 def _warn(text: str) -> None:

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import sys
+from contextlib import nullcontext
 from typing import Annotated
 
 from scapy_chitchat.analysis.message_filters import Selection
@@ -17,6 +18,7 @@ from scapy_chitchat.cli.options.shared import Count, MessageOptions, saves_file
 from scapy_chitchat.cli.printing.message_output import Output
 from scapy_chitchat.cli.reading.live_input import closing_lines, nothing_seen
 from scapy_chitchat.util.closed_output import on_closed_output
+from scapy_chitchat.util.reader_watch import watching_reader
 
 Expression = Annotated[
     list[str],
@@ -41,15 +43,21 @@ def sniff(
     poll = probe.poll if probe else None
     exporter = metrics.exporter(output.counters, poll) if metrics.metrics else None
     is_saved = saves_file(live.write)
+    has_lost_reader = False
 
     def output_closed() -> None:
+        nonlocal has_lost_reader
         if not (is_saved or source.failure):
             sys.exit(0)
         if is_saved and not (live.seconds or count):  # with a limit, the file gets all that was asked for
-            complain(f"standard output was closed, so the capture in {live.write} ends here")
+            has_lost_reader = True
             source.stop()
 
-    with live.open(options) as source, on_closed_output(output_closed):
+    with (
+        live.open(options) as source,
+        on_closed_output(output_closed),
+        nullcontext() if exporter else watching_reader(output_closed),  # an exporter's reader is Prometheus
+    ):
 
         def tick(now: int) -> None:
             sys.stdout.flush()
@@ -68,6 +76,8 @@ def sniff(
         except CaptureError as error:  # of --unwrap
             source.reading_failed(error)
         sys.stdout.flush()
+    if has_lost_reader:
+        complain(f"standard output was closed, so the capture in {live.write} ends here")
     output.print_tables(source.dropped())
     if not (output.totals.messages or source.failure or source.unread):
         complain(nothing_seen(source))

@@ -80,7 +80,10 @@ def state(files: Files, options: StateOptions) -> int:
     period = TimeRange(until=options.at, files=source.captures.files, until_option="--at")
     window = ReadingWindow(period)
     reader = EngineReader(source, EngineFeed(cluster, diagnosis), window)
-    with source.until_ctrl_c("interrupted: this is the state at the last message that was read"):
+    with (
+        only_printing(source.exit_code),
+        source.until_ctrl_c("interrupted: this is the state at the last message that was read"),
+    ):
         reader.read()
     states = [(part, whole) for whole in reader.states(options.cluster, period) if (part := narrowed(whole, options))]
     with only_printing(source.exit_code):

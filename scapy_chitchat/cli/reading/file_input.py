@@ -14,6 +14,7 @@ from scapy_chitchat.capture.settings import ReadingSettings
 from scapy_chitchat.cli.common import complain, counted, exit_code
 from scapy_chitchat.cli.options.shared import FileOptions
 from scapy_chitchat.cli.reading.captures import Sources
+from scapy_chitchat.cli.reading.endless_input import stopping_live_pipes
 from scapy_chitchat.diagnosis.problem import names
 from scapy_chitchat.util.signals import DeferredCtrlC
 from scapy_chitchat.util.text import either, matches
@@ -50,9 +51,13 @@ class FileInput(MessageSource):
 
     @contextmanager
     def until_ctrl_c(self, notice: str = "") -> Iterator[None]:
-        """Let Ctrl-C end the ``with`` block instead of the command, and print ``notice`` if it does."""
+        """Let Ctrl-C end the ``with`` block instead of the command, and print ``notice`` if it does.
+
+        On a live pipe, losing the reader of standard output has the same effect as Ctrl-C.
+        """
         try:
-            yield
+            with stopping_live_pipes(self.captures):
+                yield
             self.interrupted = self._ctrl_c.was_pressed  # during the last message that was needed
         except KeyboardInterrupt:
             self.interrupted = True
