@@ -98,8 +98,9 @@ def test_verification_fails_if_the_guard_held_back_every_member(tmp_path):
     assert "nothing was verified" in empty.warnings[0]
 
 
-def test_verification_names_what_the_guard_held_back(tmp_path, node):
-    done = run("replay", "--to", node.address, "--verify", syns(tmp_path / "a.pcapng", "192.0.2.1", "127.0.0.9"))
+def test_verification_names_what_the_guard_held_back(tmp_path):
+    with mock_node("laptop", stores=True) as (node, _):  # if the guard broke, a real node would gossip to that address
+        done = run("replay", "--to", node, "--verify", syns(tmp_path / "a.pcapng", "192.0.2.1", "127.0.0.9"))
     assert done.returncode == 0
     assert "1 member, 0 keys; the guards held back 1 message and 1 other member" in done.stdout
 
