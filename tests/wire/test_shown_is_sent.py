@@ -113,7 +113,12 @@ def test_a_damaged_block_is_dropped_only_on_purpose(damaged, begun):
         with pytest.raises(UnbuildableError, match="dissected"):
             build(message)
         message = Chitchat(data)
+        is_shown_in_delta = isinstance(message.delta[-1], Malformed)
         message.delta = message.delta[:1]
+        if not is_shown_in_delta:
+            assert build(message) == data
+            message.delta_blocks.pop()
+            del message.delta_blocks
         assert len(decode(build(message)).delta) == 1
 
 
