@@ -165,15 +165,15 @@ def test_a_part_of_a_datagram_is_no_fault_of_the_message(version):
     assert IP(bytes(TO_NODE / Raw(bytes(message)[:500])))[Malformed].code.endswith("-short")
 
 
-def test_answers_go_by_type():
+def test_answers_go_by_type_and_version():
     syn_ack, ack, syn = Chitchat(REAL), Chitchat(version=1) / ChitchatAck(), Chitchat(version=1) / ChitchatSyn()
     for request in (syn, Raw(bytes(syn)), Chitchat(version=1, type=0) / Raw(bytes(syn.payload)), syn / b"trailing"):
         assert syn_ack.answers(request)
         assert not ack.answers(request)
     assert ack.answers(syn_ack)
-    assert syn_ack.answers(Chitchat(version=0) / ChitchatSyn())
+    assert not syn_ack.answers(Chitchat(version=0) / ChitchatSyn())
     assert not syn.answers(Raw(b"no gossip"))  # that is the node's own gossip
-    assert Chitchat(bytes(Chitchat(type=99))).answers(syn)
+    assert Chitchat(bytes(Chitchat(version=1, type=99))).answers(syn)
 
 
 @pytest.mark.parametrize(

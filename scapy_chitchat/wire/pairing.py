@@ -1,0 +1,188 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Decides which request a response belongs to, for Scapy's ``sr()`` and ``sr1()``.
+
+Gossip has no transaction ids, so all we can compare is the message type and the protocol version. The body is ignored,
+because a node may well respond to a request that we consider invalid, and the user needs to see that.
+"""
+
+from __future__ import annotations
+
+import inspect
+from contextlib import suppress
+from typing import NamedTuple
+
+from scapy.packet import Packet, Raw
+from scapy.volatile import VolatileValue
+
+from scapy_chitchat.wire.draws import has_random_values
+from scapy_chitchat.wire.errors import UnbuildableError
+from scapy_chitchat.wire.headers import ANSWERED_BY, VERSION_AT, looks_like_message, stated_type, version_of
+from scapy_chitchat.wire.packet import WirePacket
+from scapy_chitchat.wire.protocol import MAGIC, MessageType, ProtocolVersion
+
+_TYPES = {int(kind): kind for kind in MessageType}
+_VERSIONS = {int(version): version for version in ProtocolVersion}
+
+
+class Header(NamedTuple):
+    """The type and protocol version of a message. None stands for an unknown or random value, and matches any."""
+
+    type: MessageType | None
+    version: ProtocolVersion | None
+
+    @property
+    def is_known(self) -> bool:
+        return None not in self
+
+    def may_answer(self, request: Header) -> bool:
+        """Return whether a message with this header can be the response to one with the header ``request``."""
+        versions = {self.version, request.version} - {None}
+        if len(versions) > 1:
+            return False
+        asked = ANSWERED_BY if request.type is None else [request.type]
+        expected = [kind for question in asked for kind in ANSWERED_BY.get(question, ())]
+        return bool(expected) if self.type is None else self.type in expected
+
+
+class Exchange(NamedTuple):
+    """What a running ``sr()`` knows while it looks for the request that a received packet belongs to."""
+
+    received: Packet
+    unanswered: list[Packet]
+    answered: list[Packet]
+
+
+def is_response(response: Packet, request: Packet) -> bool:
+    """Return whether the Chitchat layer ``response`` may answer ``request``, the UDP payload of a sent packet."""
+    ours, theirs = _header_of(response), _header_of(request)
+    if not ours.may_answer(theirs):
+        return False
+    if ours.is_known and not theirs.is_known and _has_exact_match(response):
+        return False
+    return not _is_own_request(response, request)
+
+
+def _header_of(message: Packet) -> Header:
+    """Return the header of a Chitchat layer or of Raw bytes, without drawing any random value."""
+    if _is_header_layer(message):
+        kind, version, magic = (message.getfieldval(name) for name in ("type", "version", "magic"))
+        has_magic = not isinstance(magic, int) or magic == MAGIC
+        kind, version = (0 if value is None else value for value in (kind, version))  # as they are built
+    elif isinstance(message, Raw) and isinstance(load := message.getfieldval("load"), bytes):
+        has_magic = looks_like_message(load, at_home=True)
+        kind = stated_type(load)
+        version = version_of(load) if len(load) > VERSION_AT else None
+    else:
+        return Header(None, None)
+    if not has_magic:
+        version = None  # it isn't a message of any protocol version
+    return Header(
+        _TYPES.get(kind) if isinstance(kind, int) else None,
+        _VERSIONS.get(version) if isinstance(version, int) else None,
+    )
+
+
+def _is_header_layer(layer: Packet) -> bool:
+    return isinstance(layer, WirePacket) and "magic" in layer.fieldtype
+
+
+def _message_in(packet: Packet) -> Packet:
+    """Return the Chitchat layer of a packet, or its last layer if it doesn't have one."""
+    return next(filter(_is_header_layer, packet.iterpayloads()), packet.lastlayer())
+
+
+# --- the other requests ---
+
+
+def _running_exchange(response: Packet) -> Exchange | None:
+    """Return the state of the ``sr()`` that is pairing ``response``, or None if ``answers()`` was called directly.
+
+    Scapy offers a response to one request at a time, oldest first, and takes the first that accepts. It has no way to
+    rank requests, and doesn't pass the other ones to ``answers()``, so we have to get them from its stack frame.
+    """
+    frame = inspect.currentframe()
+    while frame and frame.f_code.co_name != "_process_packet":
+        frame = frame.f_back
+    if frame is None:
+        return None
+    with suppress(KeyError, AttributeError):  # if Scapy renames these, the oldest request that fits wins
+        handler, received, unanswered = (frame.f_locals[name] for name in ("self", "r", "hlst"))
+        if any(layer is response for layer in received.iterpayloads()):
+            return Exchange(received, unanswered, [pair.query for pair in handler.ans])
+    return None
+
+
+def _has_exact_match(response: Packet) -> bool:
+    """Return whether ``sr()`` is still waiting on a request with exactly the type and version that fit ``response``."""
+    exchange = _running_exchange(response)
+    if exchange is None:
+        return False
+    # Scapy has already tried the oldest requests, so start from the other end.
+    known = (sent for sent in reversed(exchange.unanswered) if _header_of(_message_in(sent)).is_known)
+    return any(exchange.received.answers(sent) for sent in known)
+
+
+# --- requests that come back ---
+
+
+def _is_own_request(received: Packet, request: Packet) -> bool:
+    """Return whether ``received`` is ``request`` itself, or another request that the same ``sr()`` has sent.
+
+    On loopback, Scapy also receives what it sends. If the two ports are equal, its own checks don't notice that.
+    """
+    if _destination(received) != _destination(request):
+        return False
+    if "_is_own_request" in vars(received):
+        return True
+    exchange = _running_exchange(received)
+    if exchange is None:
+        return _is_copy(received, request)
+    sent = map(_message_in, [*exchange.unanswered, *exchange.answered])
+    if not any(_is_copy(received, message) for message in sent):
+        return False
+    vars(received)["_is_own_request"] = True  # Scapy is about to ask again for every other unanswered request
+    return True
+
+
+def _destination(message: Packet) -> tuple[object, object] | None:
+    """Return the IP address and UDP port that a message is sent to, or None if it has no layers below it."""
+    udp = message.underlayer
+    if udp is None:
+        return None
+    ip = udp.underlayer
+    while ip is not None and "dst" not in ip.fieldtype:  # skip IPv6 extension headers
+        ip = ip.underlayer
+    return getattr(ip, "dst", None), getattr(udp, "dport", None)
+
+
+def _is_copy(received: Packet, request: Packet) -> bool:
+    """Return whether ``received`` has the bytes of ``request``, or may be what a random ``request`` was sent as."""
+    received_type, sent_type = _header_of(received).type, _header_of(request).type
+    if sent_type is not None and sent_type != received_type:
+        return False
+    if _is_random(request):
+        if request.underlayer is None:
+            return False  # it hasn't been sent anywhere
+        request = _with_header_values(request, received)
+    if _is_random(request):
+        return True  # we can't know what was drawn, and it's worse to mistake a request for a response
+    try:
+        return request.do_build() == received.do_build()  # unlike bytes(), this leaves out a frame's padding
+    except UnbuildableError:
+        return False
+
+
+def _is_random(message: Packet) -> bool:
+    """Return whether any layer of a message has a random value, either in a field or in an item of a list."""
+    values = (value for layer in message.iterpayloads() for value in layer.fields.values())
+    return has_random_values([message]) or any(map(has_random_values, values))
+
+
+def _with_header_values(request: Packet, received: Packet) -> Packet:
+    """Return a copy of ``request`` whose random header fields have the values that they have in ``received``."""
+    drawn: Packet = request.copy()
+    for name in request.fieldtype.keys() & received.fieldtype.keys():
+        if isinstance(request.getfieldval(name), VolatileValue):
+            drawn.setfieldval(name, received.getfieldval(name))
+            drawn.default_fields[name] = request.fieldtype[name].default  # fuzz() puts random values there
+    return drawn
