@@ -96,6 +96,8 @@ class Rewriting:
 
     def endpoint(self, ip: str, port: int) -> tuple[str, int]:
         """Return the IP address and port that replace those of a packet's sender or receiver."""
+        if not (self.addresses or self.loopback):
+            return ip, port  # a shortcut: joining and splitting would take a tenth of a plain replay's time
         new_ip, new_port = split_address(self.address(join_address(ip, port)))
         return new_ip, port if new_port is None else new_port
 
@@ -171,7 +173,7 @@ class Rewriter:
         self._heartbeat_offset = rewriting.heartbeat_offset
         self._shift: int | None = None
         self._started = 0
-        self._changes_anything = bool(rewriting)
+        self.changes_anything = bool(rewriting)
         self._endpoint = lru_cache(maxsize=4096)(rewriting.endpoint)
         self._new_ids: dict[ChitchatId, ChitchatId] = {}
         self.unused = {*rewriting.nodes, *rewriting.addresses}
@@ -206,7 +208,7 @@ class Rewriter:
 
     def bytes_of(self, message: Message, data: bytes | None) -> bytes:
         """Return the rewritten bytes of ``message``. ``data``: its bytes, if it was captured. Raises RewriteError."""
-        rewritten = self.rewrite(message) if self._changes_anything else message
+        rewritten = self.rewrite(message) if self.changes_anything else message
         if rewritten is message and data is not None:
             return data
         try:

@@ -13,7 +13,7 @@ from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.targets import target_text
 from scapy_chitchat.net.udp import Address
 from scapy_chitchat.node.cluster_guard import ClusterGuard
-from scapy_chitchat.node.probe import ProbeError, probe
+from scapy_chitchat.node.probe import Answer, ProbeError, probe
 from scapy_chitchat.replay.channels import ToFile, ToInterface, ToNode, guard_of_listeners
 from scapy_chitchat.replay.gaps import GapFinder
 from scapy_chitchat.replay.messages import Messages
@@ -21,13 +21,22 @@ from scapy_chitchat.replay.pace import Pace
 from scapy_chitchat.replay.player import Channel, play
 from scapy_chitchat.replay.rewrite import Rewriting
 from scapy_chitchat.replay.selection import Choice
-from scapy_chitchat.replay.summary import failures_of, ignored_deltas, remarks, remote_value, second_copies
+from scapy_chitchat.replay.summary import (
+    failures_of,
+    has_held_back_everyone,
+    held_back_count,
+    ignored_deltas,
+    remarks,
+    remote_value,
+    second_copies,
+    undelivered,
+)
 from scapy_chitchat.replay.tally import Tally
 from scapy_chitchat.replay.verify import RecordingChannel
 from scapy_chitchat.util.text import counted
 
-_MOST_DIFFERENCES = 20
-"""How many differences are listed among the failures."""
+_MAX_LISTED = 20
+"""How many differences, ignored values or ignored heartbeats a result lists one by one."""
 
 _OUTPUT_ERRORS = errno.EPIPE, errno.EIO, errno.ENOSPC, errno.EDQUOT, errno.EFBIG
 """Errors that come from printing the answers, and not from a socket."""
@@ -44,7 +53,8 @@ class ReplayResult:
     warnings: list[str]
     """What you may not have expected, such as messages that the address guard has skipped."""
     verified: bool = False
-    """Whether the node was asked afterwards, and had all members and keys that were sent, and there were some."""
+    """Whether the node was asked afterwards, and everything that you selected had reached it. If something hadn't,
+    ``failures`` or ``warnings`` say what and why. Also False if the messages don't name any member."""
     members: int = 0
     """The number of sent members that the verification looked for."""
     keys: int = 0
@@ -171,7 +181,9 @@ class NodeReplay(Replay):
         messages = plan.messages(join_address(*address[:2]), lambda _, cluster: self._guard.allows(cluster), self._gaps)
         super().__init__(messages, ToNode(address, messages.tally, on_answer, window=window and plan.pace.asap))
         self._recording = RecordingChannel(self.channel) if verify else None
-        self.channel = self._recording or self.channel
+        if self._recording:
+            self.channel = self._recording
+            messages.selected_values = self._recording.selected
 
     def result(self) -> ReplayResult:
         """Ask the node whether it still runs and has what was sent, and return the result."""
@@ -186,41 +198,71 @@ class NodeReplay(Replay):
         failures = list(failures_of(self.messages, self._guard))
         result = ReplayResult(tally=self.messages.tally, failures=failures, warnings=self.warnings())
         if self._recording and self._recording.members:
-            differences, troubles = self._verify(self._recording)
-            result = replace(
-                result,
-                failures=failures + troubles,
-                verified=not troubles,
-                members=self._recording.members,
-                keys=self._recording.keys,
-                differences=tuple(differences),
-            )
+            result = self._with_verification(result, self._recording)
         elif self._recording and result.tally.sent:
-            if result.tally.skipped:
-                result.failures.append("nothing was verified: no member was sent, because messages were skipped")
-            else:
-                result.warnings.append("nothing was verified: the sent messages name no member")
+            self._explain_empty_verification(result, self._recording)
         if copies := second_copies(self.messages, self._guard):
             result.warnings.append(copies)
         if self._gaps and (advice := ignored_deltas(self._gaps, self._guard)):
             (result.failures if result.differences else result.warnings).append(advice)
+            result = replace(result, verified=False)
         return result
 
-    def _verify(self, recording: RecordingChannel) -> tuple[list[str], list[str]]:
-        """Return all differences between what was sent and what the node has, and the lines that report a failure."""
+    def _explain_empty_verification(self, result: ReplayResult, recording: RecordingChannel) -> None:
+        """Add to ``result`` why the node wasn't asked: the messages that were sent don't name any member."""
+        if not result.tally.skipped:
+            result.warnings.append("nothing was verified: the sent messages name no member")
+        elif not has_held_back_everyone(self.messages):  # that is among the failures already
+            result.failures.append("nothing was verified: no member was sent, because messages were skipped")
+        result.warnings.extend([*undelivered(self.messages), *recording.flawed_messages()])
+
+    def _with_verification(self, result: ReplayResult, recording: RecordingChannel) -> ReplayResult:
+        """Ask the node for its state, and return ``result`` with the outcome. verify.py explains the terms."""
+        shortfalls = [*undelivered(self.messages), *recording.flawed_messages()]
+        differences: list[str] = []
+        if self.messages.filler:
+            recording.selected.forget(self.messages.filler.lost_keys)  # they are among the failures already
+        try:
+            answer = self._probe(recording)
+        except ProbeError as error:
+            failures = [f"cannot verify: {error}"]
+        else:
+            differences = list(recording.differences(answer.members))
+            failures = _failures_of_verification(answer, differences)
+            shortfalls += _first_few(list(recording.ignored_values(answer.members)), "more ignored value")
+            shortfalls += _first_few(list(recording.ignored_heartbeats(answer.members)), "more ignored heartbeat")
+        failures = result.failures + failures
+        is_reported_elsewhere = self.messages.captures.failed or held_back_count(self.messages.tally)
+        return replace(
+            result,
+            failures=failures,
+            warnings=result.warnings + shortfalls,
+            verified=not (failures or shortfalls or is_reported_elsewhere),
+            members=recording.members,
+            keys=recording.keys,
+            differences=tuple(differences),
+        )
+
+    def _probe(self, recording: RecordingChannel) -> Answer:
+        """Ask the node for all its members and keys. Raises ProbeError."""
         cluster_id = recording.cluster_id if self._guard.cluster_id is None else self._guard.cluster_id
         if cluster_id is None:
-            return [], ["cannot verify: the node's cluster is not known; name it with --cluster-id"]
-        try:
-            answer = probe(target_text(self._guard.address), cluster_id, allow_remote=self._allow_remote)
-        except ProbeError as error:
-            return [], [f"cannot verify: {error}"]
-        differences = list(recording.differences(answer.members))
-        lines = differences[:_MOST_DIFFERENCES]
-        if more := len(differences) - len(lines):
-            lines.append(f"and {counted(more, 'more difference')}")
-        if differences:
-            lines.append("the node does not have everything that was sent")
-        if not answer.is_complete:
-            lines.insert(0, f"the node did not send everything: {answer.trouble or 'a key-value fits no datagram'}")
-        return differences, lines
+            raise ProbeError("the node's cluster is not known; name it with --cluster-id")
+        return probe(target_text(self._guard.address), cluster_id, allow_remote=self._allow_remote)
+
+
+def _failures_of_verification(answer: Answer, differences: list[str]) -> list[str]:
+    lines = _first_few(differences, "more difference")
+    if differences:
+        lines.append("the node does not have everything that was sent")
+    if not answer.is_complete:
+        lines.insert(0, f"the node did not send everything: {answer.trouble or 'a key-value fits no datagram'}")
+    return lines
+
+
+def _first_few(lines: list[str], rest: str) -> list[str]:
+    """Return the first lines, and one that counts the others. ``rest``: what to call one of those."""
+    shown = lines[:_MAX_LISTED]
+    if more := len(lines) - len(shown):
+        shown.append(f"and {counted(more, rest)}")
+    return shown

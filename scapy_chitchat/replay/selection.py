@@ -21,6 +21,12 @@ from scapy_chitchat.wire.protocol import MAX_DATAGRAM, STREAM_LIMIT
 ECHO = "captured from this replay"
 """Why a message of a live capture is skipped that the replay itself has sent, or that answers it."""
 
+TRUNCATED = "cut by the capture"
+"""Why a message is skipped whose end wasn't captured."""
+
+INVALID = "refused by nodes"
+"""Why an invalid message is skipped if the user asked for that."""
+
 
 @dataclass(frozen=True)
 class Choice:
@@ -61,6 +67,8 @@ class Selector:
         self.sender = End(choice.sender)
         self.senders: set[str] = set()
         """The node_ids and addresses of all senders so far, if the choice names a sender."""
+        self.wanted_but_truncated = False
+        """Whether a truncated message matched the choice. Truncated messages count as skipped even if they don't."""
         self._choice = choice
         self._skip_refused = skip_refused
         self._limit = limit
@@ -80,16 +88,23 @@ class Selector:
         message, stated = captured.message, kind_of(datagram.data)
         kind = REFUSED if message is None and captured.error else stated
         if datagram.cut:
-            raise SkipError("cut by the capture")
+            if self._has_wanted_type(kind, stated) and self.sender.is_at(datagram.source, captured.source):
+                self.wanted_but_truncated = True
+            raise SkipError(TRUNCATED)
         if self.sender.patterns and not self._is_from_sender(captured):
             return None
-        if choice.types and kind not in choice.types and stated not in choice.types:
+        if not self._has_wanted_type(kind, stated):
             return None
         if len(datagram.data) > MAX_DATAGRAM:
             raise SkipError("too large for a datagram of IPv4")
         if kind == REFUSED and self._skip_refused:
-            raise SkipError("refused by nodes")
+            raise SkipError(INVALID)
         return Selected(datagram, message, kind)
+
+    def _has_wanted_type(self, kind: str, stated: str) -> bool:
+        """Return True if the choice has a message's type: as it is counted (``kind``), or as its header states it."""
+        types = self._choice.types
+        return not types or kind in types or stated in types
 
     def _is_from_sender(self, captured: CapturedMessage) -> bool:
         """Return True if this message is from the sender that the user wants. Remember its sender for ``senders``."""

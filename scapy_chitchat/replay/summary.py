@@ -16,6 +16,7 @@ from scapy_chitchat.replay.gaps import GapFinder
 from scapy_chitchat.replay.guards import GUARD_REASONS, NAMES_ELSEWHERE, NOT_ITS_CLUSTER, UNREAD_BLOCK
 from scapy_chitchat.replay.messages import Messages
 from scapy_chitchat.replay.restarts import digest_in, has_restarted
+from scapy_chitchat.replay.selection import ECHO, INVALID, TRUNCATED
 from scapy_chitchat.replay.tally import REFUSED, Tally
 from scapy_chitchat.util.text import counted, printable
 
@@ -55,14 +56,52 @@ def summary(tally: Tally, *, to_file: bool, to_node: bool, is_timed: bool) -> It
         yield f"delay       at most {tally.late * 1000:.1f} ms"
 
 
-def verified(messages: Messages, members: int, keys: int) -> str:
-    """Return the line for a verification that has found all of these members and keys."""
-    line = f"verified    the node has all that was sent: {counted(members, 'member')}, {counted(keys, 'key')}"
-    if skipped := sum(messages.tally.skipped[reason] for reason in GUARD_REASONS):
+def verified(messages: Messages, members: int, keys: int, *, is_complete: bool = True) -> str:
+    """Return the line for a verification that has found these members and keys.
+
+    ``is_complete``: False if something else that the user selected didn't reach the node.
+    """
+    verdict = "verified    the node has all that was sent"
+    if not is_complete:
+        verdict = "partial     not everything reached the node, which has"
+    line = f"{verdict}: {counted(members, 'member')}, {counted(keys, 'key')}"
+    if skipped := held_back_count(messages.tally):
         line += f"; the guards held back {counted(skipped, 'message')}"
     if others := len(messages.guards.held_back):
         line += f" and {counted(others, 'other member')}"
     return line
+
+
+def held_back_count(tally: Tally) -> int:
+    """Return the number of messages that the guards have skipped."""
+    return sum(tally.skipped[reason] for reason in GUARD_REASONS)
+
+
+def undelivered(messages: Messages) -> Iterator[str]:
+    """Yield a sentence for each reason why whole messages that the user selected didn't reach the node.
+
+    The guards' reasons are left out, because ``remarks`` and ``failures_of`` report those for every replay.
+    """
+    tally, counters = messages.tally, messages.captures.counters
+    unsent = tally.skipped.copy()
+    del unsent[ECHO], unsent[INVALID]  # the user didn't want these
+    for reason in GUARD_REASONS:
+        del unsent[reason]
+    if not messages.wanted_but_truncated:
+        del unsent[TRUNCATED]
+    for reason, count in unsent.most_common():
+        yield f"the node never got {counted(count, 'selected message')}: {reason}"
+    if broken := counters.incomplete + counters.overlapping:
+        yield f"the node never got {counted(broken, 'message')} whose fragments could not be reassembled"
+    if rejected := tally.answers["BadCluster"]:
+        yield f"the node rejected {counted(rejected, 'Syn')} from another cluster: --cluster-id rewrites them"
+
+
+def has_held_back_everyone(messages: Messages) -> bool:
+    """Return True if the address check has let no member through, so that only empty messages were sent."""
+    if not messages.tally.skipped[NAMES_ELSEWHERE]:
+        return False
+    return bool(messages.guards.held_back) and not messages.guards.passed
 
 
 def _counts(counter: Counter[str]) -> str:
@@ -143,6 +182,9 @@ def failures_of(messages: Messages, guard: ClusterGuard | None) -> Iterator[str]
         yield _why_nothing_was_sent(messages)
     elif guard and (trouble := _trouble_of_node(tally, guard)):
         yield trouble
+    if tally.sent and has_held_back_everyone(messages):
+        members = counted(len(messages.guards.held_back), "member")
+        yield f"no member was sent, because the address check held back the messages about {members}"
     if messages.filler and (lost := messages.filler.lost):
         yield f"{counted(lost, 'key')} came after higher versions, too late for a node: {_why_late(messages)}"
     if skipped := tally.skipped[NOT_ITS_CLUSTER]:

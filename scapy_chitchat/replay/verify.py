@@ -1,41 +1,35 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Checks whether a node holds what it was sent: compares the sent messages with the node's answers."""
+"""Checks whether a node has what it was sent, by comparing a record of the messages with the node's answers.
+
+A member or key that is missing or outdated is a *difference*, and makes the replay fail. Anything else that didn't
+reach the node is a *shortfall*: it only causes a warning, because people replay invalid and contradictory messages on
+purpose. A replay is verified if there is neither.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping
 
 from scapy_chitchat.node.members import KeyValue
 from scapy_chitchat.node.probe_answers import ToldMember
-from scapy_chitchat.records.classes import KeyValueOp, Syn
-from scapy_chitchat.records.codec import DecodeError, decode
+from scapy_chitchat.records.classes import KeyValueOp, Message, Syn
+from scapy_chitchat.records.codec import DecodeError, decode_whole
 from scapy_chitchat.records.identity import ChitchatId, id_of
-from scapy_chitchat.records.sections import Section, delta_of, digest_of, sections
+from scapy_chitchat.records.sections import delta_of, digest_of, sections
+from scapy_chitchat.replay.expectations import Content, NewestVersion, SelectedValues, SentMember
 from scapy_chitchat.replay.messages import Outgoing
 from scapy_chitchat.replay.player import Channel
-from scapy_chitchat.util.text import printable
+from scapy_chitchat.replay.tally import REFUSED
+from scapy_chitchat.util.text import counted, printable, without_middle
 from scapy_chitchat.wire.protocol import DeletionStatus
 
+_MAX_SHOWN = 100
+"""The number of characters of a key and its value that a warning shows."""
 
-@dataclass
-class _SentMember:
-    """A member of the cluster, as the sent messages describe it, with the latest version of each key."""
-
-    last_gc_version: int = 0
-    reached: int = 0
-    keys: dict[str, KeyValueOp] = field(default_factory=dict)
-
-    def take(self, section: Section) -> None:
-        """Add the key-values and versions that a section of a delta has for the member."""
-        collected = section.node.last_gc_version
-        if section.node.from_version_excluded == 0 and collected > max(self.last_gc_version, self.reached):
-            self.keys.clear()  # the section replaces the whole member
-        self.last_gc_version = max(self.last_gc_version, collected)
-        for op in section.changes:
-            if isinstance(op, KeyValueOp) and op.version > getattr(self.keys.get(op.key), "version", 0):
-                self.keys[op.key] = op
-        self.reached = max(self.reached, section.reached)
+_INVALID = "sent {messages} that nodes drop as invalid (first in frame {frame}): `read --findings` shows why"
+_TOO_LARGE = "sent {messages} too large for us to decompress (first in frame {frame}), so we can't check the result"
+_TRAILING = "sent {messages} with extra bytes at the end (first in frame {frame}), which nodes ignore"
 
 
 class RecordingChannel:
@@ -44,23 +38,38 @@ class RecordingChannel:
     def __init__(self, channel: Channel) -> None:
         self.cluster_id: str | None = None
         """The cluster_id of the last Syn."""
+        self.selected = SelectedValues()
+        """To be filled by ``Messages``, which sees each message before it is rewritten."""
         self._channel = channel
         self.wait, self.finish = channel.wait, channel.finish
-        self._members: dict[ChitchatId, _SentMember] = {}
+        self._members: defaultdict[ChitchatId, SentMember] = defaultdict(SentMember)
+        self._flaws: Counter[str] = Counter()
+        self._first_frames: dict[str, int] = {}
 
     def send(self, message: Outgoing) -> None:
         """Record the members and key-values of a message, and pass it on to the other channel."""
         try:
-            decoded = decode(message.data)
+            decoded = decode_whole(message.data)
         except DecodeError:
-            decoded = None  # the node refuses it, too
-        if isinstance(decoded, Syn):
-            self.cluster_id = decoded.cluster_id
-        for entry in digest_of(decoded):
-            self._members.setdefault(id_of(entry), _SentMember())
-        for section in sections(delta_of(decoded)):
-            self._members.setdefault(id_of(section.node), _SentMember()).take(section)
+            self._count_flaw(_INVALID if message.kind == REFUSED else _TOO_LARGE, message)
+        else:
+            self._record(decoded.message)
+            if decoded.end < len(message.data):
+                self._count_flaw(_TRAILING, message)
         self._channel.send(message)
+
+    def _record(self, message: Message) -> None:
+        if isinstance(message, Syn):
+            self.cluster_id = message.cluster_id
+        for entry in digest_of(message):
+            member = self._members[id_of(entry)]
+            member.heartbeat = max(member.heartbeat, entry.heartbeat)
+        for section in sections(delta_of(message)):
+            self._members[id_of(section.node)].take(section)
+
+    def _count_flaw(self, flaw: str, message: Outgoing) -> None:
+        self._flaws[flaw] += 1
+        self._first_frames.setdefault(flaw, message.datagram.frame)
 
     @property
     def members(self) -> int:
@@ -72,19 +81,43 @@ class RecordingChannel:
         """The number of keys that were sent."""
         return sum(len(member.keys) for member in self._members.values())
 
+    def flawed_messages(self) -> Iterator[str]:
+        """Yield a sentence for each kind of sent message that a node doesn't read in full, or that we can't check."""
+        for flaw, count in self._flaws.items():
+            yield flaw.format(messages=counted(count, "message"), frame=self._first_frames[flaw])
+
     def differences(self, members: Iterable[ToldMember]) -> Iterator[str]:
         """Yield a sentence for each member or key that was sent, but is missing or older in ``members``."""
         held = {id_of(member): member for member in members}
         for identity, sent in self._members.items():
-            who = f"{printable(identity.node_id)} ({identity.gossip_advertise_addr}, {identity.generation_id})"
             member = held.get(identity)
             if member is None:
-                yield f"{who} is missing"
+                yield f"{_name(identity)} is missing"
                 continue
             held_keys = {key_value.key: key_value for key_value in member.keys}
             for op in sent.keys.values():
                 if difference := _difference(op, held_keys.get(op.key), member.last_gc_version):
-                    yield f"{who}: {printable(op.key)} {difference}"
+                    yield f"{_name(identity)}: {printable(op.key)} {difference}"
+
+    def ignored_values(self, members: Iterable[ToldMember]) -> Iterator[str]:
+        """Yield a sentence for each selected value that isn't in ``members``, unless ``differences`` reports it."""
+        for member in members:
+            identity = id_of(member)
+            if identity in self._members:
+                selected = self.selected.members.get(identity, {})
+                for sentence in _ignored_values(selected, self._members[identity], member):
+                    yield f"{_name(identity)}: {sentence}"
+
+    def ignored_heartbeats(self, members: Iterable[ToldMember]) -> Iterator[str]:
+        """Yield a sentence for each of the ``members`` whose heartbeat is lower than one that was sent."""
+        for member in members:
+            sent = self._members.get(id_of(member))
+            if sent and member.heartbeat < sent.heartbeat:
+                yield f"{_name(id_of(member))} has heartbeat {member.heartbeat}, but {sent.heartbeat} was sent"
+
+
+def _name(member: ChitchatId) -> str:
+    return f"{printable(member.node_id)} ({member.gossip_advertise_addr}, {member.generation_id})"
 
 
 def _difference(sent: KeyValueOp, held: KeyValue | None, last_gc_version: int) -> str:
@@ -100,3 +133,34 @@ def _difference(sent: KeyValueOp, held: KeyValue | None, last_gc_version: int) -
     if held.version == sent.version and (held.value, held.status) != (sent.value, sent.status):
         return f"differs in version {sent.version}"
     return ""
+
+
+def _ignored_values(selected: Mapping[str, NewestVersion], sent: SentMember, member: ToldMember) -> Iterator[str]:
+    held_keys = {key_value.key: key_value for key_value in member.keys}
+    for key, newest in selected.items():
+        if newest.version > sent.reached:
+            continue  # it was read ahead, but the replay ended before it was due
+        held = held_keys.get(key)
+        if key in sent.keys and _difference(sent.keys[key], held, member.last_gc_version):
+            continue
+        for content in sorted(_missing_contents(newest, held, member.last_gc_version)):
+            yield (
+                f"the node ignored {_shown(key, content)} with version {newest.version}, because it already had "
+                "that version of the member: edit every copy of a key, or give your change a higher version"
+            )
+
+
+def _missing_contents(newest: NewestVersion, held: KeyValue | None, last_gc_version: int) -> set[Content]:
+    """Return the contents of a key that the node doesn't have, and that no later version or deletion has replaced."""
+    if held is None:
+        may_be_collected = newest.version <= last_gc_version
+        return set() if may_be_collected else newest.contents
+    content = Content(held.value, held.status)
+    # Filling gaps can raise a key's version, so a higher version alone doesn't mean that the key was replaced.
+    is_replaced = held.version > newest.version and content not in newest.contents
+    return set() if is_replaced else newest.contents - {content}
+
+
+def _shown(key: str, content: Content) -> str:
+    text = without_middle(printable(f"{key}={content.value}"), _MAX_SHOWN)
+    return text if content.status == DeletionStatus.Set.name else f"{text} ({content.status})"

@@ -44,9 +44,8 @@ def as_if_piped(monkeypatch):
         (ack(0, 1), 2),
         (ack(0, 6, collected=5), 1),
         (Ack(delta=(*ack(2).delta, SetMaxVersionOp(3))), 2),
-        (encode(ack(2, 3))[:-1], 2),
     ],
-    ids=["repeated", "reset", "no key", "refused"],
+    ids=["repeated", "reset", "no key"],
 )
 def test_a_node_that_has_everything_is_verified(replay, last, keys):
     result = replay(SYN, ack(0, 1, 2), last, cluster_id="c")

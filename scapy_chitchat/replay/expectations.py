@@ -1,0 +1,83 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""What a node should have after a replay: the newest version of each key, and the highest heartbeat of each member.
+
+There are two records, because they can differ. ``SentMember`` follows the messages as they go out. ``SelectedValues``
+follows them before their gaps are filled, which can drop operations, and it also keeps contradicting values. Those
+arise when a user edits one copy of a key that the capture has several times: a node keeps the first value that it
+accepts for a version, and silently ignores the others.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from scapy_chitchat.records.classes import DeltaItem, KeyValueOp
+from scapy_chitchat.records.identity import ChitchatId, id_of
+from scapy_chitchat.records.sections import Section, sections
+
+
+@dataclass
+class SentMember:
+    """A member of the cluster as the sent messages describe it, with the latest version of each key."""
+
+    heartbeat: int = 0
+    """The highest heartbeat since the last section that could have reset the node's copy of the member."""
+    last_gc_version: int = 0
+    reached: int = 0
+    keys: dict[str, KeyValueOp] = field(default_factory=dict)
+
+    def take(self, section: Section) -> None:
+        """Add the key-values and versions that a section of a delta has for the member."""
+        collected = section.node.last_gc_version
+        if collected:
+            # A reset sets the heartbeat to 0. Whether one happens depends on the node's state and on its release.
+            self.heartbeat = 0
+        if section.node.from_version_excluded == 0 and collected > max(self.last_gc_version, self.reached):
+            self.keys.clear()  # the section replaces the whole member
+        self.last_gc_version = max(self.last_gc_version, collected)
+        for op in section.changes:
+            if isinstance(op, KeyValueOp) and op.version > getattr(self.keys.get(op.key), "version", 0):
+                self.keys[op.key] = op
+        self.reached = max(self.reached, section.reached)
+
+
+class Content(NamedTuple):
+    """What a key holds in one of its versions."""
+
+    value: str
+    status: str
+
+
+class NewestVersion(NamedTuple):
+    """The highest version of a key, and each different content that it came with."""
+
+    version: int
+    contents: set[Content]
+
+
+class SelectedValues:
+    """The key-values in the messages that the user selected."""
+
+    def __init__(self) -> None:
+        self.members: defaultdict[ChitchatId, dict[str, NewestVersion]] = defaultdict(dict)
+        """The keys of each member, under the ID that the member is sent with."""
+
+    def see(self, delta: Sequence[DeltaItem], new_id: Callable[[ChitchatId], ChitchatId]) -> None:
+        """Record a captured delta. ``new_id``: returns the ID that a captured member is sent with."""
+        for section in sections(delta):
+            keys = self.members[new_id(id_of(section.node))]
+            for op in section.changes:
+                if type(op) is not KeyValueOp:
+                    continue
+                if op.key not in keys or op.version > keys[op.key].version:
+                    keys[op.key] = NewestVersion(op.version, set())
+                if op.version == keys[op.key].version:
+                    keys[op.key].contents.add(Content(op.value, op.status))
+
+    def forget(self, keys: Iterable[tuple[ChitchatId, str]]) -> None:
+        """Stop expecting these keys, each of which comes with its member."""
+        for member, key in keys:
+            self.members[member].pop(key, None)

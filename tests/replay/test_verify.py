@@ -1,0 +1,185 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""A replay is verified only if everything that the user selected has reached the node."""
+
+import random
+
+import pytest
+from msgspec import structs
+
+from scapy_chitchat import encode, read_messages, replay_captures
+from scapy_chitchat.capture.files.frame import RAW_IP, Frame
+from scapy_chitchat.capture.writing import CaptureWriter
+from scapy_chitchat.net.packets import ip_packets
+from scapy_chitchat.records.classes import Ack, KeyValueOp, NodeDigest, SetMaxVersionOp, Syn
+from scapy_chitchat.records.sections import delta_of
+from scapy_chitchat.replay import Choice, Rewriting
+from tests.support import PCAPS
+from tests.support.commands import run
+from tests.support.replaying import HERE, MEMBER, THREE, ack, mock_node, saved
+
+
+def syn(heartbeat=1, cluster_id="c", address=MEMBER[2]):
+    return Syn(cluster_id=cluster_id, digest=(NodeDigest(*MEMBER[:2], address, heartbeat, 0, 0),))
+
+
+def change(start, key, value, version, status="Set"):
+    return Ack(delta=(*ack(start).delta, KeyValueOp(key, value, version, status)))
+
+
+@pytest.fixture
+def address():
+    with mock_node("c", stores=True) as (node, _):
+        yield node
+
+
+@pytest.fixture
+def replay(tmp_path, address):
+    return lambda *messages, **options: replay_captures(
+        saved(tmp_path, messages), address, **{"cluster_id": "c", "asap": True} | options
+    )
+
+
+def only_warning(result):
+    assert (result.ok, result.verified) == (True, False)
+    (warning,) = result.warnings
+    return warning
+
+
+@pytest.mark.parametrize("fill_gaps", [False, True])
+@pytest.mark.parametrize(
+    ("edited", "shown"),
+    [(change(0, "k1", "edited", 1), "k1=edited"), (change(0, "k1", "", 1, "Delete"), "k1= (Delete)")],
+)
+def test_an_edit_of_a_later_copy_is_reported(replay, edited, shown, fill_gaps):
+    warning = only_warning(replay(syn(), ack(0, 1, 2), edited, fill_gaps=fill_gaps))
+    assert f"the node ignored {shown} with version 1" in warning
+
+
+def test_an_edit_is_reported_even_if_filling_a_gap_drops_it(replay):
+    repeated = Ack(delta=(*change(0, "other", "edited", 1).delta, *ack(0, 5).delta[1:]))
+    warning = only_warning(replay(syn(), ack(0, 1), ack(2, 3), repeated, ack(3, 4), fill_gaps=True))
+    assert "other=edited" in warning
+
+
+def test_an_edit_that_a_reset_undoes_is_reported(replay):
+    assert "k1=edited" in only_warning(replay(syn(), change(0, "k1", "edited", 1), ack(0, 1, 6, collected=5)))
+
+
+def test_repeats_and_replaced_values_do_not_count(replay):
+    result = replay(syn(), ack(0, 1), ack(0, 1), change(0, "k1", "edited", 1), change(1, "k1", "newer", 2), ack(0, 1))
+    assert (result.verified, result.warnings) == (True, [])
+
+
+def test_a_message_that_was_not_due_in_time_does_not_count(tmp_path, address):
+    with CaptureWriter(tmp_path / "a.pcapng") as out:
+        for second, message in ((0, syn()), (0, ack(0, 1)), (1000, ack(1, 2))):
+            out.datagram(HERE, encode(message), second * 10**9)
+    result = replay_captures(tmp_path / "a.pcapng", address, cluster_id="c", seconds=500)
+    assert (result.verified, result.keys, result.warnings) == (True, 1, [])
+
+
+@pytest.mark.parametrize(
+    ("message", "reason"),
+    [
+        (encode(ack(1, 2))[:-1], "1 message that nodes drop as invalid (first in frame 3)"),
+        (encode(ack(1, 2)) + b"more", "1 message with extra bytes at the end"),
+        (syn(address="192.0.2.1:7280"), "skipped 1 message naming addresses beyond this machine's loopback"),
+        (Ack(delta=(*ack(5).delta, SetMaxVersionOp(6))), "the node ignored key updates of 1 member"),
+    ],
+    ids=["invalid", "trailing bytes", "held back", "after a gap"],
+)
+def test_a_message_that_had_no_effect_is_reported(replay, message, reason):
+    assert reason in only_warning(replay(syn(), ack(0, 1), message))
+
+
+def test_a_rejected_syn_is_reported(replay):
+    result = replay(syn(), syn(cluster_id="other"), syn(), cluster_id=None)
+    assert "rejected 1 Syn from another cluster" in only_warning(result)
+
+
+def test_a_message_that_cannot_be_rewritten_is_reported(replay):
+    both = Ack(delta=(*ack(0, 1).delta, *ack(0, 1, name="b").delta))
+    result = replay(syn(), both, rewriting=Rewriting(nodes={"b": "a"}))
+    assert "never got 1 selected message: two nodes of one delta" in only_warning(result)
+
+
+def test_invalid_messages_that_the_user_skips_do_not_count(replay):
+    assert replay(syn(), encode(ack(0, 1))[:-1], skip_refused=True).verified
+
+
+@pytest.mark.parametrize(("types", "is_verified"), [({"Syn"}, True), ({"Syn", "Ack"}, False)])
+def test_a_truncated_message_counts_if_it_was_selected(tmp_path, address, types, is_verified):
+    (packet,) = ip_packets(HERE, encode(ack(0, 1)), 2)
+    with CaptureWriter(tmp_path / "a.pcapng") as out:
+        out.datagram(HERE, encode(syn()), 1)
+        out.frame(Frame(2, 2, 9, RAW_IP, packet[:-5], len(packet)))
+    result = replay_captures(tmp_path / "a.pcapng", address, cluster_id="c", choice=Choice(frozenset(types)))
+    assert (result.ok, result.verified) == (True, is_verified)
+    assert any("never got 1 selected message" in line for line in result.warnings) != is_verified
+
+
+def test_a_message_with_missing_fragments_is_reported(tmp_path, address):
+    large = encode(ack(0, 1, value=random.Random(1).randbytes(3000).hex()))
+    with CaptureWriter(tmp_path / "a.pcapng") as out:
+        out.datagram(HERE, encode(syn()), 1)
+        out.write(next(ip_packets(HERE, large, 2, mtu=1500)), 2)
+    result = replay_captures(tmp_path / "a.pcapng", address, cluster_id="c")
+    assert (result.ok, result.verified) == (True, False)
+    assert "never got 1 message whose fragments could not be reassembled" in result.warnings[-1]
+
+
+def test_a_damaged_capture_is_not_verified(tmp_path, address):
+    capture = saved(tmp_path, [syn(), ack(0, 1)])
+    capture.write_bytes(capture.read_bytes()[:-10])
+    done = run("replay", "--to", address, "--cluster-id", "c", "--verify", capture)
+    assert done.returncode == 1
+    assert "has all that was sent" not in done.stdout
+
+
+def test_the_command_says_what_did_not_arrive(tmp_path, address):
+    capture = saved(tmp_path, [syn(), ack(0, 1), change(0, "k1", "edited", 1)])
+    done = run("replay", "--to", address, "--cluster-id", "c", "--verify", capture)
+    assert done.returncode == 0
+    assert done.stdout.splitlines()[-1] == "partial     not everything reached the node, which has: 1 member, 1 key"
+    assert "the node ignored k1=edited" in done.stderr
+
+
+@pytest.mark.parametrize("verify", [False, True])
+def test_a_replay_fails_if_the_address_check_holds_back_every_member(replay, verify):
+    result = replay(syn(address="192.0.2.1:7280"), Ack(), verify=verify)
+    assert result.failures == ["no member was sent, because the address check held back the messages about 1 member"]
+
+
+def test_a_heartbeat_that_a_real_node_ignores_is_reported(tmp_path, node):
+    v0, v1 = syn(5, "laptop"), structs.replace(syn(9, "laptop"), version=1)
+    result = replay_captures(saved(tmp_path, [v0, v1]), node.address)
+    if node.version == "0.10":
+        assert "has heartbeat 5, but 9 was sent" in only_warning(result)
+    else:
+        assert result.verified
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_a_verified_edit_is_in_the_real_nodes_own_state(tmp_path, node, seed):
+    chance = random.Random(seed)
+    messages = [each.message for each in read_messages(THREE)]
+    places = [(number, op) for number, each in enumerate(messages) for op in delta_of(each) if type(op) is KeyValueOp]
+    newest = {(op.node_id, op.key): op.version for _, op in sorted(places, key=lambda place: place[1].version)}
+    number, chosen = chance.choice(
+        [place for place in places if place[1].version == newest[place[1].node_id, place[1].key]]
+    )
+    delta = [structs.replace(op, value="edited") if op is chosen else op for op in messages[number].delta]
+    messages[number] = structs.replace(messages[number], delta=tuple(delta))
+
+    result = replay_captures(saved(tmp_path, messages), node.address, cluster_id="laptop", asap=True)
+
+    has_edit = any(value == "edited" for keys in node.held().values() for value, _, _ in keys.values())
+    is_reported = any("=edited" in line for line in result.warnings)
+    assert is_reported != has_edit
+    assert has_edit or not result.verified
+
+
+@pytest.mark.parametrize("name", ["v0-gc-resets.pcap.gz", "v0-bad-cluster.pcap", "v0-v1-mixed-fragmented.pcap.gz"])
+def test_an_unedited_capture_is_verified_without_warnings(node, name):
+    result = replay_captures(PCAPS / name, node.address, cluster_id="laptop", to_loopback=True, asap=True)
+    assert (result.verified, result.warnings) == (True, [])
