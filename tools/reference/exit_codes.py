@@ -92,10 +92,10 @@ def page() -> Iterator[str]:
         only lose the messages."""
     )
     yield paragraph(
-        f"""A command with endless input stops when the program that reads its output exits, as in
-        `tcpdump -U -w - | scapy-chitchat replay --to NODE -v - | head`. If the command only prints, it exits quietly
-        with 0, unless it has already failed. Otherwise it stops as if you had pressed Ctrl-C. A command can't tell
-        whether a pipe will ever end, so it first waits up to {GRACE_SECONDS:g} seconds for that. To be sure that a
+        f"""A command with endless input stops when the program that reads its output exits, as `head` does. If
+        the command only prints, it exits quietly with 0, unless it has already failed. A command that sends, judges or
+        writes files stops as if you had pressed Ctrl-C, unless it has a limit such as `--seconds`. It can't tell
+        whether an input pipe will ever end, so it first keeps reading for {GRACE_SECONDS:g} seconds. To be sure that a
         large capture is read to its end, pass its file name instead of piping it in."""
     )
     for names, meanings in OWN.items():
