@@ -6,14 +6,16 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from functools import partial
+from itertools import chain
 from math import inf
 from os import PathLike, fspath
+from typing import Any
 
 from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.files.frame import Frame
-from scapy_chitchat.capture.files.reader import CaptureFile, in_time
+from scapy_chitchat.capture.files.reader import CaptureFile, in_time, numbered_in_time, take_later_captures
 from scapy_chitchat.capture.files.rotated import is_being_written, within
-from scapy_chitchat.capture.files.sources import CaptureError, CutOff, Source, expand, is_pipe, name_of
+from scapy_chitchat.capture.files.sources import CaptureError, CutOff, GeneratorSource, Source, expand, is_pipe, name_of
 from scapy_chitchat.util.text import counted, one_line
 
 
@@ -56,8 +58,18 @@ class CaptureSet:
 
     @property
     def has_pipes(self) -> bool:
-        """True if a capture can be read only once, and a program may still be writing it."""
+        """True if a capture is a pipe or a generator, so that its next frame may take a long time to arrive."""
         return any(map(is_pipe, self.files))
+
+    @property
+    def has_generators(self) -> bool:
+        """True if a capture is a generator that is read as it goes."""
+        return any(isinstance(file, GeneratorSource) for file in self.files)
+
+    @property
+    def has_only_repeatable_pipes(self) -> bool:
+        """True if there are pipes, but all of them are generators that keep their frames for another pass."""
+        return self.has_generators and all(map(_can_be_read_again, self.files))
 
     def has_ended(self, number: int) -> bool:
         """Return True if all frames of a capture have been yielded. ``number``: as in ``Frame.capture``."""
@@ -102,7 +114,17 @@ class CaptureSet:
         """
         self._ended.clear()
         read = partial(self._frames, counters or self.counters, report, before_waiting)
-        return in_time(self.files, read, as_given=self.as_given)
+        frames = in_time(self.files, read, as_given=self.as_given)
+        return chain(frames, self._later_frames(read)) if self.has_generators else frames
+
+    def _later_frames(self, read: Callable[[Source], Iterator[Frame]]) -> Iterator[Frame]:
+        """Add the captures that generators yielded after their packets to the set, and yield their frames."""
+        names: list[Any] = take_later_captures(self.files)
+        arguments = [fspath(name) for name in names]
+        later = dict(enumerate(expand(arguments), len(self.files)))
+        self.arguments += arguments
+        self.files += later.values()
+        yield from numbered_in_time(later, read, as_given=self.as_given)
 
     def _frames(
         self,
@@ -113,7 +135,7 @@ class CaptureSet:
     ) -> Iterator[Frame]:
         has_frames = is_readable = False
         try:
-            if file in self._opened and is_pipe(file):
+            if file in self._opened and not _can_be_read_again(file):
                 raise CaptureError(f"{name_of(file)}: a pipe cannot be read again: save the capture to a file")
             self._opened.add(file)
             with CaptureFile(file, before_waiting or self.before_waiting, deadline=self.deadline) as frames:
@@ -157,3 +179,7 @@ class CaptureSet:
         if counters.datagrams:
             return f"{line}, but {datagrams}; if gossip is among them, name its port with --port"
         return f"{line}: {counted(counters.frames, 'frame')} and no UDP datagram"
+
+
+def _can_be_read_again(source: Source) -> bool:
+    return source.can_be_read_again if isinstance(source, GeneratorSource) else not is_pipe(source)

@@ -3,13 +3,16 @@
 
 from __future__ import annotations
 
+import time
 import warnings
 from collections.abc import Collection, Mapping
 from dataclasses import replace
+from datetime import timedelta
 from math import inf
 
 from scapy_chitchat.capture import CaptureSet, Unwrap
-from scapy_chitchat.capture.inputs import Captures, capture_names
+from scapy_chitchat.capture.generators import original_errors
+from scapy_chitchat.capture.inputs import Captures, Streaming, capture_names
 from scapy_chitchat.capture.settings import ReadingSettings
 from scapy_chitchat.net.targets import NoSuchHostError, TargetError, address_of
 from scapy_chitchat.net.udp import Address
@@ -25,6 +28,9 @@ from scapy_chitchat.wire.protocol import UDP_PORTS, MessageType, ProtocolVersion
 
 _SLOWEST = 0.001
 """The lowest speed and rate."""
+
+_MAX_REPORTED_PAUSE = 10**9
+"""Seconds. A damaged timestamp can ask for a longer pause than a timedelta can hold."""
 
 
 def replay_captures(
@@ -56,19 +62,22 @@ def replay_captures(
     another cluster are skipped, and so are those that would make the node gossip to other machines.
 
     ``captures``: a file, a folder, a pattern, packets or messages as for ``read_messages``, or a list of these.
+    A generator of packets or messages is read as it goes, except that ``fill_gaps`` has to read all of it first.
     ``cluster_id``: the node's cluster, if the captures are of another one.
     ``to_loopback``: move the members to 127.0.0.0/8. Addresses in values stay; a UserWarning says so beforehand.
     ``fill_gaps``: let the node take the keys that follow versions which the captures lack.
     ``verify``: ask the node afterwards, and compare its members and keys with those that were sent.
     ``allow_remote``: allow a node on another machine, and messages with addresses of other machines.
-    ``speed``, ``rate``, ``asap``, ``max_gap``: the pace, as in ``Pace``.
+    ``speed``, ``rate``, ``asap``, ``max_gap``: the pace, as in ``Pace``. You get a UserWarning before any pause of
+    more than a minute.
     ``loop``: how often to send everything; 0 for no end. ``seconds``: the time after which no more is sent.
     ``rewriting``: further changes, such as other node_ids. ``choice``: which messages to send.
     ``skip_refused``: skip messages that nodes refuse.
     ``ports``, ``drop_duplicates``, ``unwrap``, ``skip_bytes``: as in ``read_messages``.
 
     Before anything is sent, raises TypeError or ValueError for a wrong argument, and CaptureError if a capture cannot
-    be opened. What goes wrong later is among the ``failures`` of the result.
+    be opened. What goes wrong later is among the ``failures`` of the result. Generators are the exception: if one
+    raises an error or yields an unusable item, the replay stops there and raises that error.
     """
     check_type("allow_remote", allow_remote, bool, "True or False")
     address = _address(to, allow_remote=allow_remote)
@@ -87,8 +96,11 @@ def replay_captures(
         warned.append(text)
         warnings.warn_explicit(text, UserWarning, "replay_captures", 1)  # the depth of the caller varies
 
+    time_limit = seconds or inf
+    deadline = time.perf_counter() + time_limit
+    streaming = None if rewriting.fill_gaps else Streaming(deadline, keep=loop != 1)
     plan = ReplayPlan(
-        captures=CaptureSet(capture_names("captures", captures), report=unread.append),
+        captures=CaptureSet(capture_names("captures", captures, streaming=streaming), report=unread.append),
         reading=reading,
         choice=choice,
         rewriting=rewriting,
@@ -99,15 +111,23 @@ def replay_captures(
         warn=warn,
     )
     plan.captures.check_each()
-    if plan.reads_pipe_again:
+    if plan.reads_pipe_again and not plan.captures.has_only_repeatable_pipes:
         raise ValueError("loop: with this rewriting, each pass reads the captures again, so they cannot be pipes")
 
     replay = NodeReplay(plan, address, verify=verify)
-    replay.play(seconds or inf)
+    if plan.captures.has_generators:  # waiting for their first items has used up some of the time
+        time_limit = deadline - time.perf_counter()
+    with original_errors():
+        replay.play(time_limit, pauses=lambda pause: warn(_pause_warning(pause)))
     result = replay.result()
     if plan.captures.failed and not unread:
         unread.append("a capture has no frame that can be read")
     return replace(result, failures=[*unread, *filter(None, result.failures)], warnings=[*warned, *result.warnings])
+
+
+def _pause_warning(seconds: float) -> str:
+    pause = timedelta(seconds=round(min(seconds, _MAX_REPORTED_PAUSE)))
+    return f"the next message is due in {pause}; use max_gap to shorten long pauses, or asap=True to skip them"
 
 
 def _address(to: str, *, allow_remote: bool) -> Address:

@@ -85,6 +85,9 @@ def play(
 
 _WATCH_EVERY = 16
 
+_CLOCK_TICK = max(time.get_clock_info("time").resolution, 1e-5)
+"""Seconds by which a timestamp may be off, because of the system clock's resolution or rounding."""
+
 
 def _within(seconds: float, messages: Messages) -> Iterator[Outgoing]:
     """Yield the messages that are read and due within ``seconds``. On Unix, a silent pipe ends in time, too."""
@@ -111,8 +114,11 @@ def _when_due(
     start: float | None = None
     now = time.perf_counter
     most = 1 if messages.captures.has_pipes else READY_MESSAGES  # reading ahead would wait for the pipe's writer
+    has_generators = messages.captures.has_generators
+    follows_timestamps = not messages.pace.rate
     failure: CaptureError | None = None
     while True:
+        asked = now()
         while len(ready) < most and size < READY_BYTES:
             if start is not None and ready and ready[0].due - (now() - start) < READY_SECONDS:
                 break
@@ -132,9 +138,23 @@ def _when_due(
             start = now()
         message = ready.popleft()
         size -= len(message.data)
+        if has_generators and follows_timestamps and (delay := _creation_delay(message, now() - asked)) is not None:
+            # Scapy stamps a packet when the generator creates it, which is after we have waited for the previous one.
+            # If that wait counted as a pause in the capture, we would repeat it before every packet.
+            start = min(start, asked + delay / messages.pace.speed - message.due)
         if (left := message.due - (now() - start)) > 0:
             if left > LONG_PAUSE:
                 report_pause(left)
             channel.wait(left)
         messages.tally.late = max(messages.tally.late, now() - start - message.due)
         yield message
+
+
+def _creation_delay(message: Outgoing, waited: float) -> float | None:
+    """Return how many seconds after we asked for a message it was created, or None if that wasn't while we waited.
+
+    ``waited``: the seconds since we asked for it.
+    """
+    age = time.time() - message.datagram.nanoseconds / 10**9
+    is_new = -_CLOCK_TICK <= age <= waited + _CLOCK_TICK
+    return max(waited - age, 0.0) if is_new else None

@@ -24,6 +24,7 @@ from scapy_chitchat.capture.files.sources import (
     CutOff,
     Feed,
     FramesInMemory,
+    GeneratorSource,
     Source,
     is_pipe,
 )
@@ -127,12 +128,28 @@ def in_time(
     Captures without a readable frame come last. ``as_given``: read one after the other, as is always done with open
     streams of Python.
     """
-    listed = list(sources)
-    if as_given or len(listed) < 2 or any(hasattr(source, "read") for source in listed):
-        return chain.from_iterable(_with_number(place, read(source)) for place, source in enumerate(listed))
+    return numbered_in_time(dict(enumerate(sources)), read, as_given=as_given)
+
+
+def numbered_in_time(
+    sources: Mapping[int, Source], read: Callable[[Source], Iterable[Frame]], *, as_given: bool
+) -> Iterator[Frame]:
+    """Do the same as ``in_time``, for captures that already have their numbers."""
+    if as_given or len(sources) < 2 or any(hasattr(source, "read") for source in sources.values()):
+        return chain.from_iterable(_with_number(place, read(source)) for place, source in sources.items())
     # looking at a pipe would use up its first frames, so it is opened at once
-    first = {place: float("-inf") if is_pipe(source) else first_time(source) for place, source in enumerate(listed)}
-    return merged(first, lambda place: read(listed[place]))
+    first = {place: float("-inf") if is_pipe(source) else first_time(source) for place, source in sources.items()}
+    return merged(first, lambda place: read(sources[place]))
+
+
+def take_later_captures(sources: Iterable[Source]) -> list[Source]:
+    """Return the captures that the generators among ``sources`` yielded after their packets, each only once."""
+    later: list[Source] = []
+    for source in sources:
+        if isinstance(source, GeneratorSource):
+            later += source.later_captures
+            source.later_captures = []
+    return later
 
 
 def merged(first: Mapping[int, float], read: Callable[[int], Iterable[Frame]]) -> Iterator[Frame]:

@@ -12,7 +12,9 @@ import io
 import os
 import sys
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 from functools import partial
 from itertools import chain
 from math import inf
@@ -45,14 +47,38 @@ class CutOff(CaptureError):
     """A capture is empty, or ends within a frame, as one does that is still being written."""
 
 
-class TimeIsUp(Exception):
-    """The deadline for reading a pipe has passed. A TimeoutError would be taken for an error of the pipe."""
+class TimeIsUp(BaseException):
+    """The deadline for reading a pipe or a generator has passed.
+
+    Like KeyboardInterrupt, it isn't an Exception, because it has to get past the error handling in a user's generator.
+    """
+
+
+_outer_deadline = ContextVar("outer_deadline", default=inf)
+
+
+@contextmanager
+def pipe_deadline(deadline: float) -> Iterator[None]:
+    """Set a deadline for all pipes that are read within the block, such as by ``read_messages`` inside a generator."""
+    token = _outer_deadline.set(min(deadline, _outer_deadline.get()))
+    try:
+        yield
+    finally:
+        _outer_deadline.reset(token)
 
 
 class FramesInMemory(str):
     """A capture that is no file. As a text it is its name, so that it can go wherever the path of a capture goes."""
 
-    frames: list[Frame]
+    frames: Iterable[Frame]
+
+
+class GeneratorSource(FramesInMemory):
+    """A capture whose frames come from a generator while it is being read. It counts as a pipe."""
+
+    can_be_read_again: bool
+    later_captures: list[Source]
+    """The paths and lists that the generator yielded after its packets. They are known once its frames have ended."""
 
 
 THROUGH_TERMINAL = "this capture went through a terminal, which corrupted it; leave out -t (docker exec, kubectl exec)"
@@ -65,8 +91,8 @@ def name_of(source: Source) -> str:
 
 
 def is_pipe(source: Source) -> bool:
-    """Return True if a source can be read only once: standard input, an open stream, or a pipe with a path."""
-    if source == "-" or not isinstance(source, (str, os.PathLike)):
+    """Return True if a source may be live: standard input, an open stream, a generator, or a pipe with a path."""
+    if source == "-" or isinstance(source, GeneratorSource) or not isinstance(source, (str, os.PathLike)):
         return True
     return os.path.exists(source) and not (os.path.isfile(source) or os.path.isdir(source))
 
@@ -90,22 +116,27 @@ class Feed:
         self._opened: IO[bytes] | None = None
         self._surplus = b""
         """Bytes that were read behind those to skip."""
-        has_deadline = deadline < inf and is_pipe(source) and sys.platform != "win32"
+        self._deadline = deadline
+        can_time_out = is_pipe(source) and sys.platform != "win32"
+        has_deadline = can_time_out and self._time_left() < inf
         stream = self._open(source, waits_for_writer=not has_deadline)
         # an object that can only read to a given size is asked for no more than is needed: it may be a pipe
         self._reads_ahead = hasattr(stream, "read1")
         self._read = getattr(stream, "read1", stream.read)
-        if has_deadline and isinstance(stream, io.BufferedReader):
-            self._read = partial(self._read_before, deadline, stream)
+        if can_time_out and (descriptor := _descriptor_of(stream)) is not None:
+            self._read = partial(self._read_in_time, descriptor, self._read)
         self.start = self.more(b"", LONGEST_MAGIC)
         """The first bytes, decompressed."""
         self._decompress()
 
-    def _read_before(self, deadline: float, pipe: io.BufferedReader, size: int) -> bytes:
-        """Return the next bytes of a pipe, or raise TimeIsUp. ``read1`` leaves no bytes in the buffer."""
-        while (left := deadline - time.perf_counter()) > 0:
-            if wait_until_ready(pipe.fileno(), min(left, _LONGEST_WAIT)):
-                return pipe.read1(size)
+    def _time_left(self) -> float:
+        return min(self._deadline, _outer_deadline.get()) - time.perf_counter()
+
+    def _read_in_time(self, descriptor: int, read: Callable[[int], bytes], size: int) -> bytes:
+        """Return the next bytes of a pipe, or raise TimeIsUp. ``read`` must not leave any bytes in a buffer."""
+        while (left := self._time_left()) > 0:
+            if left == inf or wait_until_ready(descriptor, min(left, _LONGEST_WAIT)):
+                return read(size)
         self.close()
         raise TimeIsUp
 
@@ -187,6 +218,16 @@ class Feed:
         """Close the capture file, unless the caller opened it."""
         if self._opened:
             self._opened.close()
+
+
+def _descriptor_of(stream: object) -> int | None:
+    """Return the descriptor that shows when a stream has bytes to read, or None if it has no such descriptor."""
+    if not isinstance(stream, (io.BufferedReader, io.FileIO)):
+        return None
+    try:
+        return stream.fileno()
+    except (OSError, AttributeError):  # a buffer around something else, such as a member of a tar archive
+        return None
 
 
 def _open_at_once(path: str, flags: int) -> int:

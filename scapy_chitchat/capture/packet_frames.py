@@ -1,0 +1,193 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Turns Scapy packets into the frames that ``wrpcap`` would write, so that they are read just like a file.
+
+The frames differ from the file where the file would lose what the user meant:
+
+- Stale IP and UDP lengths are corrected, so that an edited message stays whole.
+- An inner layer such as ``packet[IP]`` keeps the time of its frame.
+- A Chitchat layer that the user built or edited counts as a message, even if it has an invalid header, is too large for
+  a datagram, or is inside a UDP tunnel that only Scapy can open.
+
+Layers are recognized by their class names, because a program that only reads files shouldn't have to import Scapy.
+"""
+
+from __future__ import annotations
+
+import logging
+import struct
+from collections.abc import Iterator
+from decimal import Decimal
+from functools import cache
+from typing import TYPE_CHECKING, Any
+
+from scapy_chitchat.capture.datagrams import Datagram, DatagramFrame, DatagramReader
+from scapy_chitchat.capture.files.frame import Frame
+from scapy_chitchat.net.packets import UDP_HEADER_SIZE
+from scapy_chitchat.wire.errors import INCOMPLETE
+
+if TYPE_CHECKING:
+    from scapy.packet import Packet
+
+_LENGTH_FIELDS = {"IP": "len", "IPv6": "plen", "UDP": "len"}
+_BROADCAST = "ff:ff:ff:ff:ff:ff"
+
+
+class MessageFrame(Frame):
+    """A frame whose datagram the user built or edited as a Chitchat layer. It is a message whatever its header says."""
+
+
+def packet_frames(given: Packet, linktype: int, first_number: int, seconds: Any) -> Iterator[Frame]:
+    """Yield the frame for a packet, or one frame per combination if its fields have lists of values.
+
+    ``seconds``: the time of the frames since 1970. Raises ValueError if the packet can't be built.
+    """
+    nanoseconds = round(Decimal(str(seconds)).scaleb(9))
+    time, decimals = (nanoseconds, 9) if nanoseconds % 1000 else (nanoseconds // 1000, 6)
+    if _is_as_captured(given):
+        yield _with_data(Frame(first_number, time, decimals, linktype, b"", 0), given.original, given.wirelen)
+        return
+    # Iterating makes copies, which we are free to change. Only ``given`` still has the bytes that were captured.
+    for number, packet in enumerate(given, first_number):
+        yield _filled(Frame(number, time, decimals, linktype, b"", 0), packet, given)
+
+
+def capture_time(packet: Packet) -> Any:
+    """Return the time of a packet. An inner layer has the time of its frame, unless the user assigned it another."""
+    while packet.underlayer is not None and _is_default_time(packet.time):
+        packet = packet.underlayer
+    return packet.time
+
+
+def _is_default_time(seconds: Any) -> bool:
+    """Return True if a time looks like the one that Scapy gives a new layer: either 0 or the moment it was created."""
+    if not isinstance(seconds, float):
+        return False
+    # Scapy imports logging before it creates any layer, and a log record knows how long ago that import was.
+    record = logging.makeLogRecord({})
+    return seconds == 0 or 0 <= record.created - seconds <= record.relativeCreated / 1000
+
+
+@cache
+def is_layer(layer: type[Packet], *names: str) -> bool:
+    """Return True if a class is one of the named layers, or is derived from one."""
+    return any(base.__name__ in names for base in layer.__mro__)
+
+
+def _is_as_captured(packet: Packet) -> bool:
+    """Return True if a packet still has exactly the bytes that it was dissected from."""
+    # Assigning to a field clears ``explicit``. The new value may be a list, even if the first item gives the old bytes.
+    if not packet.original or not all(layer.explicit for layer in packet.iterpayloads()):
+        return False
+    return bytes(packet) == packet.original  # an edit inside a digest or delta only shows in the bytes
+
+
+def _filled(empty: Frame, packet: Packet, given: Packet) -> Frame:
+    """Return the frame ``empty`` with the bytes of ``packet``, which is a copy of ``given``."""
+    _prevent_address_resolution(packet)
+    if not _udp_layers(packet):
+        return _with_data(empty, bytes(packet), given.wirelen)
+    udp, given_udp = _udp_layers(packet)[-1], _udp_layers(given)[-1]  # in a tunnel, the innermost
+    if not _is_whole(udp, given_udp.original) or _is_fragment(packet):
+        return _with_data(empty, bytes(packet), given.wirelen)
+
+    _reset_lengths(packet)
+    try:
+        frame = _with_data(empty, bytes(packet), None)
+    except struct.error:  # the datagram is too large for the length fields
+        return _bare_datagram(empty, packet, udp)
+    if _is_in_unknown_tunnel(frame, packet, udp):
+        return _bare_datagram(empty, packet, udp)
+    return MessageFrame(*frame) if _has_message(udp) else frame
+
+
+def _with_data(empty: Frame, data: bytes, wire_length: int | None) -> Frame:
+    return empty._replace(data=data, length=max(wire_length or 0, len(data)))
+
+
+def _bare_datagram(empty: Frame, packet: Packet, udp: Packet) -> DatagramFrame:
+    """Return a frame that has only the addresses and the payload of ``udp``, without any headers."""
+    ip = [layer for layer in packet.iterpayloads() if "src" in layer.fieldtype][-1]
+    ends = str(ip.src), int(udp.sport), str(ip.dst), int(udp.dport)
+    datagram = Datagram(empty.number, empty.time, empty.decimals, *ends, udp.payload.do_build(), 0)
+    return DatagramFrame.of(datagram, is_message=_has_message(udp))
+
+
+def _is_in_unknown_tunnel(frame: Frame, packet: Packet, udp: Packet) -> bool:
+    """Return True if the reader would stop at a UDP tunnel around ``udp``, such as VXLAN with Scapy's default flags."""
+    if len(_udp_layers(packet)) < 2:
+        return False
+    found = DatagramReader().read(frame)
+    return found is not None and found.data != udp.payload.do_build()
+
+
+def _prevent_address_resolution(packet: Packet) -> None:
+    """Fill in missing destination MAC addresses. Otherwise Scapy would send ARP requests to build the packet."""
+    for layer in packet.iterpayloads():
+        for field in layer.fields_desc:
+            if type(field).__name__ == "DestMACField" and layer.getfieldval(field.name) is None:
+                _assign(layer, field.name, _BROADCAST)
+
+
+def _udp_layers(packet: Packet) -> list[Packet]:
+    return [layer for layer in packet.iterpayloads() if type(layer).__name__ == "UDP"]
+
+
+def _has_message(udp: Packet) -> bool:
+    return any(type(layer).__name__ == "Chitchat" for layer in udp.iterpayloads())
+
+
+def _is_fragment(packet: Packet) -> bool:
+    for layer in packet.iterpayloads():
+        if is_layer(type(layer), "IP") and (layer.flags.MF or layer.frag):
+            return True
+        if is_layer(type(layer), "IPv6ExtHdrFragment") and (layer.m or layer.offset):
+            return True
+    return False
+
+
+def _is_whole(udp: Packet, captured: bytes) -> bool:
+    """Return True if a UDP layer has its whole datagram. If it has only a part, its lengths say how much is missing.
+
+    ``captured``: the bytes that the layer was dissected from, which a copy doesn't have. Raises ValueError if a partial
+    message was edited to another size, because it then no longer fits the rest of its datagram.
+    """
+    if udp.len is None:
+        return True
+    if udp.len < UDP_HEADER_SIZE:  # as in a jumbogram: Scapy takes the end of such a datagram for padding
+        return False
+    if len(captured) >= udp.len:
+        return True
+    if not captured and _was_dissected_whole(udp):
+        return True
+    size = UDP_HEADER_SIZE + len(udp.payload.do_build())  # unlike bytes(), do_build() leaves out padding
+    if not captured:
+        return bool(size >= udp.len)
+    if _has_message(udp) and size != len(captured):
+        raise ValueError("it was edited, but has only a part of its datagram: sniff with session=ChitchatSession")
+    return False
+
+
+def _was_dissected_whole(udp: Packet) -> bool:
+    """Return True if a UDP layer has a message that wasn't truncated. Only our layers remember that in a copy."""
+    return _has_message(udp) and not any(map(_is_truncated, udp.iterpayloads()))
+
+
+def _is_truncated(layer: Packet) -> bool:
+    if is_layer(type(layer), "NotDissected"):  # a truncated header has no error of its own, only this payload
+        return layer.code in INCOMPLETE
+    trouble = getattr(layer, "trouble", None)
+    return trouble is not None and trouble.code in INCOMPLETE
+
+
+def _reset_lengths(packet: Packet) -> None:
+    """Make Scapy compute all IP and UDP lengths again, including those of tunnels."""
+    for layer in packet.iterpayloads():
+        for name, field in _LENGTH_FIELDS.items():
+            if is_layer(type(layer), name) and layer.getfieldval(field) is not None:
+                _assign(layer, field, None)
+
+
+def _assign(layer: Packet, field: str, value: object) -> None:
+    """Set a field of a layer that has no lists of values and no random values."""
+    layer.setfieldval(field, value)
+    layer.explicit = 1  # or else Scapy would copy the whole packet again to build it
