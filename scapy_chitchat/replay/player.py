@@ -18,6 +18,7 @@ from scapy_chitchat.capture import (
     CaptureError,
 )
 from scapy_chitchat.capture.files.sources import TimeIsUp
+from scapy_chitchat.replay.channels import ToFile
 from scapy_chitchat.replay.messages import Messages, Outgoing
 from scapy_chitchat.replay.tally import Tally
 
@@ -65,7 +66,9 @@ def play(
         messages.read_ahead()
         started = time.perf_counter()
         source = iter(messages) if seconds == inf else _within(seconds, messages)
-        due = source if messages.pace.asap else _when_due(messages, source, channel, pauses)
+        # A file only records the due times. A subclass might do something else when it is asked to wait.
+        never_waits = messages.pace.asap or type(channel) is ToFile
+        due = source if never_waits else _when_due(messages, source, channel, pauses)
         for number, message in enumerate(due, 1):
             channel.send(message)
             tally.sent[message.kind] += 1
