@@ -335,6 +335,8 @@ UNREAD: dict[int, tuple[str, str]] = {
 
 def link_name(linktype: int) -> str:
     """Return text for a link type that is not supported: "189 (USB)", or only the number if its name is not known."""
+    if linktype < 0:  # a packet that Scapy couldn't dissect doesn't say which link type it had
+        return "Raw (unknown to Scapy)"
     name = UNREAD.get(linktype, ("", ""))[0]
     return f"{linktype} ({name})" if name else str(linktype)
 
