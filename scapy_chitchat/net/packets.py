@@ -44,14 +44,40 @@ def udp_header(addresses: bytes, ports: bytes, data: bytes) -> bytes:
 def ip_packets(ends: Endpoints, data: bytes, ident: int, mtu: int = 65535 + 40) -> Iterator[bytes]:
     """Yield the IP packet of a datagram, or fragments of at most ``mtu`` bytes, all with the number ``ident``."""
     addresses = address_bytes(ends.source) + address_bytes(ends.destination)
+    if ":" not in ends.source and _IPV4_AND_UDP.size + len(data) <= mtu:
+        return iter([_whole_ipv4(addresses, ends, data, ident)])
     segment = udp_header(addresses, struct.pack(">HH", ends.source_port, ends.destination_port), data) + data
     if ":" in ends.source:
         return _ipv6(addresses, segment, ident, mtu)
-    return _ipv4(addresses, segment, ident, mtu)
+    return _ipv4_fragments(addresses, segment, ident, mtu)
 
 
-def _ipv4(addresses: bytes, segment: bytes, ident: int, mtu: int) -> Iterator[bytes]:
-    room = (mtu - 20) // 8 * 8 if len(segment) + 20 > mtu else len(segment)
+_IPV4_AND_UDP = struct.Struct(">HHHxxHH8sHHHH")
+_VERSION_AND_HEADER_LENGTH = 0x4500
+_TTL_AND_PROTOCOL = 64 << 8 | PROTOCOL_UDP
+
+
+def _whole_ipv4(addresses: bytes, ends: Endpoints, data: bytes, ident: int) -> bytes:
+    """Return an unfragmented IPv4 packet. Nearly all packets are, so both headers are packed in one step for speed."""
+    _, source_port, _, destination_port = ends
+    udp_size = UDP_HEADER_SIZE + len(data)
+    ip_fields = _VERSION_AND_HEADER_LENGTH, 20 + udp_size, ident & 0xFFFF, _TTL_AND_PROTOCOL
+    # The checksum is a sum modulo 0xFFFF, so a long field can be added as one number instead of word by word.
+    address_sum = int.from_bytes(addresses, "big")
+    data_sum = int.from_bytes(data, "big") % 0xFFFF
+    if len(data) % 2:
+        data_sum <<= 8  # for the padding byte
+    pseudo_header_sum = address_sum + PROTOCOL_UDP + udp_size
+    ip_checksum = 0xFFFF - (sum(ip_fields) + address_sum) % 0xFFFF
+    udp_checksum = 0xFFFF - (pseudo_header_sum + source_port + destination_port + udp_size + data_sum) % 0xFFFF
+    headers = _IPV4_AND_UDP.pack(
+        *ip_fields, ip_checksum, addresses, source_port, destination_port, udp_size, udp_checksum
+    )
+    return headers + data
+
+
+def _ipv4_fragments(addresses: bytes, segment: bytes, ident: int, mtu: int) -> Iterator[bytes]:
+    room = (mtu - 20) // 8 * 8
     for start in range(0, len(segment), room):
         piece = segment[start : start + room]
         place = start // 8 | (0x2000 if start + room < len(segment) else 0)

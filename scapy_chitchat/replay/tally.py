@@ -7,16 +7,17 @@ import builtins
 from collections import Counter
 from dataclasses import dataclass, field
 
-from scapy_chitchat.wire.headers import ANSWERED_BY, type_of
+from scapy_chitchat.wire.headers import ANSWERED_BY, HEADER_SIZE, HEADERS
 
 REFUSED = "refused"
 """The type under which messages are counted that no node accepts."""
 
+_KINDS = {header: kind.name for header, kind in HEADERS.items()}
+
 
 def kind_of(data: bytes) -> str:
     """Return the type in a message's header, such as "Syn", or REFUSED if nodes refuse the header."""
-    kind = type_of(data)
-    return REFUSED if kind is None else kind.name
+    return _KINDS.get(data[:HEADER_SIZE], REFUSED)
 
 
 @dataclass
