@@ -55,6 +55,7 @@ class CaptureSet:
         self._reported: set[str] = set()
         self._opened: set[Source] = set()
         self._ended: set[Source] = set()
+        self._being_read: dict[Source, CaptureFile] = {}
 
     @property
     def has_pipes(self) -> bool:
@@ -74,6 +75,11 @@ class CaptureSet:
     def has_ended(self, number: int) -> bool:
         """Return True if all frames of a capture have been yielded. ``number``: as in ``Frame.capture``."""
         return self.files[number] in self._ended
+
+    def find_end_of_pipe(self, file: Source) -> bool:
+        """Return True if ``file`` is an open pipe whose end can be reached right now. Any thread may call this."""
+        capture = self._being_read.get(file)
+        return capture is not None and capture.find_end_of_pipe()
 
     def check(self) -> None:
         """Raise CaptureError if none of the captures can be opened. Pipes are not tried, because they may block."""
@@ -139,6 +145,7 @@ class CaptureSet:
                 raise CaptureError(f"{name_of(file)}: a pipe cannot be read again: save the capture to a file")
             self._opened.add(file)
             with CaptureFile(file, before_waiting or self.before_waiting, deadline=self.deadline) as frames:
+                self._being_read[file] = frames
                 position = 0
                 for frame in frames:
                     unreadable = counters.unreadable
@@ -154,6 +161,8 @@ class CaptureSet:
             was_named = file in self.arguments
             if not (isinstance(error, CutOff) and is_being_written(str(file), self._all_files, was_named=was_named)):
                 self._fail(error, report or self.report)
+        finally:
+            self._being_read.pop(file, None)
         self._ended.add(file)
         self.failed |= has_frames and not is_readable
 

@@ -21,7 +21,7 @@ from scapy_chitchat.capture.gro import joined_size
 from scapy_chitchat.capture.headers.ethertypes import MOST_STEPS, Opener, ip, unknown
 from scapy_chitchat.capture.headers.link_types import LINKS, USUAL_HEADERS
 from scapy_chitchat.capture.headers.tunnels import OVER_IPV4, OVER_IPV6, PORTS, VXLAN_START, vxlan_on_any_port
-from scapy_chitchat.capture.reassembly import Piece, Reassembler
+from scapy_chitchat.capture.reassembly import LossHandler, Piece, Reassembler
 from scapy_chitchat.net.addresses import address_bytes, address_text
 from scapy_chitchat.net.packets import PROTOCOL_UDP, UDP_HEADER_SIZE
 from scapy_chitchat.wire.protocol import MAGIC
@@ -257,6 +257,10 @@ class DatagramReader:
     def has_lone_first_fragment(self, before: float) -> bool:
         """Return True if only the first fragment of a message has come, before a time in seconds since 1970."""
         return any(data[UDP_HEADER_SIZE:].startswith(_MAGIC) for data in self._reassembler.lone_first_fragments(before))
+
+    def report_losses(self, handler: LossHandler) -> None:
+        """Tell ``handler`` about each IP packet that can't be reassembled."""
+        self._reassembler.on_loss = handler
 
     def finish(self) -> None:
         """End the capture: count the packets that stay incomplete because fragments are missing."""

@@ -212,7 +212,8 @@ def _link_type_of_raw(data: bytes, usual_link: int) -> int:
     unreadable, and not pass for a frame of some other protocol.
     """
     try:
-        has_ip_packet = ip_offset(usual_link, data) is not None
+        offset = ip_offset(usual_link, data)
+        has_ip_packet = offset is not None and data[offset] >> 4 in (4, 6)  # raw IP has no other sign than its version
     except KeyError:
         return UNKNOWN_LINK
     except (IndexError, struct.error):  # the reader counts this as a frame with truncated headers

@@ -53,18 +53,32 @@ def packet_frames(given: Packet, linktype: int, first_number: int, seconds: Any)
 
 def capture_time(packet: Packet) -> Any:
     """Return the time of a packet. An inner layer has the time of its frame, unless the user assigned it another."""
-    while packet.underlayer is not None and _is_default_time(packet.time):
+    while packet.underlayer is not None and _has_default_time(packet):
         packet = packet.underlayer
     return packet.time
 
 
-def _is_default_time(seconds: Any) -> bool:
-    """Return True if a time looks like the one that Scapy gives a new layer: either 0 or the moment it was created."""
+def _has_default_time(layer: Packet) -> bool:
+    """Return True if an inner layer still has the time that Scapy gave it: either 0, or the moment it was created."""
+    seconds = layer.time
     if not isinstance(seconds, float):
         return False
+    if seconds == 0:
+        return seconds is _unset_time()  # a zero that the user assigned is another object
+    was_dissected = layer.underlayer.original or layer.underlayer.raw_packet_cache
+    if was_dissected and layer.payload and seconds > layer.payload.time:
+        return False  # dissection creates a layer before its payload, so a later time was assigned
     # Scapy imports logging before it creates any layer, and a log record knows how long ago that import was.
     record = logging.makeLogRecord({})
-    return seconds == 0 or 0 <= record.created - seconds <= record.relativeCreated / 1000
+    return 0 <= record.created - seconds <= record.relativeCreated / 1000
+
+
+@cache
+def _unset_time() -> Any:
+    """Return the very object that Scapy 2.8 uses as the time of each inner layer that it dissects."""
+    from scapy.packet import Raw
+
+    return Raw(_internal=1).time
 
 
 @cache

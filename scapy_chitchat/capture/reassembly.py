@@ -11,9 +11,9 @@ later. Time alone is no reason, so a single frame with a wrong time does no harm
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Hashable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from itertools import takewhile
-from typing import NamedTuple
+from typing import NamedTuple, TypeAlias
 from zlib import crc32
 
 from msgspec import Struct, structs
@@ -133,11 +133,17 @@ class _Done(NamedTuple):
     """Checksums of the fragments by offset. They are the same in every process, unlike hashes."""
 
 
+LossHandler: TypeAlias = Callable[[bytes | None, float], None]
+"""Is told about each packet that can't be reassembled: it gets the data of the first fragment, if that was captured,
+and the time in seconds since 1970."""
+
+
 class Reassembler:
     """Reassembles IP packets from their fragments, and counts those that are complete or given up."""
 
     def __init__(self, counters: Counters) -> None:
         self.counters = counters
+        self.on_loss: LossHandler | None = None
         self._waiting: OrderedDict[Hashable, _Waiting] = OrderedDict()
         self._done: OrderedDict[Hashable, _Done] = OrderedDict()
         self._cost = 0
@@ -207,7 +213,7 @@ class Reassembler:
 
     def _drop(self, packet_id: Hashable, now: float) -> None:
         """Drop a packet because its fragments overlap. Later fragments of it are dropped, too (RFC 5722)."""
-        self._forget(packet_id)
+        self._report_loss(self._forget(packet_id))
         self.counters.overlapping += 1
         packet = self._waiting[packet_id] = _Waiting(now, is_repeat=False, overlaps=True)
         self._cost += packet.cost
@@ -232,6 +238,12 @@ class Reassembler:
         if not packet.is_repeat and not packet.overlaps:
             self.counters.incomplete += 1
             self.counters.first_only += list(packet.pieces) == [0]
+            self._report_loss(packet)
+
+    def _report_loss(self, packet: _Waiting) -> None:
+        if self.on_loss:
+            first = packet.pieces.get(0)
+            self.on_loss(first.data if first else None, packet.since)
 
     def _forget(self, packet_id: Hashable) -> _Waiting:
         packet = self._waiting.pop(packet_id)

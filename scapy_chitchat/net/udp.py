@@ -105,7 +105,7 @@ IP_RECVERR, IPV6_RECVERR = 11, 25
 
 
 class Line:
-    """A UDP socket that sends to one address and receives answers from any address. It never waits for one.
+    """A UDP socket that sends to one address and receives answers from any address. Receiving never blocks.
 
     A node that listens at all addresses of its machine may answer from another one than was asked. On systems other
     than Linux, such answers are not received.

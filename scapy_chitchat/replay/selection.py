@@ -12,10 +12,12 @@ from scapy_chitchat.capture import (
     Datagram,
 )
 from scapy_chitchat.capture.address_filter import End
+from scapy_chitchat.net.packets import UDP_HEADER_SIZE
 from scapy_chitchat.records.classes import Message
 from scapy_chitchat.records.sections import digest_of
 from scapy_chitchat.replay.tally import REFUSED, kind_of
 from scapy_chitchat.util.text import Patterns
+from scapy_chitchat.wire.headers import HEADER_SIZE
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, STREAM_LIMIT
 
 ECHO = "captured from this replay"
@@ -26,6 +28,9 @@ TRUNCATED = "cut by the capture"
 
 INVALID = "refused by nodes"
 """Why an invalid message is skipped if the user asked for that."""
+
+_MAX_HEADER_OFFSET = 200
+"""How far into a first fragment we look for a message. In a tunnel, it comes after the inner packet's headers."""
 
 
 @dataclass(frozen=True)
@@ -69,6 +74,8 @@ class Selector:
         """The node_ids and addresses of all senders so far, if the choice names a sender."""
         self.wanted_but_truncated = False
         """Whether a truncated message matched the choice. Truncated messages count as skipped even if they don't."""
+        self.wanted_but_lost = 0
+        """The number of datagrams that couldn't be reassembled, and may have been messages that match the choice."""
         self._choice = choice
         self._skip_refused = skip_refused
         self._limit = limit
@@ -100,6 +107,20 @@ class Selector:
         if kind == REFUSED and self._skip_refused:
             raise SkipError(INVALID)
         return Selected(datagram, message, kind)
+
+    def note_loss(self, first_fragment: bytes | None, seconds: float, *, is_wrapped: bool) -> None:
+        """Count a datagram that can't be reassembled, unless its time or its first fragment shows that it is unwanted.
+
+        ``is_wrapped``: messages are encrypted or signed, so their headers may not be visible.
+        """
+        if self._choice.in_time and not self._choice.in_time(round(seconds * 10**9)):
+            return
+        if first_fragment is not None and not is_wrapped:
+            starts = range(UDP_HEADER_SIZE, _MAX_HEADER_OFFSET)
+            kinds = {kind_of(first_fragment[start : start + HEADER_SIZE]) for start in starts} - {REFUSED}
+            if not any(self._has_wanted_type(kind, kind) for kind in kinds):
+                return
+        self.wanted_but_lost += 1
 
     def _has_wanted_type(self, kind: str, stated: str) -> bool:
         """Return True if the choice has a message's type: as it is counted (``kind``), or as its header states it."""

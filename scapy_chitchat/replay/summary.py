@@ -63,7 +63,7 @@ def verified(messages: Messages, members: int, keys: int, *, is_complete: bool =
     """
     verdict = "verified    the node has all that was sent"
     if not is_complete:
-        verdict = "partial     not everything reached the node, which has"
+        verdict = "partial     not everything reached the node; it did get"
     line = f"{verdict}: {counted(members, 'member')}, {counted(keys, 'key')}"
     if skipped := held_back_count(messages.tally):
         line += f"; the guards held back {counted(skipped, 'message')}"
@@ -91,8 +91,10 @@ def undelivered(messages: Messages) -> Iterator[str]:
         del unsent[TRUNCATED]
     for reason, count in unsent.most_common():
         yield f"the node never got {counted(count, 'selected message')}: {reason}"
-    if broken := counters.incomplete + counters.overlapping:
-        yield f"the node never got {counted(broken, 'message')} whose fragments could not be reassembled"
+    if lost := messages.wanted_but_lost:
+        yield f"the node may have missed messages, because {counted(lost, 'datagram')} could not be reassembled"
+    if unreadable := counters.unreadable:
+        yield f"the node may have missed messages, because {counted(unreadable, 'frame')} could not be read"
     if rejected := tally.answers["BadCluster"]:
         yield f"the node rejected {counted(rejected, 'Syn')} from another cluster: --cluster-id rewrites them"
 
@@ -208,6 +210,8 @@ def _why_nothing_was_sent(messages: Messages) -> str:
     if skipped:
         advice = "".join(f"; {text}" for reason, text in _ADVICE.items() if skipped[reason])
         return f"nothing to send, all messages were skipped: {_counts(skipped)}{advice}"
+    if captures.has_generators and messages.tally.ended_early and not captures.counters.datagrams:
+        return "nothing to send: the time limit ran out before the first packet arrived"
     hosts = (name.rpartition(":")[0].strip("[]") for name in messages.senders if not names_a_node(name))
     if messages.senders and not any(map(messages.sender.means, (*messages.senders, *hosts))):
         by_name = names_a_node(messages.sender.patterns)

@@ -138,8 +138,6 @@ def _difference(sent: KeyValueOp, held: KeyValue | None, last_gc_version: int) -
 def _ignored_values(selected: Mapping[str, NewestVersion], sent: SentMember, member: ToldMember) -> Iterator[str]:
     held_keys = {key_value.key: key_value for key_value in member.keys}
     for key, newest in selected.items():
-        if newest.version > sent.reached:
-            continue  # it was read ahead, but the replay ended before it was due
         held = held_keys.get(key)
         if key in sent.keys and _difference(sent.keys[key], held, member.last_gc_version):
             continue

@@ -8,6 +8,7 @@ because a node may well respond to a request that we consider invalid, and the u
 from __future__ import annotations
 
 import inspect
+from collections.abc import Iterator
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -117,9 +118,19 @@ def _has_exact_match(response: Packet) -> bool:
     exchange = _running_exchange(response)
     if exchange is None:
         return False
-    # Scapy has already tried the oldest requests, so start from the other end.
-    known = (sent for sent in reversed(exchange.unanswered) if _header_of(_message_in(sent)).is_known)
-    return any(exchange.received.answers(sent) for sent in known)
+    # Scapy asks again for every odd request. Searching each time would make sr() fall behind and miss responses.
+    if "_has_exact_match" not in vars(response):
+        vars(response)["_has_exact_match"] = any(map(exchange.received.answers, _exact_candidates(response, exchange)))
+    return bool(vars(response)["_has_exact_match"])
+
+
+def _exact_candidates(response: Packet, exchange: Exchange) -> Iterator[Packet]:
+    """Yield the unanswered requests whose type and version are known, and fit ``response``."""
+    header = _header_of(response)
+    for sent in reversed(exchange.unanswered):  # Scapy has already tried the oldest ones
+        request = _header_of(_message_in(sent))
+        if request.is_known and header.may_answer(request):
+            yield sent
 
 
 # --- requests that come back ---

@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Packets give the same messages and counts as the file that ``wrpcap`` writes for them."""
 
+import copy
+import pickle
+import time
 from decimal import Decimal
 from functools import cache
 from random import Random
@@ -156,12 +159,27 @@ def test_a_copy_of_a_truncated_frame_stays_truncated_wherever_it_ends(version):
     assert [found.datagram.cut for found in read_messages(copies, [7280])] == list(sizes)
 
 
-@pytest.mark.parametrize("seconds", [7, 7.5, Decimal("1700000000.25")])
+@pytest.mark.parametrize("seconds", [0.0, 7, 7.5, Decimal("1700000000.25")])
 def test_a_time_that_was_assigned_to_an_inner_layer_is_kept(seconds):
     frame = Ether(bytes(LINK / V4 / UDP() / SYN))
     frame.time = 5
     frame[IP].time = seconds
     assert [message.time for message in read_messages(frame[IP])] == [seconds]
+
+
+def test_the_present_can_be_assigned_to_an_inner_layer():
+    frame = Ether(bytes(LINK / V4 / UDP() / SYN))
+    frame.time = 5
+    time.sleep(0.02)  # longer than a tick of any system's clock
+    frame[IP].time = time.time()
+    assert next(read_messages(frame[IP])).time > 5
+
+
+@pytest.mark.parametrize("clone", [copy.copy, copy.deepcopy, lambda frame: pickle.loads(pickle.dumps(frame))])
+def test_an_inner_layer_of_a_clone_has_the_time_of_its_frame(clone):
+    frame = Ether(bytes(LINK / V4 / UDP() / SYN))
+    frame.time = 5
+    assert next(read_messages(clone(frame)[IP])).time == 5
 
 
 def test_the_results_of_sr_are_one_capture_with_the_times_of_sending(tmp_path):

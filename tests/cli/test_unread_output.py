@@ -236,6 +236,20 @@ def test_a_pipe_that_ends_is_saved_in_full(command: str, start: Start, tmp_path:
 
 
 @pytest.mark.long
+@pytest.mark.parametrize("is_named", [False, True])
+def test_a_paced_replay_finishes_a_pipe_whose_writer_is_blocked(is_named: bool, start: Start, tmp_path: Path) -> None:
+    capture = at_moments(tmp_path / "in", 0, *[3] * 5000).read_bytes()
+    if is_named:
+        os.mkfifo(tmp_path / "pipe")
+    with closed() as output:
+        process = start(f"replay {'pipe' if is_named else '-'} -v --to {{node}} --type Syn", grace=1, stdout=output)
+    if is_named:
+        (tmp_path / "pipe").write_bytes(capture)
+    _, errors = process.communicate(b"" if is_named else capture, timeout=PATIENCE)
+    assert process.returncode != 130, errors
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("source", ["file", "finished pipe", "live pipe with a limit"])
 def test_a_replay_that_will_end_outlasts_the_grace_period(source: str, start: Start, tmp_path: Path) -> None:
     capture = at_moments(tmp_path / "in", 0, 1)

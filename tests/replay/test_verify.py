@@ -5,6 +5,8 @@ import random
 
 import pytest
 from msgspec import structs
+from scapy.layers.inet import IP, UDP
+from scapy.packet import Raw
 
 from scapy_chitchat import encode, read_messages, replay_captures
 from scapy_chitchat.capture.files.frame import RAW_IP, Frame
@@ -70,12 +72,20 @@ def test_repeats_and_replaced_values_do_not_count(replay):
     assert (result.verified, result.warnings) == (True, [])
 
 
-def test_a_message_that_was_not_due_in_time_does_not_count(tmp_path, address):
+EDIT = change(0, "k1", "edited", 1)
+
+
+@pytest.mark.parametrize(
+    ("in_time", "too_late", "is_verified"),
+    [(Ack(), ack(1, 2), True), (Ack(), EDIT, True), (EDIT, change(1, "k1", "newer", 2), False)],
+    ids=["new key", "edit", "replacement of an edit"],
+)
+def test_a_message_that_was_not_due_in_time_does_not_count(tmp_path, address, in_time, too_late, is_verified):
     with CaptureWriter(tmp_path / "a.pcapng") as out:
-        for second, message in ((0, syn()), (0, ack(0, 1)), (1000, ack(1, 2))):
+        for second, message in ((0, syn()), (0, ack(0, 1)), (0, in_time), (1000, too_late)):
             out.datagram(HERE, encode(message), second * 10**9)
     result = replay_captures(tmp_path / "a.pcapng", address, cluster_id="c", seconds=500)
-    assert (result.verified, result.keys, result.warnings) == (True, 1, [])
+    assert (result.verified, result.keys, not result.warnings) == (is_verified, 1, is_verified)
 
 
 @pytest.mark.parametrize(
@@ -118,14 +128,33 @@ def test_a_truncated_message_counts_if_it_was_selected(tmp_path, address, types,
     assert any("never got 1 selected message" in line for line in result.warnings) != is_verified
 
 
-def test_a_message_with_missing_fragments_is_reported(tmp_path, address):
-    large = encode(ack(0, 1, value=random.Random(1).randbytes(3000).hex()))
+LARGE_ACK = encode(ack(0, 1, value=random.Random(1).randbytes(3000).hex()))
+
+
+@pytest.mark.parametrize(
+    ("large", "fragment", "types", "is_verified"),
+    [
+        (LARGE_ACK, 0, (), False),
+        (LARGE_ACK, 0, ("Syn",), True),
+        (bytes(3000), 0, (), True),
+        (bytes(3000), 1, (), False),
+    ],
+    ids=["selected", "another type", "another protocol", "no first fragment"],
+)
+def test_a_lost_datagram_counts_if_it_may_have_been_selected(tmp_path, address, large, fragment, types, is_verified):
     with CaptureWriter(tmp_path / "a.pcapng") as out:
         out.datagram(HERE, encode(syn()), 1)
-        out.write(next(ip_packets(HERE, large, 2, mtu=1500)), 2)
-    result = replay_captures(tmp_path / "a.pcapng", address, cluster_id="c")
+        out.write(list(ip_packets(HERE, large, 2, mtu=1500))[fragment], 2)
+    result = replay_captures(tmp_path / "a.pcapng", address, cluster_id="c", choice=Choice(frozenset(types)))
+    assert (result.ok, result.verified) == (True, is_verified)
+    assert any("1 datagram could not be reassembled" in line for line in result.warnings) != is_verified
+
+
+def test_an_unreadable_frame_is_reported(address):
+    packet = IP(dst="127.0.0.1") / UDP(sport=7281, dport=7280) / encode(syn())
+    result = replay_captures([packet, Raw(encode(ack(0, 1)))], address, cluster_id="c", asap=True)
     assert (result.ok, result.verified) == (True, False)
-    assert "never got 1 message whose fragments could not be reassembled" in result.warnings[-1]
+    assert "1 frame could not be read" in result.warnings[-1]
 
 
 def test_a_damaged_capture_is_not_verified(tmp_path, address):
@@ -140,7 +169,7 @@ def test_the_command_says_what_did_not_arrive(tmp_path, address):
     capture = saved(tmp_path, [syn(), ack(0, 1), change(0, "k1", "edited", 1)])
     done = run("replay", "--to", address, "--cluster-id", "c", "--verify", capture)
     assert done.returncode == 0
-    assert done.stdout.splitlines()[-1] == "partial     not everything reached the node, which has: 1 member, 1 key"
+    assert done.stdout.splitlines()[-1] == "partial     not everything reached the node; it did get: 1 member, 1 key"
     assert "the node ignored k1=edited" in done.stderr
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from scapy_chitchat.capture.files.pipes import MAX_READ_AHEAD
 from scapy_chitchat.util.reader_watch import GRACE_SECONDS
 from tools.reference.markdown import check_keys, code, paragraph, table
 from tools.reference.options import commands
@@ -95,8 +96,9 @@ def page() -> Iterator[str]:
         f"""A command with endless input stops when the program that reads its output exits, as `head` does. If
         the command only prints, it exits quietly with 0, unless it has already failed. A command that sends, judges or
         writes files stops as if you had pressed Ctrl-C, unless it has a limit such as `--seconds`. It can't tell
-        whether an input pipe will ever end, so it first keeps reading for {GRACE_SECONDS:g} seconds. To be sure that a
-        large capture is read to its end, pass its file name instead of piping it in."""
+        in advance whether an input pipe will end, so it keeps working for {GRACE_SECONDS:g} seconds, and then looks for
+        the end in the next {MAX_READ_AHEAD >> 20} MiB. To be sure that a larger capture is read to its end, pass its
+        file name instead of piping it in."""
     )
     for names, meanings in OWN.items():
         if meanings:

@@ -68,6 +68,10 @@ class CaptureFile:
         """The link type of the first interface; None until the reader has come to it."""
         return self._feed.linktype
 
+    def find_end_of_pipe(self) -> bool:
+        """Return True if the capture is a pipe whose end can be reached right now. Any thread may call this."""
+        return self._feed.pipe is not None and self._feed.pipe.find_end()
+
     def position(self) -> int:
         """Return how many bytes of the capture file have been read, for a progress bar."""
         return self._feed.position()

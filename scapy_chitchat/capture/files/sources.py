@@ -22,9 +22,9 @@ from typing import IO, TypeAlias
 
 from scapy_chitchat.capture.files.compression import Damaged, decompressed, magic_of
 from scapy_chitchat.capture.files.frame import Frame
+from scapy_chitchat.capture.files.pipes import PipeReader
 from scapy_chitchat.capture.files.remote import RemoteFile, is_remote, remote_files
 from scapy_chitchat.util.shell import install_command
-from scapy_chitchat.util.waiting import wait_until_ready
 
 Source: TypeAlias = "str | os.PathLike[str] | IO[bytes]"
 """A path, ``-`` for standard input, or an open binary stream."""
@@ -123,8 +123,11 @@ class Feed:
         # an object that can only read to a given size is asked for no more than is needed: it may be a pipe
         self._reads_ahead = hasattr(stream, "read1")
         self._read = getattr(stream, "read1", stream.read)
+        self.pipe: PipeReader | None = None
+        """None if the source isn't a pipe, or one that we can't wait for."""
         if can_time_out and (descriptor := _descriptor_of(stream)) is not None:
-            self._read = partial(self._read_in_time, descriptor, self._read)
+            self.pipe = PipeReader(descriptor, self._read)
+            self._read = partial(self._read_in_time, self.pipe)
         self.start = self.more(b"", LONGEST_MAGIC)
         """The first bytes, decompressed."""
         self._decompress()
@@ -132,11 +135,12 @@ class Feed:
     def _time_left(self) -> float:
         return min(self._deadline, _outer_deadline.get()) - time.perf_counter()
 
-    def _read_in_time(self, descriptor: int, read: Callable[[int], bytes], size: int) -> bytes:
-        """Return the next bytes of a pipe, or raise TimeIsUp. ``read`` must not leave any bytes in a buffer."""
+    def _read_in_time(self, pipe: PipeReader, size: int) -> bytes:
+        """Return the next bytes of a pipe, or raise TimeIsUp."""
         while (left := self._time_left()) > 0:
-            if left == inf or wait_until_ready(descriptor, min(left, _LONGEST_WAIT)):
-                return read(size)
+            timeout = None if left == inf else min(left, _LONGEST_WAIT)
+            if (data := pipe.read(size, timeout)) is not None:
+                return data
         self.close()
         raise TimeIsUp
 

@@ -51,7 +51,8 @@ def stopping_live_pipes(captures: CaptureSet) -> AbstractContextManager[None]:
 
 def _has_live_pipe(captures: CaptureSet) -> bool:
     unfinished = (file for number, file in enumerate(captures.files) if not captures.has_ended(number))
-    return any(is_pipe(file) and _may_have_writer(file) for file in unfinished)
+    pipes = (file for file in unfinished if is_pipe(file) and _may_have_writer(file))
+    return not all(map(captures.find_end_of_pipe, pipes))
 
 
 def _may_have_writer(pipe: str) -> bool:
