@@ -33,7 +33,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "At least one node of {{ or $labels.exported_cluster $labels.cluster }} is gone: crashed, cut off or scaled down. scapy-chitchat diagnose names it: restart it if it has stopped, and check its network if it runs. If you removed it, silence this alert until the others forget the node."
+          summary: "At least one node of {{ or $labels.exported_cluster $labels.cluster }} is dead to its peers: it has crashed, is cut off, was scaled down, or is being ignored because it restarted with the same generation ID. scapy-chitchat diagnose names it: restart it if it has stopped, and check its network and its generation ID if it is running. If you removed it, silence this alert until the others forget the node."
       - alert: ChitchatMemberStaysDead
         # What may be the scale-down of a StatefulSet has the severity "warning". A restarted pod is back within 5 minutes.
         expr: >-
@@ -44,7 +44,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "At least one node of {{ or $labels.exported_cluster $labels.cluster }} has been gone for 5 minutes, and it does not look like a scale-down. Without a metastore, no node is ready. scapy-chitchat diagnose names the node: check its process, its host and its network."
+          summary: "At least one node of {{ or $labels.exported_cluster $labels.cluster }} has been dead to its peers for 5 minutes, and it does not look like a scale-down. Without a metastore, no node is ready. scapy-chitchat diagnose names the node: check its process, its host and its network. If it is running but ignored, restart it with a higher generation ID."
       - alert: ChitchatNotReady
         expr: >-
           max by (cluster, exported_cluster) (chitchat_problems{kind="not-ready"}) > 0

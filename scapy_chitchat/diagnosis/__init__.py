@@ -8,7 +8,8 @@ Read the class ``Diagnosis`` below first, and then finders.py. A diagnosis takes
    - outages.py judges who was gone, when a result is wanted. history.py lists these outages, with the help of
      roles.py and turnover.py, which count the nodes of each role.
    - The rules in finders.py judge only the present, every few seconds: readiness.py finds nodes that are not ready,
-     and links.py messages that are lost or late. log.py remembers their episodes, and gives them an end.
+     ignored_nodes.py those that their peers ignore, and links.py messages that are lost or late.
+     log.py remembers their episodes, and gives them an end.
 3. entries.py drops the symptoms of other episodes, and adds up repeats.
 4. vetoes.py adds a warning for each raw count that is too high, whatever the rules have made of it.
 5. wording.py puts an entry into words, which makes it a ``Problem`` (problem.py).

@@ -21,6 +21,7 @@ from scapy_chitchat.cluster.results.reachability import Isolated
 from scapy_chitchat.cluster.traffic.requests import RECENT
 from scapy_chitchat.diagnosis.episode import OFTEN, Episode
 from scapy_chitchat.diagnosis.facts import ClusterFacts, EventSeries
+from scapy_chitchat.diagnosis.ignored_nodes import ignored_nodes
 from scapy_chitchat.diagnosis.links import failing_links
 from scapy_chitchat.diagnosis.readiness import not_ready
 
@@ -222,6 +223,7 @@ FINDERS: tuple[Callable[[ClusterFacts], Iterator[Episode]], ...] = (
     digests,
     same_names,
     addresses,
+    ignored_nodes,
     other_clusters,
     failing_links,
 )

@@ -31,7 +31,7 @@ SAID = {
     "other-cluster-id": {
         "warning other-cluster": "searcher-1 have the cluster_id prod-eu, no longer prod",
     },
-    "same-generation": {"warning restarted": "The generation_id of searcher-1 stayed the same"},
+    "same-generation": {"problem unreachable": "The generation_id of searcher-1 stayed the same"},
     # messages between living nodes
     "cut-off-from-two": {"warning lossy": "Messages from 2 nodes (indexer-2 and searcher-0) to indexer-1"},
     "firewall-admits-one": {"warning lossy": "100% of the requests from 4 nodes (indexer-0, "},

@@ -35,6 +35,7 @@ FAULTS = {
     KNOWN_FAULTS / "faults" / "large-answers-lost.pcap.xz": {"ChitchatNotRead"},
     KNOWN_FAULTS / "faults" / "one-way-and-a-death.pcap.xz": {"ChitchatNotRead", *DEAD},
     KNOWN_FAULTS / "faults" / "gone-before-the-capture.pcap.xz": {"ChitchatMemberDead"},
+    KNOWN_FAULTS / "faults" / "same-generation.pcap.xz": DEAD,
     KNOWN_FAULTS / "faults" / "stands-still-again.pcap.xz": {"ChitchatSlow"},
     HERE / "two-of-four-killed.pcap.xz": {"ChitchatMembersLost", *DEAD},
 }

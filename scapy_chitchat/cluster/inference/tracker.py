@@ -15,6 +15,7 @@ from scapy_chitchat.cluster.base.emitter import EventEmitter
 from scapy_chitchat.cluster.base.events import Event
 from scapy_chitchat.cluster.base.settings import Settings
 from scapy_chitchat.cluster.inference.anomalies import Anomalies
+from scapy_chitchat.cluster.inference.ignored_nodes import IgnoredNodes
 from scapy_chitchat.cluster.inference.key_values import KeyValues
 from scapy_chitchat.cluster.inference.loss_accounting import LossAccounting
 from scapy_chitchat.cluster.inference.partitions import Splits
@@ -54,6 +55,7 @@ class Tracker:
         self.owners = Owners(ids, emit)
         self.timing = Timing(settings, ids)
         self.anomalies = Anomalies(ids, emit)
+        self.ignored_nodes = IgnoredNodes(self.owners)
         self.recent_pairs = RecentPairs(peers)
         self.propagation = Propagation(settings, cluster_id, ids, emit)
         self.key_values = KeyValues(self.observers, ids, self.propagation, emit)
@@ -344,4 +346,5 @@ class Tracker:
             observer.forget_generations(gone)
         for part in (self.owners, self.anomalies, self.propagation, self.timing, self.key_values, self.losses):
             part.forget(gone)
+        self.ignored_nodes.forget(gone)
         return gone

@@ -110,6 +110,8 @@ class Life:
     """The inbox at the address from which the generation spoke last."""
     heartbeat: int = 0
     """The highest heartbeat that any node has stated."""
+    stale_heartbeat: int = 0
+    """A heartbeat from an earlier run with the same generation_id, which other nodes still repeat; 0 if none."""
     lives_since: int = 0
     """The time of the first sign of life; 0 if there was none."""
     absences: list[Absence] = field(default_factory=list)
@@ -196,7 +198,7 @@ class Life:
         self.versions.other_claimed(version, frame, now)
         if not self.heartbeat:
             self.heartbeat = heartbeat  # the first one is no sign of life: the node may be long dead
-        return heartbeat > self.heartbeat
+        return heartbeat > self.heartbeat and heartbeat != self.stale_heartbeat
 
     def heartbeat_rose(self, heartbeat: int, now: int, interval: int, capture_resumed: int) -> None:
         """Record a new highest heartbeat. ``capture_resumed`` is the end of the cluster's last idle period."""

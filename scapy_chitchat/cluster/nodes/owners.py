@@ -208,6 +208,15 @@ class Owners:
         self._emit("restarted", generation, earlier_generation_id=self._ids[generation].generation_id, seconds=silence)
         return True
 
+    def distrust_heartbeat(self, generation: int, stale: int, own: int, now: int, interval: int) -> None:
+        """Record that peers keep a ``stale`` heartbeat from an earlier run, and that the generation is at ``own``."""
+        life = self.lives[generation]
+        life.stale_heartbeat = stale
+        if life.heartbeat > own:
+            # It has been running all along, so the time since the last increase wasn't a pause.
+            life.last_rise, life.pause = now, None
+            self._raise_heartbeat(generation, life, own, now, interval, is_own=True)
+
     def take_own_numbers(self, generation: int, before: Numbers | None, stated: Numbers, now: int) -> None:
         """Record that a generation's numbers went from ``before`` to ``stated``, and report what they contradict."""
         for what in self.lives[generation].stated_numbers(before, stated, now):

@@ -74,6 +74,7 @@ def past(tracker: Tracker, observers: list[Observer], latest: int) -> Past:
     ids, named = tracker.ids, generations_named_by(observers)
     silence, pause = longest_silence(tracker.interval), longest_pause(tracker.interval)
     members, watched = [], tracker.owners.idle.watched
+    ignored = dict(tracker.ignored_nodes.current(tracker.time, tracker.interval))
     for generation, life in tracker.lives.items():
         # A starting node of Quickwit fetches the states of long gone nodes, and gossips them with heartbeat 0.
         if not life.heartbeat:
@@ -96,7 +97,7 @@ def past(tracker: Tracker, observers: list[Observer], latest: int) -> Past:
             first=life.first_seen,
             last=last,
             lived=life.lives_since > 0,
-            is_gone=is_gone,
+            is_gone=is_gone and generation not in ignored,
             is_dropped=generation not in named,
             is_captured=tracker.losses.has_traffic_of(generation),
             absences=[

@@ -11,12 +11,14 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Sequence
+from copy import copy
 from operator import attrgetter
 from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
 from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.inference.ignored_nodes import IgnoredRun
 from scapy_chitchat.cluster.inference.partitions import Split
 from scapy_chitchat.cluster.nodes.key_history import History
 from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause, longest_silence
@@ -77,6 +79,15 @@ class Misaddressed(NamedTuple):
     advertised: str
 
 
+class IgnoredNode(NamedTuple):
+    """A node that keeps sending while its peers ignore its heartbeats."""
+
+    node_id: str
+    run: IgnoredRun
+    has_restarted: bool
+    """Whether the capture shows it restarting with the same generation_id."""
+
+
 class Reach(NamedTuple):
     """Facts for the diagnosis of a cluster: which nodes are gone, do not reach each other, or lack changes."""
 
@@ -126,6 +137,7 @@ class Reach(NamedTuple):
     """Whether the nodes are Quickwit's; None if the capture does not show that."""
     gaps: Sequence[tuple[int, int]] = ()
     """The start and the end of each time of ten rounds or more that the capture may lack."""
+    ignored: Sequence[IgnoredNode] = ()
 
 
 def reach(tracker: Tracker, peers: Peers, with_past: bool) -> Reach:
@@ -185,6 +197,10 @@ def reach(tracker: Tracker, peers: Peers, with_past: bool) -> Reach:
             (period.since, period.until)
             for period in tracker.owners.idle.all
             if period.is_gap and period.until - period.since >= silence
+        ],
+        ignored=[
+            IgnoredNode(ids[generation].node_id, copy(run), has_restarted=lives[generation].starts > 1)
+            for generation, run in tracker.ignored_nodes.current(tracker.time, tracker.interval)
         ],
     )
 

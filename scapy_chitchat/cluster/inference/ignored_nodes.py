@@ -1,0 +1,88 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Find nodes that keep sending while their peers ignore them.
+
+This happens when a node restarts without changing its generation_id. Its heartbeat starts again at 1, but its peers
+still remember, say, 803 from its previous run, and consider it dead until it has counted past that.
+
+We don't need to see the restart. A peer reads a Syn before it answers, so its SynAck normally repeats the asker's new
+heartbeat. If it has a higher one than the asker itself, or leaves the asker out because it has long considered it dead,
+it has ignored the Syn's heartbeat. One such answer proves nothing, since messages can be late and a peer needs a few
+rounds to take a node back. So the answers have to stay the same while the asker's own heartbeat increases.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause, longest_silence
+from scapy_chitchat.cluster.nodes.observer import Observer
+from scapy_chitchat.cluster.nodes.owners import Owners
+from scapy_chitchat.cluster.traffic.digests import Digest
+from scapy_chitchat.cluster.traffic.inbox import Delivered
+
+_PEERS_PER_ROUND = 3
+"""The number of live peers that a node sends a Syn to in each round."""
+
+
+@dataclass(slots=True)
+class IgnoredRun:
+    """An unbroken run of SynAcks that have ignored a node's heartbeat."""
+
+    since: int
+    first_frame: int
+    first_heartbeat: int
+    """The node's own heartbeat at the first of these answers."""
+    last: int
+    heartbeat: int
+    """The node's own heartbeat at the latest one."""
+    stale_heartbeat: int
+    """The heartbeat that the peers have for the node; 0 if their digests leave it out."""
+    cluster_size: int
+
+    def has_lasted(self, nanoseconds: int) -> bool:
+        """Return whether the node has been ignored for this long, and was demonstrably running."""
+        return self.last - self.since >= nanoseconds and self.heartbeat != self.first_heartbeat
+
+
+class IgnoredNodes:
+    """The generations of one cluster whose heartbeats were ignored in the latest answer that they got."""
+
+    def __init__(self, owners: Owners) -> None:
+        self._owners = owners
+        self._runs: dict[int, IgnoredRun] = {}
+
+    def answer_sent(self, asker: Observer, syn_ack: Delivered, digest: Digest, interval: int) -> None:
+        """Check what a SynAck with this ``digest`` says about the node that it goes to."""
+        generation, now = asker.generation, syn_ack.time
+        claimed = digest.heartbeat_of(generation)
+        if claimed <= asker.heartbeat and generation in digest.places:
+            self._runs.pop(generation, None)
+            return
+        if not interval or now - asker.last_digest_at > longest_pause(interval):
+            return  # the Syn may have come from another node, which has taken over the address
+        run = self._runs.get(generation)
+        if run is None or claimed > run.stale_heartbeat > 0:
+            # If the peers' heartbeat for the node still increases, it isn't stale: the node's own messages are late.
+            run = IgnoredRun(now, syn_ack.frame, asker.heartbeat, now, asker.heartbeat, claimed, len(digest.places))
+            self._runs[generation] = run
+        run.last, run.heartbeat = now, asker.heartbeat
+        run.stale_heartbeat = max(run.stale_heartbeat, claimed)
+        if run.has_lasted(longest_pause(interval)):
+            self._owners.distrust_heartbeat(generation, run.stale_heartbeat, run.heartbeat, now, interval)
+
+    def current(self, now: int, interval: int) -> Iterator[tuple[int, IgnoredRun]]:
+        """Yield the generations that are still sending at ``now``, and have been ignored for long enough to be sure."""
+        silence = longest_silence(interval)
+        for generation, run in self._runs.items():
+            # A capture on one of its peers only shows the node when it happens to pick that peer.
+            rounds_between_contacts = max(1, run.cluster_size // _PEERS_PER_ROUND)
+            is_sending = self._owners.idle.watched(run.last, now) < silence * rounds_between_contacts
+            is_replaced = self._owners.lives[generation].replaced_at > 0
+            if run.has_lasted(silence) and is_sending and not is_replaced:
+                yield generation, run
+
+    def forget(self, generations: set[int]) -> None:
+        """Forget generations that are gone from the cluster."""
+        for generation in generations:
+            self._runs.pop(generation, None)

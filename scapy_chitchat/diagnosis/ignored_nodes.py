@@ -1,0 +1,58 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Report nodes that keep sending while their peers ignore them (see cluster/inference/ignored_nodes.py)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+
+from scapy_chitchat.cluster.results.reachability import IgnoredNode
+from scapy_chitchat.diagnosis.episode import Episode, Words
+from scapy_chitchat.diagnosis.facts import ClusterFacts
+from scapy_chitchat.diagnosis.problem import duration, short
+from scapy_chitchat.diagnosis.wording import only
+
+_ADVICE = "Give it a higher generation ID every time it starts, such as the current time."
+_ADVICE_WHILE_IGNORED = "Restart it with a higher generation ID, and use a new one for every start."
+
+
+def ignored_nodes(facts: ClusterFacts) -> Iterator[Episode]:
+    """Yield an episode for each node that its peers consider dead although it is sending."""
+    reach = facts.reach
+    for node in reach.ignored:
+        was_ignored_at_once = node.run.since - reach.began < reach.silence
+        yield Episode(
+            # To its peers it is as good as dead, so it has to raise the same alerts as a node that we can't hear.
+            kind="unreachable",
+            severity="problem",
+            nodes=[node.node_id],
+            since=node.run.since,
+            last=node.run.last,
+            from_start=was_ignored_at_once and not node.has_restarted,
+            words=partial(_describe, node),
+        )
+
+
+def _describe(node: IgnoredNode, episode: Episode) -> Words:
+    name, run = short(node.node_id), node.run
+    is_over = episode.until is not None
+    length = duration((episode.until or run.last) - episode.since)
+    if not node.has_restarted or episode.ending == "unknown":
+        length = f"at least {length}"
+
+    if is_over:
+        text = f"{name} kept sending, but its peers ignored it for {length}."
+    else:
+        text = f"{name} keeps sending, but its peers have ignored it for {length}."
+    if node.has_restarted:
+        text += f" The generation_id of {name} stayed the same when it restarted."
+    if not run.stale_heartbeat:
+        evidence = "the answers to its Syns leave it out of their digests"
+    else:
+        evidence = f"its heartbeat is {run.first_heartbeat:,}, but the answer to its Syn has {run.stale_heartbeat:,}"
+        if not is_over:
+            text += f" Its heartbeat is {run.heartbeat:,}, and they consider it dead until it passes "
+            text += f"{run.stale_heartbeat:,}."
+
+    advice = _ADVICE if is_over else _ADVICE_WHILE_IGNORED
+    return Words(text, [f"frame {run.first_frame}: {evidence}"], f"state --wide{only(episode.nodes)}", advice)
