@@ -55,4 +55,6 @@ def _describe(node: IgnoredNode, episode: Episode) -> Words:
             text += f"{run.stale_heartbeat:,}."
 
     advice = _ADVICE if is_over else _ADVICE_WHILE_IGNORED
-    return Words(text, [f"frame {run.first_frame}: {evidence}"], f"state --wide{only(episode.nodes)}", advice)
+    # This shows the node's own heartbeat next to the one that its peers have for it.
+    command = f"read --rows --fields time,source,digest.node_id,digest.heartbeat{only(episode.nodes)}"
+    return Words(text, [f"frame {run.first_frame}: {evidence}"], command, advice)
