@@ -44,6 +44,8 @@ from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 
 TRAFFIC_SHARE = 0.8
 """The share of the messages read by a node from which the capture counts as having the node's traffic."""
+ROUNDS_PER_STRAY_READ = 5
+"""A node that reads at most one message in this many rounds isn't gossiping. Normally, it reads several per round."""
 WHOLE_AFTER = 100
 """The number of messages that a node reads, all of them captured, after which the capture counts as whole again."""
 MISSING_SHARE = 0.01
@@ -100,15 +102,17 @@ class LossAccounting:
     def has_traffic_of(self, generation: int) -> bool:
         """Return whether the capture has most messages that were read at a generation's address (rule 1).
 
-        A generation that has read no message in several rounds counts, too: there was nothing to capture.
+        This is also true of a generation that has read almost nothing in several rounds, since there was nothing to
+        capture. A node that is cut off may still read a few local messages, such as a probe's Syn.
         """
         observer = self._observers.get(generation)
         if observer is None:
             return self._had_traffic.get(generation, False)
         inbox = observer.inbox
-        if not inbox.read_captured and not inbox.read_uncaptured:
-            return observer.rounds.count > ROUNDS_UNTIL_SILENT
-        return inbox.share >= TRAFFIC_SHARE
+        if inbox.share >= TRAFFIC_SHARE:
+            return True
+        rounds = observer.rounds.count
+        return rounds > ROUNDS_UNTIL_SILENT and inbox.read_uncaptured * ROUNDS_PER_STRAY_READ <= rounds
 
     def is_whole(self, inbox: Inbox) -> bool:
         """Return whether the capture has all that a node reads, and so proves what it did not read (rule 2)."""
@@ -119,11 +123,10 @@ class LossAccounting:
     def share(self, generations: Iterable[int]) -> float | None:
         """Return the captured share of the messages that generations have read; None if they have read no message.
 
-        Only those count for which ``has_traffic_of`` is true.
+        A generation only counts if the capture has most of the messages that it has read.
         """
-        inboxes = [
-            self._observers[each].inbox for each in generations if each in self._observers and self.has_traffic_of(each)
-        ]
+        observers = (self._observers[generation] for generation in generations if generation in self._observers)
+        inboxes = [observer.inbox for observer in observers if observer.inbox.share >= TRAFFIC_SHARE]
         read = sum(inbox.read_captured + inbox.read_uncaptured for inbox in inboxes)
         return sum(inbox.read_captured for inbox in inboxes) / read if read else None
 

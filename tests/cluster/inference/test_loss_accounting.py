@@ -65,6 +65,15 @@ def test_rule_1_most_messages_are_the_traffic(read: int, has_traffic: bool) -> N
     assert nodes.losses.has_traffic_of(RECEIVER) == has_traffic
 
 
+@pytest.mark.parametrize(("uncaptured", "has_traffic"), [(0, True), (1, True), (4, True), (20, False)])
+def test_rule_1_a_few_probes_do_not_hide_that_a_node_receives_nothing(uncaptured: int, has_traffic: bool) -> None:
+    nodes = TwoNodes()
+    nodes.receiver.rounds.count = 20
+    nodes.settle(unexplained=uncaptured)
+    assert nodes.losses.has_traffic_of(RECEIVER) == has_traffic
+    assert nodes.losses.share([RECEIVER]) is None
+
+
 @pytest.mark.parametrize(
     ("missing", "since", "is_whole"), [(0, 0, True), (1, 99, False), (1, 100, True), (2, 100, False)]
 )
