@@ -12,6 +12,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.traffic.requests import Outcome
 from scapy_chitchat.diagnosis.problem import SEVERITIES, ProblemKind, Severity
 
 OFTEN = 3
@@ -36,6 +37,14 @@ class Words(NamedTuple):
     """The subcommand that shows more, without times and without the capture."""
     check: str = ""
     """What to check first, if that is not the usual advice for the kind."""
+
+
+class Failures(NamedTuple):
+    """How to tell whether the requests on an episode's links are still failing."""
+
+    has_failed: Callable[[Outcome], bool]
+    patience: int
+    """The nanoseconds without a failed request after which the episode is over."""
 
 
 class Episode(msgspec.Struct, frozen=True, kw_only=True, eq=False):
@@ -72,6 +81,21 @@ class Episode(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     """What became of the nodes when the rule stopped finding the episode."""
     not_ready: Sequence[str] = ()
     """The nodes that turned NOT_READY as a consequence."""
+    failures: Failures | None = None
+    """Set for an episode with ``links``."""
+    may_be_older: bool = False
+    """Whether it may have begun before ``since``. With ``from_start``, that is certain."""
+    is_starting: bool = False
+    """Whether its node has been NOT_READY ever since it started."""
+    needs_control_plane: bool = False
+    """Whether one of its nodes is starting, and can't become READY without Quickwit's control plane."""
+    absent_control_planes: Sequence[str] = ()
+    """The control planes that were gone while such a node was waiting."""
+
+    @property
+    def is_partly_unseen(self) -> bool:
+        """Whether we missed its start or the moment when it ended, so that ``length`` is only a lower bound."""
+        return self.from_start or self.may_be_older or self.ending == "unknown"
 
     @property
     def end(self) -> int:

@@ -18,7 +18,7 @@ import scapy_chitchat.diagnosis.wording as wording
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.reachability import Link, Reach
 from scapy_chitchat.cluster.traffic.requests import LATE_AFTER, SLOW, Outcome
-from scapy_chitchat.diagnosis.episode import MANY_REQUESTS, Episode, Words
+from scapy_chitchat.diagnosis.episode import MANY_REQUESTS, Episode, Failures, Words
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.problem import ProblemKind
 
@@ -49,6 +49,7 @@ class Series(NamedTuple):
     failed: dict[Link, list[Outcome]]
     since: int
     last: int
+    failures: Failures | None = None
 
     @property
     def directions(self) -> list[tuple[str, str]]:
@@ -80,6 +81,8 @@ class Series(NamedTuple):
         ends = sorted({name for link in self.failed for name in link.ends})
         named = sorted(nodes) or (self.end if self.is_to_blame else ends)
         subjects = self.end if len(ends) > 2 else named
+        first_request = min(link.outcomes[0].time for link in self.failed)
+        patience = self.failures.patience if self.failures else _OVER_AFTER
         return Episode(
             kind=kind,
             severity="warning",
@@ -88,6 +91,8 @@ class Series(NamedTuple):
             since=self.since,
             last=self.last,
             links=self.directions,
+            failures=self.failures,
+            may_be_older=self.since - first_request <= patience,
             words=words,
         )
 
@@ -103,7 +108,7 @@ def _series(
         since = max((later for time, later in pairwise([*times, now]) if later - time > patience), default=times[0])
         if sum(time >= since for time in times) >= least and times[-1] - since >= length:
             recent = {link: some for link in group if (some := [each for each in failed[link] if each.time >= since])}
-            yield Series(end, is_to_blame, recent, since, times[-1])
+            yield Series(end, is_to_blame, recent, since, times[-1], Failures(has_failed, patience))
 
 
 def _grouped(bad: list[Link], links: Iterable[Link]) -> Iterator[tuple[list[str], list[Link], bool]]:

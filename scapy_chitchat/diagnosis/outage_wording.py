@@ -21,9 +21,19 @@ _IF_NO_ROLLOUT = "If you did not roll out, check the logs of the processes that 
 
 def _length(outages: Sequence[Outage]) -> str:
     """Return a length that is true of each outage: ``4.2 s``, ``4.2 s to 9.0 s`` or ``at least 4.2 s``."""
-    if any(each.from_start or each.length < each.end - each.since - SECOND for each in outages):
+    if _is_partly_unseen(outages):
         return f"at least {duration(min(each.length for each in outages))}"
     return extent([each.length for each in outages], duration)
+
+
+def _total(nanoseconds: int, outages: Sequence[Outage]) -> str:
+    """Return a duration that was calculated from these outages: ``4.2 s`` or ``at least 4.2 s``."""
+    return f"at least {duration(nanoseconds)}" if _is_partly_unseen(outages) else duration(nanoseconds)
+
+
+def _is_partly_unseen(outages: Sequence[Outage]) -> bool:
+    """Return whether any of the outages began before the capture, or overlaps a gap in it."""
+    return any(outage.from_start or outage.length < outage.end - outage.since - SECOND for outage in outages)
 
 
 def _timed(outages: Sequence[Outage]) -> list[Outage]:
@@ -36,15 +46,15 @@ def _vacancy(history: OutageHistory, outages: Sequence[Outage]) -> str:
     by_role: defaultdict[Role, list[Outage]] = defaultdict(list)
     for outage in _timed(outages):
         by_role[history.roles.of(outage.member)].append(outage)
-    vacancies = [(0, "")]
+    vacancies = [(0, "", "")]
     for group in by_role.values():
         by_service: Counter[str] = Counter()
         for span in _spans(group):
             vacant, service = history.roles.vacancy(group[0].member, *span)
             by_service[service] += vacant
-        vacancies += [(vacant, service) for service, vacant in by_service.items()]
-    vacant, service = max(vacancies)
-    return f" For {duration(vacant)}, no {short(service)} was seen in service." if vacant >= SECOND else ""
+        vacancies += [(vacant, service, _total(vacant, group)) for service, vacant in by_service.items()]
+    vacant, service, length = max(vacancies)
+    return f" For {length}, no {short(service)} was seen in service." if vacant >= SECOND else ""
 
 
 def _spans(outages: Sequence[Outage]) -> list[Span]:
@@ -69,7 +79,7 @@ def _role_counts(history: OutageHistory, outages: Sequence[Outage]) -> str:
         is_over = all(each.outcome == "replaced" for each in group)
         if is_over and (fewest or not role) and (short_for := length_of(_spans(group))) >= SECOND:
             lacked = f"up to {most:,} nodes" if (most := _most_at_once(group)) > 1 else "1 node"
-            text += f". For {duration(short_for)}, the {'role' if role else 'cluster'} lacked {lacked}"
+            text += f". For {_total(short_for, _timed(group))}, the {'role' if role else 'cluster'} lacked {lacked}"
         if fewest:
             text += f", with never fewer than {fewest:,} in service"
         text += "."
@@ -104,11 +114,18 @@ def gone(command: str, history: OutageHistory, group: Sequence[Outage], episode:
     return Words(text, list(filter(None, evidence)), command + only(episode.nodes), check)
 
 
+def too_few_younger(successors: int, history: OutageHistory, group: Sequence[Outage], episode: Episode) -> Words:
+    """Describe nodes that ended before the capture, when younger nodes can only account for some of them."""
+    words = gone("state --wide", history, [outage._replace(start=None) for outage in group], episode)
+    count = f"Only {counted(successors, 'younger node')} could have taken the place of these {len(group):,}."
+    return words._replace(text=f"{words.text} {count}")
+
+
 def gone_or_replaced(_: OutageHistory, __: Sequence[Outage], episode: Episode) -> Words:
     """Describe nodes that ended at an unknown time, so that younger ones may or may not be their successors."""
     they = "it is missing, or a younger node has replaced it"
     if len(episode.nodes) > 1:
-        they = "some are missing, or younger nodes have replaced them"
+        they = f"some are missing, or {len(episode.nodes):,} younger nodes have replaced them"
     return Words(
         f"{names(episode.nodes)} left before the capture: either {they}.",
         [_silent(episode.nodes)],
@@ -167,7 +184,10 @@ def restarted_often(history: OutageHistory, outages: Sequence[Outage], episode: 
     if episode.from_start:
         text += ", also counting generations from before the capture"
     elif min(silences.values()) >= SECOND:
-        text += f", with {extent(silences.values(), duration)} of silence in all"
+        total = extent(silences.values(), duration)
+        if _is_partly_unseen(restarts):
+            total = f"at least {duration(min(silences.values()))}"
+        text += f", with {total} of silence in all"
     text += f": {_BOTH_READINGS}."
     if down := [each for each in outages if each.outcome == "gone"]:
         who = names([each.member.node_id for each in down])

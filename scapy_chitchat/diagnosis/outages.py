@@ -12,7 +12,9 @@ Each outage belongs to the first rule that fits it. No rule asks what an operato
 6. The node announced its shutdown: a note, unless it leaves a service without a node or a hole in a StatefulSet for
    long, or does not end. An announcement right after the start does not count in rule 3.
 7. The node has not come back: a problem. It is a warning if its role has new nodes, if it ended before the capture and
-   its role has a younger node, or if its Deployment or StatefulSet still has pods and no hole.
+   its role has enough younger nodes, or if its Deployment or StatefulSet still has pods and no hole.
+
+If the capturing node receives nothing at all, rules 3 to 7 can't say what became of the others, so it gets one entry.
 
 Outages that begin within five rounds are one entry. If the capturing nodes miss half of the cluster or more, the entry
 is about them, because they may be cut off themselves. Leaving the digests ends an outage only for the metrics.
@@ -35,6 +37,7 @@ from scapy_chitchat.diagnosis.episode import AGAIN_WITHIN, LAG, OFTEN, Episode, 
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.history import Outage, OutageEnd, OutageHistory, ended_orderly, witnesses
 from scapy_chitchat.diagnosis.problem import ProblemKind, Severity
+from scapy_chitchat.diagnosis.readiness import with_startup
 from scapy_chitchat.diagnosis.roles import UNKNOWN
 
 _LONG_OUTAGE = 30 * SECOND
@@ -65,6 +68,7 @@ class Outages:
         self.episodes = [
             *self._moved(elsewhere),
             *self._came_back(),
+            *self._cut_off(),
             *self._repeated("restarted", "restarted", self._name_of, wording.restarted_often),
             *self._repeated("replaced", "removed", self._role_of, wording.replaced_often),
             *self._slow(),
@@ -93,6 +97,26 @@ class Outages:
             yield self._judge("paused", "warning", group, wording.stalled)
         for group in self._together(self._left("heard-again")):
             yield self._judge_silence("warning", group)
+
+    def _cut_off(self) -> Iterator[Episode]:
+        """Report a capturing node that hasn't heard from any other node during the whole capture."""
+        heard = {member.node_id for member in self._reach.past.members if member.lived}
+        unheard = [outage for outage in self._left("gone") if not outage.member.lived and not outage.member.announced]
+        if len(heard) != 1 or not unheard:
+            return
+        now = self._facts.now
+        capturing = witnesses(self._reach, [outage.member for outage in unheard], unheard[0].since, now)
+        if not capturing:
+            return
+        # If the node has only just started, turnover.py has taken it for the successor of a peer.
+        for outage in self._left("replaced"):
+            if outage.start and outage.start.lived:
+                del self._unjudged[outage]
+                unheard.append(unheard[0]._replace(member=outage.member))
+        severity: Severity = "warning" if self._is_spare(unheard) else "problem"
+        episode = self._judge("unreachable", severity, unheard, partial(wording.gone, "state --wide"))
+        words = partial(wording.not_heard, "state --wide", unheard)
+        yield replace(episode, nodes=capturing, others=episode.nodes, words=words)
 
     def _repeated(
         self, outcome: OutageEnd, kind: ProblemKind, key: Callable[[Outage], Hashable], words: Wording
@@ -155,6 +179,7 @@ class Outages:
         for member in (each for each in self._reach.past.members if each.announced and each.lived):
             since, end = member.announced, member.last if member.is_gone else self._facts.now
             drain = Outage(member, "shut-down" if member.is_gone else "gone", since, end, end - since)
+            drain = drain._replace(from_start=since <= self._reach.began)
             vacant, _ = self._roles.vacancy(*drain.span)
             if vacant >= _LONG_OUTAGE or drain.length > _LONGEST_DRAIN:
                 severity: Severity = "problem" if vacant >= _LONG_OUTAGE else "warning"
@@ -163,8 +188,7 @@ class Outages:
     def _gone(self) -> Iterator[Episode]:
         """Rule 7: a node has not come back."""
         now = self._facts.now
-        if unproven := [each for each in self._left("gone") if self._history.turnover.may_be_replaced(each.member)]:
-            yield self._judge("unreachable", "warning", unproven, wording.gone_or_replaced)
+        yield from self._gone_before_capture()
         for series in _grouped(self._left("gone"), self._role_of).values():
             if any(each.start for each in series):  # fewer started than ended, and any of these may be missing
                 vacant, _ = self._roles.vacancy(series[0].member, now - 1, now)
@@ -175,8 +199,28 @@ class Outages:
         for series in _grouped(self._left("gone"), self._role_of).values():
             yield self._judge_silence("warning", series)
 
+    def _gone_before_capture(self) -> Iterator[Episode]:
+        """Rule 7, continued: nodes ended before the capture, and their role has younger nodes."""
+        maybe_replaced: list[Outage] = []
+        for series in _grouped(self._left("gone"), self._role_of).values():
+            younger = self._history.turnover.younger_nodes([outage.member for outage in series])
+            group = [outage for outage in series if outage.member in younger.ended]
+            if younger.are_enough:
+                maybe_replaced += group
+            else:
+                severity: Severity = "warning" if self._is_spare(group) else "problem"
+                yield self._judge("unreachable", severity, group, partial(wording.too_few_younger, younger.successors))
+        if maybe_replaced:
+            maybe_replaced.sort(key=attrgetter("since"))
+            yield self._judge("unreachable", "warning", maybe_replaced, wording.gone_or_replaced)
+
     def with_ending(self, episode: Episode) -> Episode:
-        """Return an episode of another rule. If one of its nodes stopped as it ended, it gets that time as its end."""
+        """Return an episode from another rule, with what the history of the nodes adds to it.
+
+        If one of its nodes stopped as the episode ended, the episode gets that time as its end.
+        """
+        if episode.is_starting:
+            episode = with_startup(episode, self._history, self._reach)
         if episode.until is not None and (episode.ending == "recovered" or episode.links):
             earliest = max(episode.since, episode.until - self._reach.silence - LAG)
             for outage in (each for node_id in episode.nodes for each in self._by_name[node_id]):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Find the Quickwit nodes that gossip but are not ready, and attribute them to an outage of the metastore."""
+"""Find the Quickwit nodes that gossip but are not ready, and find the outage that may be the reason."""
 
 from __future__ import annotations
 
@@ -11,10 +11,14 @@ from msgspec.structs import replace
 
 import scapy_chitchat.diagnosis.wording as wording
 from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.results.member_history import Lifetime
+from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis.entries import OUTAGES
 from scapy_chitchat.diagnosis.episode import Episode, union, worst
 from scapy_chitchat.diagnosis.facts import ClusterFacts
+from scapy_chitchat.diagnosis.history import OutageHistory
 from scapy_chitchat.diagnosis.problem import Severity
+from scapy_chitchat.diagnosis.roles import Roles
 
 _SLOW_START = 20 * SECOND
 """The time of NOT_READY that is worth a note after a start. Quickwit is ready after 2 to 5 s."""
@@ -22,6 +26,10 @@ _LONG_NOT_READY = 30 * SECOND
 """The time of NOT_READY that is a problem."""
 _RECOVERY = 20 * SECOND
 """The longest time that nodes need to be READY after the metastore is back. Quickwit takes 4 to 7 s."""
+_CONTROL_PLANE_WAIT = 300 * SECOND
+"""How long a starting Quickwit node waits for the control plane."""
+_CONTROL_PLANE_CLIENTS = ("indexer", "janitor", "compactor")
+"""The services that wait for the control plane when they start."""
 
 
 def not_ready(facts: ClusterFacts) -> Iterator[Episode]:
@@ -33,14 +41,44 @@ def not_ready(facts: ClusterFacts) -> Iterator[Episode]:
     is_none_ready = len(reach.not_ready) == len(reach.living) and facts.now - latest >= _SLOW_START
     for node_id, since in reach.not_ready.items():
         if node_id not in reach.failed and (severity := _severity(node_id, facts, is_none_ready=is_none_ready)):
-            yield _episode(node_id, since, severity, facts)
+            yield replace(_episode(node_id, since, severity, facts), is_starting=node_id in reach.starting)
 
 
 def turned_ready(facts: ClusterFacts) -> Iterator[Episode]:
     """Yield an episode for each node that turned READY late, from a value that is older than the capture."""
     for member in facts.reach.past.members:
         if member.turned_ready - member.first >= _SLOW_START:
-            yield replace(_episode(member.node_id, member.first, "note", facts), until=member.turned_ready)
+            episode = _episode(member.node_id, member.first, "note", facts)
+            yield replace(episode, until=member.turned_ready, may_be_older=True)
+
+
+def with_startup(episode: Episode, history: OutageHistory, reach: Reach) -> Episode:
+    """Return the episode of a node that has never been READY, with what is known about its start."""
+    generations = (each for each in reach.past.members if each.node_id in episode.nodes and each.first <= episode.end)
+    member = max(generations, key=lambda generation: generation.first, default=None)
+    if member is None:
+        return episode
+    if member.started < reach.began:
+        episode = replace(episode, may_be_older=True)
+    if member.started and episode.since - member.started > _CONTROL_PLANE_WAIT:
+        return episode
+    roles = history.roles
+    is_client = any(_provides(member, service, roles) for service in _CONTROL_PLANE_CLIENTS)
+    if not is_client or _provides(member, "control-plane", roles):
+        return episode
+    absent = set()
+    for outage in history.outages:
+        since, until = max(outage.since, episode.since), min(outage.end, episode.end)
+        if since < until and _provides(outage.member, "control-plane", roles):
+            vacant, _ = roles.vacancy(outage.member, since, until)
+            if vacant:
+                absent.add(outage.member.node_id)
+    return replace(episode, needs_control_plane=True, absent_control_planes=sorted(absent))
+
+
+def _provides(member: Lifetime, service: str, roles: Roles) -> bool:
+    """Return whether a node runs a service. If the capture doesn't have the node's keys, judge by its name."""
+    return any(service in name for name in roles.of(member) or [member.node_id])
 
 
 def _severity(node_id: str, facts: ClusterFacts, *, is_none_ready: bool) -> Severity | None:
@@ -136,6 +174,9 @@ def _merged(group: Sequence[Episode]) -> Episode:
         max(group, key=lambda each: each.end),
         since=group[0].since,
         from_start=group[0].from_start,
+        may_be_older=any(episode.from_start or episode.may_be_older for episode in group),
+        needs_control_plane=any(episode.needs_control_plane for episode in group),
+        absent_control_planes=sorted({name for episode in group for name in episode.absent_control_planes}),
         severity=worst(each.severity for each in group),
         nodes=sorted(lengths),
         subjects=group[0].nodes,

@@ -5,14 +5,16 @@ Gossip does not show which node replaces which. So each start is only set off ag
 entries state nothing but the totals.
 
 An end before the capture counts at the latest possible time: when the capture first names the node. With an earlier
-time, a node that ran beside it for hours could pass for its successor.
+time, a node that ran beside it for hours could pass for its successor. Such an end has a weaker claim to a start than
+an end that the capture shows, so it goes without one if there aren't enough for both.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
 from collections import defaultdict, deque
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from operator import attrgetter
 from typing import NamedTuple
 
 from scapy_chitchat.cluster.base.units import SECOND
@@ -33,6 +35,25 @@ class RoleCount(NamedTuple):
     started: int
     fewest: int
     """The smallest number of its nodes in service; 0 also if that is unknown."""
+
+
+class YoungerNodes(NamedTuple):
+    """The nodes of a role that ended before the capture, and how many of them younger nodes may have replaced."""
+
+    ended: list[Lifetime]
+    successors: int
+
+    @property
+    def are_enough(self) -> bool:
+        """Whether a rollout could explain all of the ends."""
+        return self.successors == len(self.ended)
+
+
+class _Ledger(NamedTuple):
+    """The result of matching starts with ends. The fields are those of ``Turnover``, for a single role."""
+
+    set_off: dict[Lifetime, Lifetime]
+    missing: set[Lifetime]
 
 
 class Turnover:
@@ -67,53 +88,103 @@ class Turnover:
         role = self._roles.of(ended[0])
         times = [each.last for each in ended] + [self.set_off[each].started for each in ended if each in self.set_off]
         since, until = min(times), max(times)
-        is_seen = role != UNKNOWN and all(each.lived for each in ended)
+        are_all_seen = all(end.lived for end in ended)
+        # Ends from before the capture that went without a start are reported separately.
+        counted = [end for end in self._ends[role] if end.lived or not are_all_seen or end not in self.missing]
+        is_seen = role != UNKNOWN and are_all_seen
         return RoleCount(
             role,
-            ended=sum(since <= each.last <= until for each in self._ends[role]),
+            ended=sum(since <= each.last <= until for each in counted),
             started=sum(since <= each.started <= until for each in self._starts[role]),
             fewest=self._roles.fewest(role, min(each.last for each in ended), until) if is_seen else 0,
         )
 
-    def may_be_replaced(self, end: Lifetime) -> bool:
-        """Return whether a node ended before the capture, and a younger one of its role may be its successor."""
-        if end.lived or self._roles.pod(end).number is not None:
-            return False
-        return any(each.lived and _is_younger(each, end) for each in self._starts[self._roles.of(end)])
+    def younger_nodes(self, ends: Sequence[Lifetime]) -> YoungerNodes:
+        """Count the possible successors of missing nodes, which must all have the same role.
+
+        The result only includes the nodes that ended before the capture, and that are older than a possible successor.
+        """
+        taken = {start for end, start in self.set_off.items() if end.lived or end not in self.missing}
+        starts = [start for start in self._starts[self._roles.of(ends[0])] if start.lived and start not in taken]
+        unseen = [end for end in ends if not end.lived and self._roles.pod(end).number is None]
+        ended = [end for end in unseen if any(_is_younger(start, end) for start in starts)]
+        return YoungerNodes(ended, _count_successors(starts, ended))
 
     def _settle(self, role: Role) -> None:
-        """Set the starts of a role off against its ends, in the order of time."""
-        events = [(each.started, "start", each) for each in self._starts[role]]
-        events += [(each.last, "end", each) for each in self._ends[role]]
-        spare: deque[Lifetime] = deque()
-        shortages: list[list[Lifetime]] = []  # ends close to each other, of which some still lack a start
-        waiting: list[deque[Lifetime]] = []  # for each shortage: the ends that lack a start
-        for time, event, member in sorted(events, key=lambda each: each[0]):
-            while spare and spare[0].started < time - _OVERLAP:
-                spare.popleft()
-            if event == "start" and not shortages:
-                spare.append(member)
-            elif event == "start":
-                self.set_off[waiting[-1].popleft()] = member
-                if not waiting[-1]:
-                    del shortages[-1], waiting[-1]
-            elif start := _take_start(spare, member):
-                self.set_off[member] = start
-            elif shortages and member.last - shortages[-1][-1].last <= _OVERLAP:
-                shortages[-1].append(member)
-                waiting[-1].append(member)
-            else:
-                shortages.append([member])
-                waiting.append(deque([member]))
-        for shortage in shortages:
-            self.missing.update(shortage, self._interchangeable(shortage[0]))
+        """Match the starts of a role with its ends."""
+        starts, ends = self._starts[role], self._ends[role]
+        ledger = _match(starts, ends)
+        if any(end.lived for end in ledger.missing):
+            ledger = _match_seen_ends_first(starts, ends) or ledger
+        self.set_off.update(ledger.set_off)
+        self.missing.update(ledger.missing)
 
-    def _interchangeable(self, end: Lifetime) -> Iterable[Lifetime]:
-        """Yield the earlier ends whose start may as well count for this one. Any of them may be the missing node."""
-        for other in self._ends[self._roles.of(end)]:
-            start = self.set_off.get(other)
-            if start and start.started <= other.last <= end.last and _may_count(start, end):
-                yield other
+
+def _match(starts: Sequence[Lifetime], ends: Sequence[Lifetime]) -> _Ledger:
+    """Match starts with ends in chronological order."""
+    events = [(start.started, "start", start) for start in starts]
+    events += [(end.last, "end", end) for end in ends]
+    set_off: dict[Lifetime, Lifetime] = {}
+    spare: deque[Lifetime] = deque()
+    shortages: list[list[Lifetime]] = []  # ends close to each other, of which some still lack a start
+    waiting: list[deque[Lifetime]] = []  # for each shortage: the ends that lack a start
+    for time, event, member in sorted(events, key=lambda each: each[0]):
+        while spare and spare[0].started < time - _OVERLAP:
+            spare.popleft()
+        if event == "start" and not shortages:
+            spare.append(member)
+        elif event == "start":
+            set_off[waiting[-1].popleft()] = member
+            if not waiting[-1]:
+                del shortages[-1], waiting[-1]
+        elif start := _take_start(spare, member):
+            set_off[member] = start
+        elif shortages and member.last - shortages[-1][-1].last <= _OVERLAP:
+            shortages[-1].append(member)
+            waiting[-1].append(member)
+        else:
+            shortages.append([member])
+            waiting.append(deque([member]))
+    missing: set[Lifetime] = set()
+    for shortage in shortages:
+        missing.update(shortage, _interchangeable(shortage[0], set_off))
+    return _Ledger(set_off, missing)
+
+
+def _match_seen_ends_first(starts: Sequence[Lifetime], ends: Sequence[Lifetime]) -> _Ledger | None:
+    """Give each end that the capture shows a start, and the earlier ends what is left. Return None if that fails."""
+    seen = [end for end in ends if end.lived]
+    unseen = [end for end in ends if not end.lived]
+    first = _match(starts, seen)
+    if first.missing:
+        return None
+    taken = set(first.set_off.values())
+    left = [start for start in starts if start not in taken]
+    # A node that started before the capture may just as well have replaced one of the earlier ends. It only excuses
+    # a later end if the earlier ones have other successors, or else a crash soon after a rollout would go unreported.
+    if any(start.started < start.first - _SAME_AGE for start in taken):
+        newer = [start for start in left if start.lived and all(_is_younger(start, end) for end in seen)]
+        if _count_successors(newer, unseen) < len(unseen):
+            return None
+    second = _match(left, unseen)
+    return _Ledger(first.set_off | second.set_off, second.missing)
+
+
+def _interchangeable(end: Lifetime, set_off: Mapping[Lifetime, Lifetime]) -> Iterable[Lifetime]:
+    """Yield the earlier ends whose start may as well count for this one. Any of them may be the missing node."""
+    for other, start in set_off.items():
+        if start.started <= other.last <= end.last and _may_count(start, end):
+            yield other
+
+
+def _count_successors(starts: Iterable[Lifetime], ends: Iterable[Lifetime]) -> int:
+    """Return how many of the ends can each be paired with a different, younger node."""
+    oldest_first = sorted(ends, key=attrgetter("started"))
+    paired = 0
+    for start in sorted(starts, key=attrgetter("started")):
+        if paired < len(oldest_first) and _is_younger(start, oldest_first[paired]):
+            paired += 1
+    return paired
 
 
 def _take_start(spare: deque[Lifetime], end: Lifetime) -> Lifetime | None:

@@ -23,8 +23,9 @@ def restarts(by_node: Amounts, episode: Episode) -> Words:
 
 def silences(by_node: Amounts, episode: Episode) -> Words:
     """Describe nodes that were not heard for some seconds, several times."""
-    lengths = extent([length for own in by_node.values() for length in own], duration)
-    often = f"for {lengths}, {how_often([len(own) for own in by_node.values()])}"
+    lengths = [length for own in by_node.values() for length in own]
+    how_long = f"at least {duration(min(lengths))}" if episode.may_be_older else extent(lengths, duration)
+    often = f"for {how_long}, {how_often([len(own) for own in by_node.values()])}"
     evidence = [f"the heartbeat of {short(name)} stopped rising {len(own):,} times" for name, own in by_node.items()]
     who, command = names(episode.nodes), read_from(episode.nodes[0])
     if episode.others:

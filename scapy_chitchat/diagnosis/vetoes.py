@@ -138,6 +138,7 @@ def _warning(count: _Count, by_node: Mapping[str, list[Occurrence]], facts: Clus
         until=None if lasts else times[-1][1],
         seen=facts.now,
         spans=times,
+        may_be_older=times[0][0] - facts.reach.began <= facts.reach.interval,
         words=partial(count.words, amounts),
     )
     return Incident(episode, [episode], times, "warning", episode.until)

@@ -71,7 +71,7 @@ def describe(entry: Incident) -> Words:
 def _repeats(entry: Incident) -> str:
     """Return a sentence that counts the times of an entry, and says if they were not all of the same nodes."""
     main, count = entry.main, len(entry.times)
-    in_all = f"for {_about(length_of(entry.times))} in all"
+    in_all = f"for {_total_length(entry)} in all"
     if any(not {*main.nodes} <= {*each.nodes} or each.sides != main.sides for each in entry.episodes):
         return f" It was one of {count:,} episodes among these nodes, {in_all}."
     if any(each.kind != main.kind for each in entry.episodes):
@@ -83,11 +83,19 @@ def _ending(entry: Incident) -> str:
     """Return sentences that say how long an entry lasted, unless its own words do, and how it was seen to end."""
     last, length = max(entry.episodes, key=lambda each: each.end), length_of(entry.times)
     has_length = entry.main.kind == "not-ready" and entry.main.words is not ingester_failed
-    lasted = f"at least {duration(length)}" if last.ending == "unknown" else _about(length)
+    lasted = _total_length(entry)
     text = f" That lasted {lasted}{' in all' * (len(entry.times) > 1)}." if length and not has_length else ""
     if last.ending == "unknown":
         return f"{text} The capture does not show its end."
     return text + (_ENDINGS.get(last.ending, "") if len({*last.nodes, *entry.main.nodes}) == 1 else "")
+
+
+def _total_length(entry: Incident) -> str:
+    """Return how long all episodes of an entry lasted: ``about 40 s`` or ``at least 40.2 s``."""
+    length = length_of(entry.times)
+    if any(episode.is_partly_unseen or episode.until is None for episode in entry.episodes):
+        return f"at least {duration(length)}"
+    return _about(length)
 
 
 def _about(nanoseconds: int) -> str:
@@ -144,6 +152,8 @@ def split(found: Split, episode: Episode) -> Words:
     text = f"The cluster is partitioned: messages {between} are lost."
     if episode.until is not None:
         length = duration((found.until or episode.until) - found.since)
+        if episode.from_start:
+            length = f"at least {length}"
         end = "and healed" if found.has_healed else "until one side fell silent"
         text = f"The cluster was partitioned for {length}, {end}: messages {between} were lost."
     evidence = f"frame {found.frame}: the heartbeats of each side rise, but not in the digests of the other"
@@ -188,9 +198,22 @@ def not_ready(episode: Episode, lengths: Sequence[int] = ()) -> Words:
     """Describe nodes that gossip, but are NOT_READY. ``lengths``: for how long each one is, if they are several."""
     text = f"{names(episode.nodes)} {verb(episode, 'gossips/gossip/gossiped')}, but "
     length = extent(lengths or [episode.length], duration if episode.until is None else _about)
+    if episode.is_partly_unseen:
+        length = f"at least {duration(min(lengths or [episode.length]))}"
     text += f"{verb(episode, 'has been/have been/was/were')} NOT_READY for {length.replace('to about', 'to')}."
     evidence = f"the key readiness {verb(episode, 'is/is/was')} NOT_READY"
-    return Words(text, [evidence], f"timeline --key readiness{only(episode.nodes)}")
+    return Words(text, [evidence], f"timeline --key readiness{only(episode.nodes)}", _readiness_advice(episode))
+
+
+def _readiness_advice(episode: Episode) -> str:
+    """Return the advice for nodes that may be waiting for the control plane, or else an empty string."""
+    waits = "a starting indexer, janitor or compactor stays NOT_READY until it reaches the control plane"
+    if absent := episode.absent_control_planes:
+        was = "was" if len(absent) == 1 else "were"
+        return f"Check the control plane first: {names(absent)} {was} gone during this time, and {waits}."
+    if episode.needs_control_plane:
+        return f"Check {CHECKS['not-ready']}. Also, {waits}."
+    return ""
 
 
 def ingester_failed(episode: Episode) -> Words:

@@ -131,6 +131,23 @@ def test_only_an_answer_shows_the_end_of_a_loss(later: list[float | None], endin
     assert episode.ending == ending
 
 
+@pytest.mark.parametrize(("later", "is_over"), [([0.4] * 5 + [None] + [0.4] * 2, False), ([0.4] * 25, True)])
+def test_a_loss_is_not_over_while_requests_keep_failing(later: list[float | None], is_over: bool) -> None:
+    requests = [*[0.4, None] * 20, *later]
+    losing, log = link("ab", requests), EpisodeLog()
+    del losing.outcomes[-len(later) :]
+    earlier = facts(links=[losing])._replace(now=(100 - len(later)) * SECOND)
+    log.look(failing_links(earlier), earlier)
+    (episode,) = log.episodes([], facts(links=[link("ab", requests)]))
+    assert (episode.until is not None) == is_over
+
+
+@pytest.mark.parametrize(("before", "may_be_older"), [([], True), (FAST, False)])
+def test_the_start_of_a_loss_is_only_known_after_a_time_without_one(before: list[float], may_be_older: bool) -> None:
+    (episode,) = failing_links(facts(links=[link("ab", [*before, *[0.4, None] * 15])]))
+    assert episode.may_be_older == may_be_older
+
+
 def test_slow_answers_are_stated_only_of_captured_links() -> None:
     links = [link("a" + other, [90] * 9 if other in "bc" else FAST) for other in "bcxyz"]
     (episode,) = failing_links(facts(links=links))
