@@ -3,8 +3,9 @@
 
     python -m benchmarks.fuzz_causes FIRST_SEED LAST_SEED [--starts 9] [--seconds 300]
 
-Each application has four bugs. The clock is virtual, so the figures do not depend on the machine. To measure another
-commit, copy this file and tests/support/model_applications.py into its checkout.
+Each application has four bugs. It sets some of its keys late, and its JSON fields have a different order on each start.
+The clock is virtual, so the figures do not depend on the machine. To measure another commit, copy this file and
+tests/support/model_applications.py into its checkout.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from tests.support.model_applications import Application, campaign_of, virtual_t
 
 def judge(seed: int, start: float, seconds: float) -> Counter[str]:
     """Count the bugs of one application that are found and rightly explained. Print each wrong cause."""
-    application = Application.with_changing_values(seed, start)
+    application = Application.with_late_keys(seed, start)
     with virtual_time() as clock:
         findings = campaign_of(application, clock, seed, seconds).progress.findings
     causes = [(application.bug_of(each), each.cause) for each in findings if each.cause]

@@ -48,6 +48,8 @@ CHANGING = ("ready field", "expired")
 """Further such triggers, in a value that changes from LOADING to READY, and in a lease that the node renews."""
 LOADING, READY = '{"state":"loading"}', '{"state":"ready","threads":4}'
 EPOCH, RENEWAL = 1_700_000_000, 5
+LONGER_META = '{"cores":2,"tags":[],"spot":false}'
+"""Three fields can be shuffled into more orders than the fuzzer accepts shapes."""
 
 
 class Clock:
@@ -70,7 +72,8 @@ class Heartbeat(bytes):
     """The bytes of ``heartbeat_message``, with its arguments. Encoding and decoding them took most of a run's time."""
 
     @classmethod
-    def of(cls, members, number):
+    def of(cls, members, number, known=None):
+        """The ``known`` members only make a real node's answer smaller, and the model doesn't answer."""
         members = tuple(members)
         message = cls(number.to_bytes(8, "little").join(_between_heartbeats(members)))
         message.members, message.number = members, number
@@ -97,6 +100,17 @@ def virtual_time():
                 if hasattr(module, name):
                     patches.enter_context(mock.patch.object(module, name, substitute))
         yield clock
+
+
+def shuffled(value, pick):
+    """Return a JSON object with its fields in random order at every level. Other values are returned unchanged."""
+
+    def shuffle(fields):
+        return dict(pick.sample(fields, len(fields)))
+
+    if not value.startswith("{"):
+        return value
+    return json.dumps(json.loads(value, object_pairs_hook=shuffle), separators=(",", ":"))
 
 
 def has_expired(keys, time):
@@ -205,11 +219,17 @@ class Application:
     """Seconds after which its key "worker" changes its shape; 0 if it has no such key."""
     lease: int = 0
     """Seconds for which its key "lease" is valid; 0 if it has no such key."""
+    late_keys: dict = field(default_factory=dict)
+    """For each of its ``keys`` that it doesn't have at first: the seconds after which it sets the key."""
+    shuffles_json: bool = False
+    """True if the JSON fields in its ``keys`` have a different order on each start, like those of a Rust HashMap."""
 
-    def keys_at(self, now, age):
+    def keys_at(self, now, age, keys):
+        """Return the key-values of a node that is ``age`` seconds old. ``keys``: how this node serializes its keys."""
+        present = {key: value for key, value in keys.items() if age >= self.late_keys.get(key, 0)}
         worker = {"worker": LOADING if age < self.loading else READY} if self.loading else {}
         lease = {"lease": str(EPOCH + round(now - age % RENEWAL) + self.lease)} if self.lease else {}
-        return {**self.keys, **worker, **lease}
+        return {**present, **worker, **lease}
 
     @classmethod
     def of(cls, seed):
@@ -254,6 +274,14 @@ class Application:
         changes = {"loading": pick.choice([0.3, 0.8, 3, 13]), "lease": pick.choice([20, 60, 300])}
         return replace(cls.with_four_bugs(seed, SEVERAL + CHANGING), start=start, **changes)
 
+    @classmethod
+    def with_late_keys(cls, seed, start):
+        """An application with changing values that also shuffles its JSON fields, and sets one or two keys late."""
+        application, pick = cls.with_changing_values(seed, start), random.Random(f"late keys {seed}")
+        keys = {**application.keys, "meta": LONGER_META}
+        late_keys = {key: pick.choice([0.5, 1, 3, 8]) for key in pick.sample(list(keys), pick.choice([1, 2]))}
+        return replace(application, keys=keys, late_keys=late_keys, shuffles_json=True)
+
     def bug_of(self, finding):
         if finding.kind == "panic":
             return self.bugs[int(finding.group.rpartition(":")[2]) - 1]
@@ -291,6 +319,9 @@ class Node:
         self.application, self.pick, self.has_bug = application, pick, has_bug
         self.members, self.live, self.seen, self.ever = {}, [], {}, set()
         self.heartbeat, self.started, self.judged = 1, now, now
+        self.keys = application.keys
+        if application.shuffles_json:
+            self.keys = {key: shuffled(value, pick) for key, value in self.keys.items()}
         self.fails_at = {}
         self.breaks_requests = None
         """The bug that a request would meet now."""
@@ -393,7 +424,7 @@ class ModelTarget(Target):
         return ANSWER
 
     def _own_keys(self, _):
-        keys = self.application.keys_at(self.clock.now, self.clock.now - self.node.started)
+        keys = self.application.keys_at(self.clock.now, self.clock.now - self.node.started, self.node.keys)
         return {key: KeyValueOp(key, value, 1, "Set") for key, value in keys.items()}
 
     def _has_crashed(self):
@@ -420,14 +451,15 @@ class ModelTarget(Target):
         return True
 
 
-def campaign_of(application, clock, seed, seconds, stop_on_first=False):
+def campaign_of(application, clock, seed, seconds, stop_on_first=False, captured=()):
     """Run a campaign as far as its planned tests go, and return it. It writes no folders."""
     with (
         closing(ModelTarget(application, clock, seed)) as target,
         mock.patch.object(key_search, "DRAWN", 0),
         mock.patch.multiple(finding_store, write_finding=lambda *_: None, remove_finding=lambda _: None),
     ):
-        campaign = Campaign(target, Plan(seed, ("keys",), seconds=seconds, stop_on_first=stop_on_first), Path())
+        plan = Plan(seed, ("keys",), seconds=seconds, stop_on_first=stop_on_first)
+        campaign = Campaign(target, plan, Path(), captured=captured)
         campaign.progress.started = clock.now
         campaign.run()
     return campaign
