@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import time
+from itertools import count
 
 from scapy_chitchat.fuzz.failures.catalogue import KEEPS_MUCH, SPINS
 from scapy_chitchat.fuzz.failures.failure import Failure
@@ -25,6 +26,10 @@ LONGEST_ROUND = 5.0
 
 BUSY, SAMPLE = 0.4, 0.1
 """The share of a core from which a node is busy, and the seconds over which that is measured."""
+
+SAMPLES_PER_HEARTBEAT = 3
+"""While a node is busy, heartbeats are sent only before every third sample, so that the work of reading them can't keep
+it busy. A failure detector tolerates gaps of eight times the usual interval, so the members stay live."""
 
 WORK, WORK_EACH = 2.0, 0.02
 """Seconds for which a node may stay busy after the last message, and the additional time for each member."""
@@ -83,9 +88,10 @@ class CostWatch:
         target, until = self._target, time.monotonic() + self._work
         if not target.shows_costs:
             return None
-        while True:
+        for sample in count():
             before = target.cpu_seconds()
-            target.pulse.beat()
+            if sample % SAMPLES_PER_HEARTBEAT == 0:
+                target.pulse.beat()
             time.sleep(SAMPLE)
             if target.launcher.has_crashed():
                 return target.failure()

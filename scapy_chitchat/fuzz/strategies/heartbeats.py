@@ -8,15 +8,17 @@ every ``PULSE``, however long the pauses are: targets/pulse.py sends these, and 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import groupby
 from typing import NamedTuple
 
+from msgspec import structs
+
 from scapy_chitchat.fuzz.strategies.messages import entry, syn_ack
-from scapy_chitchat.records.classes import SynAck
+from scapy_chitchat.records.classes import NodeDigest, SynAck
 from scapy_chitchat.records.codec import DecodeError, decode, encode
 from scapy_chitchat.records.identity import ChitchatId, id_of
-from scapy_chitchat.wire.protocol import MAX_U64
+from scapy_chitchat.wire.protocol import MAX_DATAGRAM, MAX_U64
 
 PULSE = 0.1
 """Seconds between two heartbeats of a live member. A failure detector adapts to any steady interval."""
@@ -43,9 +45,18 @@ class Heartbeats(NamedTuple):
         return others if self.are_last else others + self.members
 
 
-def heartbeat_message(members: Iterable[ChitchatId], heartbeat: int) -> bytes:
-    """Return a SynAck with a heartbeat of some members. It asks for none of their keys."""
-    return encode(syn_ack([entry(member, heartbeat, 0, MAX_U64) for member in members], ()))
+def heartbeat_message(
+    members: Iterable[ChitchatId], heartbeat: int, known: Mapping[ChitchatId, NodeDigest] | None = None
+) -> bytes:
+    """Return a SynAck with a heartbeat of some members. It asks for none of their keys.
+
+    ``known``: the node's own digest. A node answers with the keys of every member that a SynAck leaves out, so the
+    other members are listed too, with a heartbeat of 0 that isn't a sign of life.
+    """
+    digest = {member: entry(member, heartbeat, 0, MAX_U64) for member in members}
+    others = [structs.replace(other, heartbeat=0) for member, other in (known or {}).items() if member not in digest]
+    complete = encode(syn_ack([*digest.values(), *others], ()))
+    return complete if len(complete) <= MAX_DATAGRAM else encode(syn_ack([*digest.values()], ()))
 
 
 def with_grouped_heartbeats(messages: Sequence[bytes]) -> Iterator[bytes | Heartbeats]:

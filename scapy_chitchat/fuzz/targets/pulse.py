@@ -4,20 +4,22 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from scapy_chitchat.fuzz.strategies.heartbeats import PULSE, Heartbeats, heartbeat_message, with_grouped_heartbeats
+from scapy_chitchat.records.classes import NodeDigest
 from scapy_chitchat.records.identity import ChitchatId
 
 
 class Pulse:
-    """The live members of the present node. ``tell``: sends a datagram to it."""
+    """The live members of the present node. ``tell``: sends a datagram to it. ``known``: returns its digest."""
 
-    def __init__(self, tell: Callable[[bytes], None]) -> None:
+    def __init__(self, tell: Callable[[bytes], None], known: Callable[[], Mapping[ChitchatId, NodeDigest]]) -> None:
         self.live: tuple[ChitchatId, ...] = ()
         self.heartbeat = 1
         """The last heartbeat that any member had. It rises by one for each message with heartbeats."""
         self._tell = tell
+        self._known = known
         self._due = 0.0
 
     def follow(self, messages: Sequence[bytes]) -> Iterator[bytes]:
@@ -41,4 +43,4 @@ class Pulse:
 
     def _next_message(self, members: Sequence[ChitchatId]) -> bytes:
         self.heartbeat += 1
-        return heartbeat_message(members, self.heartbeat)
+        return heartbeat_message(members, self.heartbeat, self._known())

@@ -125,7 +125,7 @@ class Target(TargetLook):
         check_type("command", command, str | None, "a text")
         check_type("cluster_id", cluster_id, str | None, "a text")
         check_number("patience", patience, 0.001)
-        self.pulse = Pulse(self.tell)
+        self.pulse = Pulse(self.tell, lambda: self.view.generations)
         self.launcher = Launcher(address, command, name, self.pulse.beat)
         self.sockets = TargetSockets(address)
         self.prober = Prober(self.sockets, cluster_id, patience, self.launcher.has_crashed, allow_remote=allow_remote)
