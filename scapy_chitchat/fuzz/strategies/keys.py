@@ -19,6 +19,7 @@ from typing import Literal, NamedTuple
 
 from scapy_chitchat.fuzz.strategies.differences import difference, quoted
 from scapy_chitchat.fuzz.strategies.draw import Draw
+from scapy_chitchat.fuzz.strategies.field_order import with_sorted_fields
 from scapy_chitchat.fuzz.strategies.messages import entry, section, syn_ack
 from scapy_chitchat.fuzz.strategies.pause import Pause
 from scapy_chitchat.fuzz.strategies.registry import CaseMessages, strategy
@@ -64,6 +65,9 @@ _SUBJECTS: dict[Life, str] = {
     "gossip-address": "a member with the node's address",
 }
 
+_REPLACED_HOSTS = "the fuzzer replaced hosts with loopback addresses"
+_ALMOST_REAL = f"joins with the real keys, except that {_REPLACED_HOSTS}"
+
 
 class Deviation(NamedTuple):
     """The one thing in which a member differs from a real one. Without any values, it does not differ."""
@@ -101,9 +105,12 @@ class Deviation(NamedTuple):
             return f"a member changes the key {key} to {value}"
         return f"a member joins with the {'further ' if self.name else ''}key {key} = {value}"
 
-    def described(self, *, dies: bool, real: str = "") -> str:
-        """Return what the member does. ``dies``: the node failed only after its death. ``real``: its key's value."""
-        text = str(self)
+    def described(self, *, dies: bool, real: str = "", rewritten: Sequence[str] = ()) -> str:
+        """Return what the member does. ``dies``: the node failed only after its death. ``real``: its key's value.
+
+        ``rewritten``: the real keys in which the fuzzer has replaced a host.
+        """
+        text = self._with_rewritten(rewritten) or str(self)
         if self.value and not (self.life or self.name) and (change := difference(real, self.value)):
             key = quoted(self.key, 300)
             does = f"changes the key {key}, so that" if self.is_later else f"joins with the key {key}, in which"
@@ -111,6 +118,16 @@ class Deviation(NamedTuple):
         if not dies or self.life in ("returns", "restarts"):
             return text
         return f"{text}, and both die" if self.life == "twin" else f"{text}, and dies"
+
+    def _with_rewritten(self, rewritten: Sequence[str]) -> str:
+        """Return a description for a member that would otherwise wrongly be said to have the keys of a real one."""
+        if self.life == "only-key" and kind_of(self.key) in map(kind_of, rewritten):
+            key_value = f"{quoted(self.key, 120)} = {quoted(self.value or '')}"
+            return f"a member joins with the key {key_value}, in which {_REPLACED_HOSTS}"
+        if not rewritten or self.key or self.life not in ("", "second", "late"):
+            return ""
+        names = ", ".join(quoted(key, 120) for key in rewritten)
+        return f"a {'second ' if self.life == 'second' else ''}member {_ALMOST_REAL} in {names}"
 
     @property
     def subject(self) -> str:
@@ -124,10 +141,21 @@ SECOND, LATE, KEYLESS = Deviation(life="second"), Deviation(life="late"), Deviat
 """Further members for controls: another plain one, one that joins when others change a key, and one without keys."""
 
 
+def describes_plain_member(text: str) -> bool:
+    """Return True if ``text``, from a stored finding, describes a member that doesn't deviate from the real keys."""
+    exact = {member.described(dies=dies) for member in (PLAIN, SECOND) for dies in (False, True)}
+    return text in exact or text.startswith((f"a member {_ALMOST_REAL}", f"a second member {_ALMOST_REAL}"))
+
+
 @lru_cache(maxsize=4 * MOST_KEYS)
 def kind_of(key: str, number: str = "0") -> str:
     """Return what a key shares with those that differ only in their numbers and ids."""
     return re.sub(r"[^\W_]*\d[^\W_]*", number, key)
+
+
+def _shape_of(value: str) -> str:
+    """Return what a value looks like, regardless of its numbers, its ids and the order of its JSON fields."""
+    return with_sorted_fields(kind_of(value))
 
 
 _Ranked = tuple[Wrong, int, int]
@@ -143,6 +171,8 @@ class RealKeys:
         self._has_other_host = partial(has_other_host, lookalikes=is_fixed)
         self.values: dict[str, str] = {}
         """The latest value of each key, with loopback hosts instead of all others."""
+        self.rewritten: set[str] = set()
+        """The keys in which a host was replaced, so that they aren't exactly what the real member has."""
         self._alike: dict[str, list[str]] = {}
         self._shapes: dict[str, set[str]] = {}
         """What the values of each key looked like when they got deviations."""
@@ -165,8 +195,9 @@ class RealKeys:
         seen: dict[str, dict[str, None]] = {}
         for op in ops:
             key, value = to_loopback(op.key, op.value, lookalikes=self._is_fixed)
-            if re.search(f"{HOST_KEY}$", key) and re.fullmatch(r"[A-Za-z][\w.-]*", value):
-                value = "localhost"
+            if self._is_fixed and re.search(f"{HOST_KEY}$", key) and re.fullmatch(r"[A-Za-z][\w.-]*", value):
+                value = "localhost"  # the cruder rules of fuzz generate don't look at the key
+            is_rewritten = (key, value) != (op.key, op.value)
             if kind_of(key) in self._left_out:
                 continue
             alike = self._alike.setdefault(kind_of(key), [])
@@ -180,15 +211,39 @@ class RealKeys:
                 continue
             if key not in self.values:
                 alike.append(key)
+            elif self._is_only_reordered(key, value):
+                value = self.values[key]  # a control that has passed stays valid only while the values are equal
             self.values[key] = value
+            if is_rewritten:
+                self.rewritten.add(key)
+            else:
+                self.rewritten.discard(key)
             seen.setdefault(key, {})[value] = None
         new = [key for key in seen if key == self._alike[kind_of(key)][0] and self._take_shape(key)]
         deviations = (each for key in new for each in self._deviations(key, list(seen[key])[-4:]))
         return [each for each in deviations if not self._has_other_host(each.name or each.key, each.value or "")]
 
+    def _is_only_reordered(self, key: str, value: str) -> bool:
+        if self._is_fixed or value == self.values[key]:
+            return False
+        return with_sorted_fields(value) == with_sorted_fields(self.values[key])
+
+    def outdated_in(self, earlier: Mapping[str, str]) -> list[Deviation]:
+        """Return how a member with the ``earlier`` real keys deviates from one with the latest keys."""
+        deviations = []
+        for key, shapes in self._shapes.items():
+            if key not in self.values:
+                continue
+            keeps_changing = len(shapes) >= MOST_SHAPES
+            if key not in earlier:
+                deviations.append(Deviation(key))
+            elif not keeps_changing and _shape_of(earlier[key]) != _shape_of(self.values[key]):
+                deviations.append(Deviation(key, earlier[key], fault="other", part="/real"))
+        return deviations
+
     def _take_shape(self, key: str) -> bool:
         """Note the shape of a key's present value. Return True if it is new, and should get deviations."""
-        shape, known = kind_of(self.values[key]), self._shapes.setdefault(key, set())
+        shape, known = _shape_of(self.values[key]), self._shapes.setdefault(key, set())
         if shape in known or len(known) >= MOST_SHAPES:
             return False
         known.add(shape)
@@ -284,9 +339,9 @@ class MadeUpMember(NamedTuple):
     keys: Mapping[str, str]
     deviation: Deviation
 
-    def described(self, *, dies: bool) -> str:
-        """Return what the member does. ``dies``: the node failed only after its death."""
-        return self.deviation.described(dies=dies, real=self.keys.get(self.deviation.key, ""))
+    def described(self, *, dies: bool, rewritten: Sequence[str] = ()) -> str:
+        """Return what the member does. The arguments are those of ``Deviation.described``."""
+        return self.deviation.described(dies=dies, real=self.keys.get(self.deviation.key, ""), rewritten=rewritten)
 
 
 def _first_keys(member: MadeUpMember) -> list[KeyValueOp]:

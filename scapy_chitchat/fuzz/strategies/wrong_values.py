@@ -13,6 +13,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 from typing import Any, Literal, NamedTuple
 
+from scapy_chitchat.fuzz.strategies.encodings import with_other_lengths
+from scapy_chitchat.fuzz.strategies.field_order import with_sorted_fields
 from scapy_chitchat.net.hosts import has_host
 
 Fault = Literal["absent", "malformed", "small", "large", "other"]
@@ -103,6 +105,8 @@ def _word(value: str) -> Iterator[Wrong]:
     yield from _all("other", *_not_ascii(value), value.swapcase(), f"{value} ")
     yield from _all("small", value[:-1], GARBAGE * len(value), "0" * len(value))
     yield from _all("large", value + GARBAGE * 300, value + GARBAGE * 10_000)
+    for resized in with_other_lengths(value):
+        yield Wrong(resized, "small" if len(resized) < len(value) else "large", "/length", is_extra=True)
 
 
 def _address(address: re.Match[str]) -> Iterator[Wrong]:
@@ -172,9 +176,12 @@ def _json(value: Any, depth: int) -> Iterator[Wrong]:
 
 
 def _unlike(items: list[Any]) -> list[int]:
-    """Return the places of the items that differ from those before them in more than their numbers."""
-    shapes = {re.sub(r"\d+", "0", _dumps(item)): place for place, item in reversed(list(enumerate(items)))}
-    return sorted(shapes.values())
+    """Return the places of the items that differ from those before them in more than numbers and field order."""
+    places: dict[str, int] = {}
+    for place, item in enumerate(items):
+        shape = with_sorted_fields(re.sub(r"\d+", "0", _dumps(item)))
+        places.setdefault(shape, place)
+    return list(places.values())
 
 
 def _json_parts(whole: Any, names: Sequence[Any], depth: int) -> Iterator[Wrong]:

@@ -13,6 +13,8 @@ from collections.abc import Callable, Mapping
 
 import msgspec
 
+from scapy_chitchat.fuzz.strategies.field_order import with_sorted_fields
+
 Keys = Mapping[str, str]
 
 MOST_CHANGES = 12
@@ -27,8 +29,17 @@ _SHORTEST_ID = 8
 
 
 def shapes(keys: Keys) -> list[str]:
-    """Return what the key-values look like at every start, without their numbers, ids and addresses."""
-    return [_VARYING.sub("0", f"{key}={value}") for key, value in keys.items()]
+    """Return what the key-values look like at every start, without numbers, ids, addresses and field order."""
+    return [with_sorted_fields(_masked(f"{key}={value}")) for key, value in keys.items()]
+
+
+def _masked(text: str) -> str:
+    return _VARYING.sub("0", text)
+
+
+def _varying_parts(key_value: str) -> list[str]:
+    """Return the numbers, ids and addresses in a key-value, in an order that is the same at every start."""
+    return _VARYING.findall(with_sorted_fields(key_value, key=lambda field: (_masked(field), field)))
 
 
 def translator(old: Keys, new: Keys) -> Callable[[str], str]:
@@ -39,7 +50,7 @@ def translator(old: Keys, new: Keys) -> Callable[[str], str]:
     replacements: dict[str, str] = {}
     for shape, (key, value) in zip(shapes(old), old.items(), strict=True):
         if alike[shape]:
-            pairs = zip(_VARYING.findall(f"{key}={value}"), _VARYING.findall(alike[shape].pop(0)), strict=False)
+            pairs = zip(_varying_parts(f"{key}={value}"), _varying_parts(alike[shape].pop(0)), strict=False)
             replacements.update((before, now) for before, now in pairs if before != now and len(before) >= _SHORTEST_ID)
     if not replacements:
         return str
@@ -59,7 +70,11 @@ class Startup(msgspec.Struct, omit_defaults=True):
 
         A key that is long overdue is not expected again.
         """
-        missing = self.late_keys.keys() - set(shapes(keys))
+        present = set(shapes(keys))
+        # findings from earlier releases store their shapes with unsorted fields
+        missing = {
+            shape for shape in self.late_keys if shape not in present and with_sorted_fields(shape) not in present
+        }
         if age > 1.2 * max(self.late_keys.values(), default=0.0) + 0.5:
             self.late_keys = {shape: seconds for shape, seconds in self.late_keys.items() if shape not in missing}
             missing = set()
