@@ -7,7 +7,8 @@ The control has plain members with the same real keys, and it gets more time. ``
 1. Save a failure at once, as a finding whose cause is unknown.
 2. If the failure has a culprit already, put off more deviations like it, and stop.
 3. Bisect the members, with the waits that the application seems to need.
-4. Name the cause if both proofs hold. If the control fails, plain members are the cause.
+4. Name the cause if both proofs hold. If the control fails, plain members are the cause, unless they turn out to be
+   missing keys that the node sets late.
 5. If the culprit does not fail alone, repeat 3 and 4 with longer waits. At last, two members may share the blame.
 
 If the campaign had no time for that, stored_cases.py does it later.
@@ -32,7 +33,7 @@ from scapy_chitchat.fuzz.search.members import LifeStep
 from scapy_chitchat.fuzz.strategies.keys import KEYLESS, LATE, PLAIN, SECOND, Deviation
 from scapy_chitchat.fuzz.strategies.pause import pause_seconds
 from scapy_chitchat.fuzz.strategies.registry import KEYS
-from scapy_chitchat.fuzz.targets.readiness import Startup
+from scapy_chitchat.fuzz.targets.readiness import LONGEST_START, Startup
 from scapy_chitchat.fuzz.targets.target import Target
 
 QUICK_WAIT = 0.3
@@ -44,6 +45,9 @@ CONTROL_TIMES, CONTROL_WAIT = 10, 0.8
 START_SHARE = 1 / 3
 """The share of a start's time that is worth waiting after a step, if only one lag is known. A failure that comes later
 is blamed on the next members, and that mistake costs several starts."""
+
+LATE_KEYS_SHARE = 1 / 3
+"""The share of a short run that may be spent waiting for late keys before plain members are blamed."""
 
 CROWD = 50
 """The number of plain members among which a request is hardly ever routed to the real node."""
@@ -69,6 +73,8 @@ class CulpritSearch:
         self._controls: list[Test] = []
         """Those that have passed."""
         self._is_check_understood = False
+        self._plain_groups: set[str] = set()
+        """The groups of the failures that have lowered ``last_step``."""
         self.lags: list[float] = []
         """How long the application took to fail after its live members had changed."""
         self._culprits: defaultdict[str, list[Deviation]] = defaultdict(list)
@@ -85,6 +91,21 @@ class CulpritSearch:
         seen = LAG_MARGIN * max(self.lags, default=0.0)
         for_doubt = START_SHARE * self._target.starter.start_seconds / max(len(self.lags), 1)
         return min(max(seen, for_doubt), TIMER_WAIT, waiting.SLOWEST)
+
+    def withdraw_plain_verdicts(self) -> bool:
+        """Forget what plain members seemed to cause, because the real keys have changed. Return True if there was any.
+
+        Tests then go through all steps again, and count every failing check.
+        """
+        had_verdicts = bool(self._plain_groups) or not self.checks.while_live
+        for group in self._plain_groups:
+            self._findings.doubt(group)
+        self._plain_groups.clear()
+        self.last_step = LifeStep.CHECK
+        if not self.checks.while_live:
+            self.checks = self.checks._replace(while_live=True)
+            self._is_check_understood = False
+        return had_verdicts
 
     def play(self, test: Test) -> FailedTest | None:
         """Play a test together with plain members, and save its failure."""
@@ -129,8 +150,8 @@ class CulpritSearch:
         """Find the cause of a failure: steps 2 to 5 above. ``likely``: the members to bisect at first."""
         failed, members = first, first.test.deviations
         is_too_far = self.last_step is None or first.test.last > self.last_step
-        if is_too_far and self._findings.has(first.failure.group, with_cause=True):
-            return  # plain members have failed in that way meanwhile
+        if (is_too_far or self._outdated(first)) and self._findings.has(first.failure.group, with_cause=True):
+            return  # plain members have failed in that way meanwhile, or the members will be tested with newer keys
         if any(self._schedule.put_off(culprit, likely) for culprit in self._culprits[first.failure.group]):
             return
         if LifeStep.DEATH <= first.test.last < LifeStep.CHECK and first.test.wait < waiting.SLOWEST:
@@ -173,7 +194,13 @@ class CulpritSearch:
     def _blame_plain(self, failed: FailedTest) -> None:
         """Report that plain members make the node fail, unless it fails without any. Go on without that step or key."""
         finding = self._finding(failed)
-        self._findings.doubt(finding.group)
+        if not self._outdated(failed):
+            self._findings.doubt(finding.group)
+            run_seconds = self._findings.plan.seconds or math.inf
+            self._player.await_late_keys(min(LONGEST_START, LATE_KEYS_SHARE * run_seconds))
+        if outdated := self._outdated(failed):
+            self._blame_outdated_keys(failed, outdated)
+            return
         if Trial(self._target, finding).fails_alone(failed.seconds + 1):
             if finding.kind in COST_KINDS:
                 self.checks = self.checks._replace(costs=False)
@@ -183,7 +210,18 @@ class CulpritSearch:
             self._target.starter.startup.least_age = named.startup.least_age
             if len(named.deviations) == 1 and len(self._player.real.values) > 1 and self._leave_out_key(failed):
                 return
+        self._plain_groups.add(finding.group)
         self.last_step = failed.test.last.previous
+
+    def _outdated(self, failed: FailedTest) -> list[Deviation]:
+        """Return how the plain members of a failed test deviate from the real keys that are known by now."""
+        return self._player.real.outdated_in(failed.test.keys or {})
+
+    def _blame_outdated_keys(self, failed: FailedTest, outdated: list[Deviation]) -> None:
+        """Explain the failure of members that only seemed plain: test each way in which they differ from a real one."""
+        latest = dict(self._player.real.values)
+        if again := self.play(failed.test._replace(deviations=outdated, keys=latest)):
+            self._bisect(again, outdated)
 
     def _name_plain_cause(self, failed: FailedTest) -> CampaignFinding | None:
         """Name one plain member as the cause, early or late. Name two only if one passes with all the time it needs."""
@@ -312,7 +350,10 @@ class CulpritSearch:
         """Return the finding for a failed test. With ``culprits``, its case has only these members."""
         finding = self._findings.new(failed.failure, KEYS, 0, failed.messages, failed.context)
         dies = failed.test.last >= LifeStep.DEATH
-        finding.deviations = {member.id.node_id: member.described(dies=dies) for member in failed.members}
+        rewritten = [key for key in failed.test.keys or () if key in self._player.real.rewritten]
+        finding.deviations = {
+            member.id.node_id: member.described(dies=dies, rewritten=rewritten) for member in failed.members
+        }
         finding.waits, finding.node_keys, finding.unfinished = failed.final_wait, failed.node_keys, not culprits
         startup = self._target.starter.startup
         finding.startup = Startup(dict(startup.late_keys), max(startup.least_age, failed.test.least_age))

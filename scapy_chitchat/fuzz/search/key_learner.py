@@ -25,12 +25,17 @@ _LOOK_EVERY = 0.25
 class KeyLearner:
     """Keeps the ``real`` keys. ``on_keys``: gets the deviations from new keys, and whether they are late."""
 
-    def __init__(self, target: Target, on_keys: Callable[[list[Deviation], bool], None]) -> None:
+    def __init__(
+        self, target: Target, captured: Sequence[bytes], on_keys: Callable[[list[Deviation], bool], None]
+    ) -> None:
+        """Take the ``captured`` messages with their original hosts, so that ``real`` knows what it rewrites."""
         self.real = RealKeys()
         self._target = target
         self._repeats = 0
+        self.oldest_age = 0.0
+        """The highest age at which a node's keys have been learned. Keys that it sets even later are still unknown."""
         self._on_keys = on_keys
-        self._captured = list({op.key: op for op in keys_in(target.prober.context.captured)}.values())
+        self._captured = list({op.key: op for op in keys_in(captured)}.values())
         self._others = [member for member in target.prober.view.generations if not _is_forged(member)]
         self._first_keys = target.prober.own_keys()
         """The node's keys with the ids that they had when they were first seen, which ``real`` has too."""
@@ -40,6 +45,7 @@ class KeyLearner:
         """Learn the keys that real members have set by now. Return True if the node has only now got some."""
         target = self._target
         own = target.prober.own_keys()
+        self.oldest_age = max(self.oldest_age, target.starter.age)
         has_changed = self._watch.see(own, target.starter.age)
         as_first = translator(own, self._first_keys)
         own = {as_first(key): as_first(value) for key, value in own.items()}

@@ -9,7 +9,7 @@ tests/support/model_applications.py runs all this against model applications und
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 
 import scapy_chitchat.fuzz.oracles.delayed_failures as waiting
@@ -48,10 +48,20 @@ class KeySearch:
     """Runs the tests of the strategy ``keys``, and adds what they find to ``findings``."""
 
     def __init__(
-        self, target: Target, start: Callable[[], None], findings: Findings, most: int | None, *, is_patient: bool
+        self,
+        target: Target,
+        start: Callable[[], None],
+        findings: Findings,
+        most: int | None,
+        *,
+        is_patient: bool,
+        captured: Sequence[bytes] = (),
     ) -> None:
-        """``start``: starts a fresh target. ``most``: the number of deviations. ``is_patient``: run slow tests, too."""
-        learner = KeyLearner(target, self._take_keys)
+        """``start``: starts a fresh target. ``most``: the number of deviations. ``is_patient``: run slow tests, too.
+
+        ``captured``: real messages, whose keys the members get in addition to the node's own.
+        """
+        learner = KeyLearner(target, captured, self._take_keys)
         self.player = Player(target, start, learner)
         self.real = self.player.real
         self.is_patient = is_patient
@@ -98,8 +108,10 @@ class KeySearch:
 
     def _take_keys(self, deviations: list[Deviation], has_changed: bool) -> None:
         """Plan the deviations from new keys. If the node has only now got them, repeat the earlier tests."""
-        if has_changed and self._target.launcher.command:
-            self.schedule.repeat()
+        if self._target.launcher.command:
+            has_withdrawn = bool(deviations) and self._culprit_search.withdraw_plain_verdicts()
+            if has_changed or has_withdrawn:
+                self.schedule.repeat()
         self.schedule.add([*deviations, *lives_of(self._target.prober.context.receiver, self.real.values)])
 
     @property

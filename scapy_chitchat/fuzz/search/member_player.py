@@ -182,6 +182,17 @@ class Player:
         dying = seconds_until_dead(self.most_members, lived=(LifeStep.DEATH - LifeStep.LIVE) * wait)
         return self._target.starter.start_seconds + steps * (self._longest_round + wait) + deaths * dying
 
+    def await_late_keys(self, age: float) -> None:
+        """Learn the keys that an undisturbed node sets in its first ``age`` seconds. Raises TimeUpError."""
+        if self._learner.oldest_age >= age:
+            return
+        target = self._target
+        self._prepare(Test((), LifeStep.JOIN, 0.0, needs_fresh_node=True))
+        self._is_spent = True
+        while self._learner.oldest_age < age and not await_failure(target, LOOK_EVERY):
+            self._learner.learn()
+            target.waiter.require_time()
+
     # --- a test ---
 
     def play(self, test: Test) -> FailedTest | None:

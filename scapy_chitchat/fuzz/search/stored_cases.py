@@ -9,19 +9,26 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
+from msgspec import structs
+
+from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
 from scapy_chitchat.fuzz.findings.trial import Trial, failing_form, patient_trials, with_members
+from scapy_chitchat.fuzz.oracles.delayed_failures import await_failure
 from scapy_chitchat.fuzz.search.bisection import QUICK_START, fewest, first_culprit
 from scapy_chitchat.fuzz.search.member_player import LAG_MARGIN, TIMER_WAIT
-from scapy_chitchat.fuzz.strategies.keys import PLAIN, SECOND
+from scapy_chitchat.fuzz.strategies.keys import describes_plain_member, keys_in, kind_of
 from scapy_chitchat.fuzz.strategies.pause import pause_seconds
+from scapy_chitchat.fuzz.targets.readiness import LONGEST_START, Startup
 from scapy_chitchat.fuzz.targets.target import Target
+from scapy_chitchat.net.hosts import to_loopback
+
+NO_SINGLE_CULPRIT = "no single member has caused this failure on its own"
 
 
 def plain_members(finding: CampaignFinding) -> list[str]:
     """Return the node_ids of the members of a case that have just the real keys."""
-    texts = {member.described(dies=dies) for member in (PLAIN, SECOND) for dies in (False, True)}
-    return [name for name, text in finding.deviations.items() if text in texts]
+    return [name for name, text in finding.deviations.items() if describes_plain_member(text)]
 
 
 class StoredCaseSearch:
@@ -31,6 +38,11 @@ class StoredCaseSearch:
         finding.unfinished = True
         self.best = finding
         """The finding with its cause, or else with as few members as have failed so far."""
+        self.needs_several = False
+        """True once the members have failed together, and each has passed without some of the others."""
+        self.missing_keys: list[str] = []
+        """Keys that the node sets late. The case's plain members fail, but they were simulated without these keys."""
+        self._other_failures: list[Failure] = []
         self._finding = finding
         self._target = target
         self._tell = tell
@@ -44,10 +56,34 @@ class StoredCaseSearch:
     def run(self) -> None:
         """Improve ``best``. Without plain members, there is no control, and so no search. Raises TimeUpError."""
         for culprits in self._guesses() if self._plain else ():
-            proven = failing_form(self._target, self._part(culprits)) if culprits else None
+            if not culprits:
+                continue
+            proven = failing_form(self._target, self._part(culprits), self._other_failures)
+            if len(culprits) == 1:
+                # a member hasn't passed if another failure ended its try
+                self.needs_several = not (proven or self._other_failures)
             if proven and self._controls_pass(proven):
-                proven.unfinished, self.best = False, proven
+                self._accept(proven)
                 return
+
+    def _accept(self, proven: CampaignFinding) -> None:
+        """Name the members of ``proven`` as the cause, unless that would call members plain that aren't."""
+        if set(proven.deviations) <= set(self._plain):
+            self.missing_keys = self._late_keys_missing_from(proven)
+        if not self.missing_keys:
+            proven.unfinished = False
+            self.best = proven
+
+    def _late_keys_missing_from(self, finding: CampaignFinding) -> list[str]:
+        """Return the keys that an undisturbed node sets late, and that no member of the case has."""
+        self._tell("waiting for keys that the node sets late")
+        target = self._target
+        Trial(target, structs.replace(finding, startup=Startup())).start()
+        expected = {kind_of(key) for key in target.prober.own_keys()}
+        expected.update(kind_of(op.key) for op in keys_in(finding.messages))
+        await_failure(target, LONGEST_START - target.starter.age)
+        keys = (to_loopback(key, "")[0] for key in target.prober.own_keys())
+        return [key for key in keys if kind_of(key) not in expected]
 
     def _guesses(self) -> Iterator[list[str]]:
         members = list(self._finding.deviations)
@@ -58,12 +94,14 @@ class StoredCaseSearch:
         yield fewest(members, lambda names: failing_form(self._target, self._part(names)) is not None)
 
     def _part(self, names: list[str]) -> CampaignFinding:
-        self._tell(f"trying {len(names)} of {len(self._finding.deviations)} members: {self._finding.title}")
+        doing = f"trying {len(names)} of {len(self._finding.deviations)} members: {self._finding.title}"
+        self._tell(f"{NO_SINGLE_CULPRIT}; {doing}" if self.needs_several else doing)
         return with_members(self._finding, names)
 
     def _fails(self, trial: Trial, held: list[str]) -> bool:
         """Return True if a trial fails like the finding. ``held``: all members that its node has then."""
         has_failed = trial.fails(trial.finding.messages, self._target.prober.patience)
+        self._other_failures += trial.other_failures
         if has_failed:
             self.best = with_members(self._finding, list(dict.fromkeys([*self._plain, *held])))
         return has_failed

@@ -166,7 +166,10 @@ class Campaign:
         if self.keys is None:
             most = plan.cases // 2 if plan.cases is not None and self._others else plan.cases
             start = partial(self._start, checks_state=False)
-            self.keys = KeySearch(self.target, start, self._findings, most, is_patient=self.is_patient or most is None)
+            is_patient = self.is_patient or most is None
+            self.keys = KeySearch(
+                self.target, start, self._findings, most, is_patient=is_patient, captured=self._captured
+            )
         search, sent = self.keys, self.keys.schedule.sent
         goes_on = not self._others or (CRATE in plan.known.patterns and plan.cases is None)
         self._scheduler = Scheduler(

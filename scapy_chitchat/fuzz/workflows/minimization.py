@@ -13,7 +13,7 @@ from msgspec import structs
 
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.failures.titles import title_of
-from scapy_chitchat.fuzz.findings.finding import CampaignFinding, write_finding
+from scapy_chitchat.fuzz.findings.finding import MOST_CULPRITS, CampaignFinding, write_finding
 from scapy_chitchat.fuzz.findings.trial import (
     CONFIRM_SECONDS,
     Trial,
@@ -38,6 +38,10 @@ class Minimization:
         """Its best form so far, also if ``run`` was interrupted."""
         self.seconds_needed = 0
         """If the time ran out before a cause was found: about how long the next run has to be."""
+        self.needs_several = False
+        """True if the search has shown that no single member causes the failure."""
+        self.missing_keys: list[str] = []
+        """The node's late keys, if no cause can be named because the case's members were simulated without them."""
         self._target = target
 
     def run(self, seconds: float, tell: Callable[[str], None]) -> None:
@@ -77,11 +81,16 @@ class Minimization:
         self.finding.to = target.address_text
 
     def _estimate(self, spent: float) -> int:
-        """Return the seconds for the work that was ``spent`` in vain, a bisection, a last try, and its control."""
+        """Return the seconds for the work that was ``spent`` in vain, and for a search that ends with two culprits.
+
+        That is more than a single culprit needs, but the search stops as soon as it has found the cause.
+        """
         one_try = Trial(self._target, self.finding).seconds
         control = sum(trial.seconds for trial in patient_trials(self._target, self.finding))
         tries = len(self.finding.deviations).bit_length() + 1
-        return 10 * math.ceil((spent + tries * one_try + control) / 10)
+        # one search shows that no single member is to blame, and each member of the pair takes another
+        searches = 1 + MOST_CULPRITS if self.finding.deviations else 1
+        return 10 * math.ceil((spent + searches * (tries * one_try + control)) / 10)
 
     def _find_cause(self, tell: Callable[[str], None]) -> None:
         if not self.finding.cause:
@@ -90,6 +99,8 @@ class Minimization:
                 search.run()
             finally:
                 self.finding = search.best
+                self.needs_several = search.needs_several
+                self.missing_keys = search.missing_keys
         counted = copy(self.finding)  # if the time runs out, the failure that was just seen still counts
         confirm_finding(counted, self._target, CONFIRM_SECONDS, tell)
         if counted.reproduced:

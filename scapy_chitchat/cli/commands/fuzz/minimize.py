@@ -19,6 +19,7 @@ from scapy_chitchat.cli.declarations import Command, Option
 from scapy_chitchat.fuzz.findings.trial import (
     require_reproduced,
 )
+from scapy_chitchat.fuzz.search.stored_cases import NO_SINGLE_CULPRIT
 from scapy_chitchat.fuzz.workflows.minimization import Minimization
 from scapy_chitchat.util.text import printable
 
@@ -70,7 +71,12 @@ def minimize(
     print(f"failed {finding.reproduced} of {counted(finding.tries, 'time')}" if finding.tries else finding.repetitions)
     if finding.unfinished and minimization.lacks_control:
         print("the case has no plain member as a control: let fuzz run find this failure again")
+    elif minimization.missing_keys:
+        missing = printable(", ".join(minimization.missing_keys))
+        print(f"the case's members are missing keys that the node sets late ({missing}): repeat fuzz run for longer")
     elif minimization.seconds_needed:
+        if minimization.needs_several:
+            print(f"{NO_SINGLE_CULPRIT}, so it probably takes a pair of members")
         print(
             f"the time ran out before the cause was found: run this again with --seconds {minimization.seconds_needed}"
         )
