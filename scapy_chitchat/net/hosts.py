@@ -1,34 +1,74 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Finds the hosts in keys and values, to which an application may connect, and moves them to loopback.
+"""Finds the hosts in keys and values, which an application might connect to, and moves them to loopback.
 
-A host is an IP address, the host of a URL, the value of a JSON member such as "host", or a name with a likely port: 80,
-443, or one of four or five digits. Any other name cannot be told from an ordinary word.
+A host is an IP address, the host of a URL, the value of a key or JSON field such as "host", or a name with a likely
+port: 80, 443, or any with four or five digits. Other names can't be told apart from ordinary words.
 
-Some texts only look like that, such as ``cpu:4000`` and ``1::2``. So a plain word needs a service's port or a key that
-speaks of addresses, and an IPv6 address has to be in an assigned range.
+Some strings only look like hosts, such as ``cpu:4000``, ``1::2`` and ``{"address": "0000:c5:00.0"}``. So a plain word
+needs a well-known port or a key that suggests an address, an IPv6 address has to be in an assigned range, and other
+kinds of addresses are recognized by their form. When in doubt, we treat a value as a host.
 """
 
 from __future__ import annotations
 
 import re
+from functools import partial
 from ipaddress import IPv4Address, IPv6Address, IPv6Network, ip_address
 
 HOST_KEY = r"(?i:host|hostname|addr|address|endpoint)"
-"""Matches the end of a key, or of a name in JSON, whose value is a host."""
+"""Matches the end of a key or JSON field name whose value is usually a host."""
 
 _BEFORE, _AFTER = r"(?<![^\s,;|=@\"'\[(])", r"(?![^\s,;|=/\"'\])])"
 _PORT = r"(?:80|443|[1-9]\d{3,4})"
-_HOST = re.compile(
-    r"(?P<ip>(?<![\w.])\d{1,3}(?:\.\d{1,3}){3}(?!\.?\w)"
-    rf"|{_BEFORE}(?:[0-9a-fA-F]{{0,4}}:){{2,7}}[0-9a-fA-F.]+(?:%\w+)?{_AFTER})"
-    rf"|(?P<before>://(?:[^\s/@\"']*@)?|{HOST_KEY}\": ?\")(?P<named>(?!\w+://)[\w.-]+)"
-    rf"|{_BEFORE}(?P<name>[A-Za-z][\w.-]{{0,252}})(?=:(?P<port>{_PORT}){_AFTER})",
+_USER = r"(?:[^\s/@\"']*@)?"
+_IPV4 = r"(?<![\w.])\d{1,3}(?:\.\d{1,3}){3}(?!\.?\w)"
+_IPV6 = rf"{_BEFORE}(?:[0-9a-fA-F]{{0,4}}:){{2,7}}[0-9a-fA-F.]+(?:%\w+)?{_AFTER}"
+# A name needs a letter, or we would take port mappings and dates for hosts. The exceptions are a Kubernetes pod's
+# dashed IP address, and a Docker container ID that happens to have only digits.
+_NAME = r"(?:(?=[\d_.-]{0,252}[A-Za-z])\w[\w.-]{0,252}|\d{1,3}(?:-\d{1,3}){3}|\d{12})"
+
+_IP = re.compile(f"{_IPV4}|{_IPV6}", re.ASCII)
+_URL_HOST = re.compile(rf"(?P<before>://{_USER})(?P<host>(?!\w+://)[\w.-]+)", re.ASCII)
+# gRPC puts the host where other URLs have their path: dns:///HOST, dns://RESOLVER/HOST or dns:HOST:PORT
+_GRPC_HOST = re.compile(
+    rf"(?P<before>\b(?:dns|xds|passthrough|kubernetes)://[^\s/\"']*/|(?::///|\bdns:)(?={_NAME}:{_PORT}{_AFTER}))"
+    r"(?P<host>[\w.-]+)",
     re.ASCII,
 )
-_PLAIN_WORD = re.compile(r"[A-Za-z_]+|v[\d.]+")
+_NAME_WITH_PORT = re.compile(rf"{_BEFORE}(?P<name>{_NAME})(?=:(?P<port>{_PORT}){_AFTER})", re.ASCII)
+_HOST_FIELD = re.compile(rf'(?P<start>{HOST_KEY}": ?")(?P<value>[^"]*)')
+# Outside of a URL, what comes before an "@" may be the host, as in db.example.com@zone-a. So a login has no dots.
+_LOGIN = rf"(?:[\w-]+(?::[^\s/@]*)?@(?={_NAME}|{_IPV4}))?"
+_LEADING_HOST = re.compile(rf"\A(?![\w+.-]+://|unix:|dns:[A-Za-z])(?P<before>{_LOGIN})(?P<host>[\w.-]+)", re.ASCII)
+_ONLY_A_HOST = re.compile(rf"(?:[\w.:-]+@)?{_NAME}(?::\d+)?", re.ASCII)
+_ENDS_IN_HOST_KEY = re.compile(f"{HOST_KEY}$")
+_ENDS_IN_ADDRESS = re.compile(r"(?i)addr(?:ess)?$")
+
+_OTHER_ADDRESS = re.compile(
+    r"""
+      (?i:(?:[0-9a-f]{4,8}:)?[0-9a-f]{2}:[0-9a-f]{2}\.[0-7])  # PCI
+    | (?i:[0-9a-f]{2}(?:[:-][0-9a-f]{2}){5,19})               # MAC
+    | (?i:[0-9a-f]{4}(?:\.[0-9a-f]{4}){2})                    # MAC in Cisco's notation
+    | (?:mailto:)?[\w.+%'-]+@(?:[\w-]+\.)+[A-Za-z]{2,}        # email
+    | 0x[0-9a-fA-F]{9,}                                       # wallet or memory; any shorter could be IPv4 in hex
+    | [a-z]{2,10}1[02-9ac-hj-np-z]{38,}                       # wallet in Bech32
+    | (?=.*\d)(?=.*[A-Z])[1-9A-HJ-NP-Za-km-z]{25,}            # wallet in Base58
+    | \d+[A-Za-z]?,?\ [A-Z0-9].*                              # street
+    """,
+    re.VERBOSE,
+)
+"""Addresses that aren't hosts. Some are valid host names too, so this only applies to keys that end in "address"."""
+_MAC_OR_WALLET_KEY = re.compile(r"(?i)(?:mac|hw|hardware|wallet)[_. -]?addr(?:ess)?$")
+_OPAQUE_ID = re.compile(r"(?=.*\d)[A-Za-z0-9]{12,}")
+
+_PLAIN_WORD = re.compile(r"(?![0-9a-f]{12}$)\d*[A-Za-z_]+|v[\d.]+")
+"""Matches ``cpu``, ``1080p`` and ``v1.2``, but not a Docker container ID."""
 _OF_ADDRESSES = re.compile(r"(?i)host|addr|endpoint|ur[il]|peer|seed|server|broker|leader|listen|rpc|http|api|db")
 _SERVICE_PORTS = {80, 443, 2379, 3306, 4222, 5432, 5672, 6379, 7280, 7281, 8080, 8443, 9092, 9200, 11211, 27017, 50051}
 _NAT64 = IPv6Network("64:ff9b::/32")
+_CONTEXT = 40
+"""How many characters before a possible host we search for a hint at what it is."""
+
 # each begins with a fixed character, which makes the search fast
 _SIGNS = (
     re.compile(rb"\.\d{1,3}\.\d{1,3}\.\d"),
@@ -36,56 +76,129 @@ _SIGNS = (
     re.compile(rb'": ?"'),
 )
 
+_ANY_LOOKALIKE = re.compile(
+    rf"(?P<ip>{_IPV4}|{_IPV6})"
+    rf"|(?P<before>://{_USER}|{HOST_KEY}\": ?\")(?P<named>(?!\w+://)[\w.-]+)"
+    rf"|{_BEFORE}(?P<name>[A-Za-z][\w.-]{{0,252}})(?=:{_PORT}{_AFTER})",
+    re.ASCII,
+)
+"""What ``fuzz generate`` treats as a host. Its output is promised to stay the same, so this pattern must not change."""
+
 
 def may_have_host(data: bytes) -> bool:
-    """Return False if bytes certainly have no host. This is much faster than decoding and searching them."""
-    return any(sign.search(data) for sign in _SIGNS)
-
-
-def _is_address(match: re.Match[str], key: str) -> bool:
-    """Return False for a match in a key or its value that is probably another text with colons."""
-    if match["name"]:
-        port, near = int(match["port"]), f"{key} {match.string[max(match.start() - 40, 0) : match.end()]}"
-        is_likely = port in _SERVICE_PORTS or not _PLAIN_WORD.fullmatch(match["name"]) or _OF_ADDRESSES.search(near)
-        return port < 2**16 and bool(is_likely)
-    try:
-        ip = IPv6Address(match["ip"])
-    except ValueError:
+    """Return False if encoded keys and values certainly have no host. This is much faster than decoding them."""
+    if _has_sign_of_host(data):
         return True
-    return not ip.is_reserved or ip.ipv4_mapped is not None or ip in _NAT64
-
-
-def _loopback(match: re.Match[str]) -> str:
-    """Return the text of a match, with a loopback host instead of any other."""
-    try:
-        ip = ip_address(match["ip"] or match["named"] or match["name"])
-    except ValueError:
-        return match[0] if match["ip"] else f"{match['before'] or ''}localhost"
-    if (getattr(ip, "ipv4_mapped", None) or ip).is_loopback:
-        return match[0]
-    moved = IPv6Address(1) if ip.version == 6 else IPv4Address(bytes((127, 66)) + ip.packed[2:])
-    return f"{match['before'] or ''}{moved}"
+    lowercase = data.lower()
+    return b"host" in lowercase or b"addr" in lowercase or b"endpoint" in lowercase
 
 
 def has_host(value: str) -> bool:
-    """Return True if a value has a host, of this machine or of another."""
-    return value == "localhost" or _HOST.search(value) is not None
+    """Return True if a value looks as if it contains a host, whether that is this machine or another."""
+    return value == "localhost" or _ANY_LOOKALIKE.search(value) is not None
 
 
 def to_loopback(key: str, value: str, *, lookalikes: bool = False) -> tuple[str, str]:
     """Return a key and its value with loopback hosts instead of all others.
 
-    The start of a key is no host, as in ``shard:2048``. ``lookalikes``: also move what only looks like a host, as
-    ``fuzz generate`` has to, because its bytes are promised.
+    The start of a key is never a host, as in ``shard:2048``. ``lookalikes``: use the cruder rules of ``fuzz generate``,
+    whose output is promised to stay the same. They also move what only looks like a host.
     """
-
-    def moved(match: re.Match[str]) -> str:
-        return _loopback(match) if lookalikes or _is_address(match, key) else match[0]
-
-    new_key = _HOST.sub(moved, f":{key}")[1:] if may_have_host(key.encode()) else key
-    return new_key, _HOST.sub(moved, value) if may_have_host(value.encode()) else value
+    move = _move_lookalikes if lookalikes else partial(_move_hosts, key)
+    new_key = move(f":{key}")[1:] if _has_sign_of_host(key.encode()) else key
+    if not lookalikes and _ENDS_IN_HOST_KEY.search(key) and _ONLY_A_HOST.fullmatch(value):
+        return new_key, _move_leading_host(key, value)
+    return new_key, move(value) if _has_sign_of_host(value.encode()) else value
 
 
 def has_other_host(key: str, value: str, *, lookalikes: bool = False) -> bool:
     """Return True if a key or its value has a host that may be another machine, which ``to_loopback`` would move."""
     return to_loopback(key, value, lookalikes=lookalikes) != (key, value)
+
+
+def _has_sign_of_host(data: bytes) -> bool:
+    return any(sign.search(data) for sign in _SIGNS)
+
+
+def _move_hosts(key: str, text: str) -> str:
+    """Return a key or its value with every host moved to loopback."""
+    # This step goes first because it looks for words such as "host" nearby, and the others insert "localhost".
+    text = _NAME_WITH_PORT.sub(partial(_move_name_with_port, key), text)
+    text = _URL_HOST.sub(_move_host, text)
+    text = _GRPC_HOST.sub(_move_host, text)
+    text = _HOST_FIELD.sub(_move_field, text)
+    return _IP.sub(_move_ip, text)
+
+
+def _move_host(match: re.Match[str]) -> str:
+    return match["before"] + _loopback(match["host"])
+
+
+def _move_name_with_port(key: str, match: re.Match[str]) -> str:
+    name, port = match["name"], int(match["port"])
+    if port >= 2**16:
+        return name
+    if port in _SERVICE_PORTS or not _PLAIN_WORD.fullmatch(name):
+        return "localhost"
+    return "localhost" if _OF_ADDRESSES.search(f"{key} {_text_before(match)}{name}") else name
+
+
+def _move_field(match: re.Match[str]) -> str:
+    field_name = _text_before(match) + match["start"].partition('"')[0]
+    return match["start"] + _move_leading_host(field_name, match["value"])
+
+
+def _text_before(match: re.Match[str]) -> str:
+    return match.string[max(match.start() - _CONTEXT, 0) : match.start()]
+
+
+def _move_leading_host(key: str, value: str) -> str:
+    """Move the host that a value starts with. ``key``: the key or JSON field name, which ends in ``HOST_KEY``."""
+    if _is_other_address(key, value):
+        return value
+    if _parse_ip(re.split("[/, ]", value)[0]):  # _move_ip handles it; the "fd00" of fd00::1 isn't a name
+        return value
+    moved = _LEADING_HOST.sub(_move_host, value)
+    # Either side of first.last@db could be the host. Once the left one is "localhost", a second pass moves the right.
+    return _LEADING_HOST.sub(_move_host, moved)
+
+
+def _is_other_address(key: str, value: str) -> bool:
+    """Return True if a value is an address of something other than a host, such as a PCI device or a mailbox."""
+    if _MAC_OR_WALLET_KEY.search(key) and _OPAQUE_ID.fullmatch(value):
+        return True
+    return bool(_ENDS_IN_ADDRESS.search(key) and _OTHER_ADDRESS.fullmatch(value))
+
+
+def _move_ip(match: re.Match[str]) -> str:
+    ip = _parse_ip(match[0])
+    if ip is None:
+        return match[0]
+    is_unassigned = isinstance(ip, IPv6Address) and ip.is_reserved and ip.ipv4_mapped is None and ip not in _NAT64
+    return match[0] if is_unassigned else _loopback(match[0])
+
+
+def _move_lookalikes(text: str) -> str:
+    def move(match: re.Match[str]) -> str:
+        if match["ip"] and not _parse_ip(match["ip"]):
+            return match[0]
+        return (match["before"] or "") + _loopback(match["ip"] or match["named"] or match["name"])
+
+    return _ANY_LOOKALIKE.sub(move, text)
+
+
+def _parse_ip(text: str) -> IPv4Address | IPv6Address | None:
+    try:
+        return ip_address(text)
+    except ValueError:
+        return None
+
+
+def _loopback(host: str) -> str:
+    """Return the loopback host that replaces a name or an IP address. A loopback address stays as it is."""
+    ip = _parse_ip(host)
+    if ip is None:
+        return "localhost"
+    if (getattr(ip, "ipv4_mapped", None) or ip).is_loopback:
+        return host
+    return "::1" if ip.version == 6 else str(IPv4Address(bytes((127, 66)) + ip.packed[2:]))

@@ -1,0 +1,122 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Which keys and values count as hosts and are moved to loopback, and which stay as they are."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from scapy_chitchat.net.hosts import has_other_host, may_have_host, to_loopback
+
+HOSTS = [
+    ("grpc", "10.42.3.12:7281", "127.66.3.12:7281"),
+    ("grpc", "[2001:db8::7]:7281", "[::1]:7281"),
+    ("grpc", "pod-11.logs.pod.cluster.local:7281", "localhost:7281"),
+    ("service", "10-42-2-11.logs.pod.cluster.local:7000", "localhost:7000"),
+    ("service", "10-42-2-11:7000", "localhost:7000"),
+    ("service", "10.0.0.1.nip.io:7000", "localhost:7000"),
+    ("service", "3f4e5a6b7c8d:7000", "localhost:7000"),
+    ("service", "3456789abcde:7000", "localhost:7000"),
+    ("service", "345678901234:7000", "localhost:7000"),
+    ("service", "1password.com:443", "localhost:443"),
+    ("service", "_grpc._tcp.example.com:443", "localhost:443"),
+    ("service", "3scale:8080", "localhost:8080"),
+    ("service", "0.broker.example.com:9093,1.broker.example.com:9093", "localhost:9093,localhost:9093"),
+    ("target", "dns:///indexer.example.com:7281", "dns:///localhost:7281"),
+    ("target", "dns:///indexer.example.com", "dns:///localhost"),
+    ("target", "dns://10.0.0.53/indexer:7281", "dns://127.66.0.53/localhost:7281"),
+    ("target", "dns:indexer:7281", "dns:localhost:7281"),
+    ("target", "consul:///indexer:7281", "consul:///localhost:7281"),
+    ("endpoint", "dns:///9-indexer:7281", "dns:///localhost:7281"),
+    ("endpoint", "https://7eleven.example/a", "https://localhost/a"),
+    ("endpoint", "grpc+tls://indexer/a", "grpc+tls://localhost/a"),
+    ("store", "postgres://me:secret@db/x", "postgres://me:secret@localhost/x"),
+    ("host", "db", "localhost"),
+    ("host", "3f4e5a6b7c8d", "localhost"),
+    ("host", "00-1a-2b-3c-4d-5e", "localhost"),
+    ("hostname", "10-42-2-11.logs.pod.cluster.local", "localhost"),
+    ("ssh_host", "deploy@build.example.com", "deploy@localhost"),
+    ("host", "db.example.com@zone-a", "localhost@localhost"),
+    ("ldapHost", "directory.example.com:389", "localhost:389"),
+    ("address", "3f4e5a6b7c8d", "localhost"),
+    ("address", "0x0a000001", "localhost"),
+    ("address", "quickwitindexerproduction01", "localhost"),
+    ("address", "rabbit@queue-1", "rabbit@localhost"),
+    ("address", "me@db.example.com:5432", "me@localhost:5432"),
+    ("address", "2001:db8::7", "::1"),
+    ("address", "fd00:1:2::7/64", "::1/64"),
+    ("wallet_address", "wallet.internal:9000", "localhost:9000"),
+    ("mac_address", "mac-mini.local", "localhost"),
+    ("email_address", "smtp.example.com", "localhost"),
+]
+
+NOT_HOSTS = [
+    ("pci_address", "0000:c5:00.0"),
+    ("address", "00000000:3B:00.1"),
+    ("bus_addr", "c5:00.0"),
+    ("mac_address", "aa:bb:cc:dd:ee:ff"),
+    ("macAddress", "00-1A-2B-3C-4D-5E"),
+    ("hwaddr", "001a2b3c4d5e"),
+    ("address", "001a.2b3c.4d5e"),
+    ("address", "02:42:ac:ff:fe:11:00:02"),
+    ("email_address", "ops@example.com"),
+    ("address", "first.last+alerts@mail.example.co.uk"),
+    ("address", "mailto:ops@example.com"),
+    ("wallet_address", "0x52908400098527886E0F7030069857D2E4169EE7"),
+    ("address", "1BvBMSEYstWetqTFn5Au4m4GFg7xJaNVN2"),
+    ("address", "bc1qar0srrr7xfkvy5l643lydnw9re59gtzzwf5mdq"),
+    ("validator_address", "7EcDhSYGxXyscszYEp35KHN8vvw3svAuLKTzXwCFLtV"),
+    ("wallet_address", "GAHK7EEG2WWHVKDNT4CEQFZGKF2LGDSW2IVM4S5DP42RBW3K6BTODB4A"),
+    ("base_address", "0x7ffd5e3c1a20"),
+    ("address", "221B Baker Street"),
+    ("address", "unix:/run/node.sock"),
+    ("endpoint", "unix:///run/node.sock"),
+    ("endpoint", "/api/v1/search"),
+    ("index", "file:///var/lib/indexes"),
+    ("host", "localhost"),
+    ("address", "127.0.0.1:7280"),
+    ("ports", "8080:80"),
+    ("ports", "8000-8010:8080"),
+    ("limits", "cpu:4000,mem:8192"),
+    ("bitrates", "720p:2500,1080p:5000"),
+    ("started", "2026-12-30T03:15:32Z"),
+    ("window", "2026-12-30:1200"),
+    ("version", "1.2.3:4000"),
+    ("shard", "logs:01JX:source:123456789:1,2"),
+]
+
+
+def in_json(name: str, value: str) -> str:
+    return json.dumps({"cores": 4, name: value, "zone": "a"})
+
+
+@pytest.mark.parametrize(("key", "value", "moved"), HOSTS)
+def test_a_host_is_moved_to_loopback(key: str, value: str, moved: str) -> None:
+    assert to_loopback(key, value) == (key, moved)
+    assert to_loopback("meta", in_json(key, value)) == ("meta", in_json(key, moved))
+
+
+@pytest.mark.parametrize(("key", "value", "moved"), HOSTS)
+def test_the_guards_notice_a_host_until_it_is_moved(key: str, value: str, moved: str) -> None:
+    assert may_have_host(f"{key}\0\0{value}".encode())
+    assert has_other_host(key, value)
+    assert not has_other_host(key, moved)
+
+
+@pytest.mark.parametrize(("key", "value"), NOT_HOSTS)
+def test_any_other_value_stays(key: str, value: str) -> None:
+    assert to_loopback(key, value) == (key, value)
+    assert not has_other_host("meta", in_json(key, value))
+
+
+@pytest.mark.parametrize(
+    ("value", "moved"),
+    [
+        ('{"pci_address":"0000:c5:00.0"}', '{"pci_address":"localhost:c5:00.0"}'),
+        ("cpu:4000", "localhost:4000"),
+        ("3f4e5a6b7c8d:7281", "3f4e5a6b7c8d:7281"),
+    ],
+)
+def test_the_rules_of_fuzz_generate_never_change(value: str, moved: str) -> None:
+    assert to_loopback("k", value, lookalikes=True) == ("k", moved)
