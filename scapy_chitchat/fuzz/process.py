@@ -8,6 +8,7 @@ import re
 import shlex
 import signal
 import subprocess
+import sys
 import time
 import uuid
 from collections.abc import Callable, Mapping
@@ -17,6 +18,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from scapy_chitchat.fuzz.log import NodeLog, last_words
+from scapy_chitchat.fuzz.watchdog import SCRIPT, marked_pids
 from scapy_chitchat.util.text import printable
 
 
@@ -101,37 +103,23 @@ MARK = "SCAPY_CHITCHAT_NODE"
 """An environment variable by which the descendants of a command are found, even if they have left its process group."""
 
 
-def _marked(mark: str) -> list[int]:
-    """Return the ids of the processes with this value of MARK, as far as /proc shows them."""
-    pids = []
-    for process in Path("/proc").glob("[0-9]*"):
-        with suppress(OSError):
-            if f"{MARK}={mark}\0".encode() in (process / "environ").read_bytes():
-                pids.append(int(process.name))
-    return pids
-
-
-_GUARD = """
-read group; read nothing
-kill -s TERM -- "-$group"
-for second in 1 2 3 4 5; do kill -s 0 -- "-$group" && sleep 1; done
-kill -s KILL -- "-$group"
-for file in $(grep -l "$1" /proc/[0-9]*/environ); do file=${file#/proc/}; kill -s KILL "${file%/*}"; done
-"""
-"""Reads the id of a process group, waits for the end of its input, and then does what ``Process.end`` does."""
-
-
-class _Guard:
-    """A shell that ends the processes of a command if this program dies, which closes the pipe between the two.
+class _Watchdog:
+    """A separate process that stops a command's processes if this program dies. It runs watchdog.py.
 
     A signal handler would miss SIGKILL. Linux's PR_SET_PDEATHSIG misses grandchildren, and fires when a thread ends.
     """
 
     def __init__(self, mark: str) -> None:
-        self._shell: subprocess.Popen[bytes] | None = None
-        with suppress(OSError):  # a container may have no shell
-            self._shell = subprocess.Popen(
-                ["/bin/sh", "-c", _GUARD, "guard", f"{MARK}={mark}"],
+        self._process: subprocess.Popen[bytes] | None = None
+        if not sys.executable:  # Python is embedded in another program
+            return
+        # Keep the paths of the package and its virtual environment out of the command line.
+        # Otherwise "pkill -9 -f scapy-chitchat" would kill the watchdog along with the fuzzer.
+        python, script = Path(sys.executable).resolve(), Path(SCRIPT)
+        with suppress(OSError):  # the node can still be tested without a watchdog
+            self._process = subprocess.Popen(
+                [python, "-I", "-S", script.name, mark],
+                cwd=script.parent,
                 bufsize=0,
                 stdin=subprocess.PIPE,
                 stdout=subprocess.DEVNULL,
@@ -140,15 +128,16 @@ class _Guard:
             )
 
     def watch(self, group: int) -> None:
-        """Name the process group of the command."""
-        if self._shell and self._shell.stdin:
-            self._shell.stdin.write(b"%d\n" % group)
+        """Tell the watchdog which process group to stop."""
+        if self._process and self._process.stdin:
+            with suppress(BrokenPipeError):
+                self._process.stdin.write(b"%d\n" % group)
 
     def dismiss(self) -> None:
-        """End the guard, before another process can get the id of the group."""
-        if self._shell:
-            with self._shell:
-                self._shell.kill()
+        """Stop the watchdog, before another process can reuse the group's ID."""
+        if self._process:
+            with self._process:
+                self._process.kill()
 
 
 class Process:
@@ -163,8 +152,9 @@ class Process:
         if not words:
             raise TargetDownError(f"cannot start {command!r}: no command")
         self.log = NodeLog()
-        self._mark = uuid.uuid4().hex
-        self._guard = _Guard(self._mark)
+        mark = uuid.uuid4().hex
+        self._mark = f"{MARK}={mark}"
+        self._watchdog = _Watchdog(self._mark)
         try:
             self._process = subprocess.Popen(
                 words,
@@ -172,13 +162,13 @@ class Process:
                 stdout=self.log.file,
                 stderr=self.log.file,
                 start_new_session=True,
-                env={**os.environ, **(environment or {}), MARK: self._mark},
+                env={**os.environ, **(environment or {}), MARK: mark},
             )
         except OSError as error:
-            self._guard.dismiss()
+            self._watchdog.dismiss()
             self.log.file.close()
             raise TargetDownError(f"cannot start {command!r}: {error.strerror}") from None
-        self._guard.watch(self.pid)
+        self._watchdog.watch(self.pid)
         self.is_wrapper = True
         """False once it is known that the process is the node itself, and has started no other."""
 
@@ -255,11 +245,11 @@ class Process:
                 self.terminate(seconds)
         finally:
             self._signal_group(signal.SIGKILL)
-            marked = _marked(self._mark) if is_wrapper else []
+            marked = marked_pids(self._mark) if is_wrapper else []
             for pid in marked:
                 with suppress(ProcessLookupError, PermissionError):
                     os.kill(pid, signal.SIGKILL)
-            self._guard.dismiss()
+            self._watchdog.dismiss()
             self._process.wait()
             self._reap(descendants, marked)
             if self._process.stdin:
