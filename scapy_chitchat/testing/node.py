@@ -145,7 +145,8 @@ class NodeUnderTest:
             why = "all cases name addresses beyond this machine's loopback"
             raise ValueError(f"nothing was sent: {why if campaign.progress.kept_back else 'there is no case'}")
         findings = [finding for finding in campaign.progress.findings if finding.fails]
-        assert not findings, "\n".join(map(_describe, findings))
+        if findings:  # an assert statement would be skipped under python -O
+            raise AssertionError("\n".join(map(_describe, findings)))
         return campaign.progress
 
     def _for_campaign(self, cases: Iterable[CampaignFinding | Case], campaign: Campaign) -> Iterator[Case]:

@@ -21,6 +21,7 @@ from scapy_chitchat.testing.given_cases import as_finding, read_cases
 from scapy_chitchat.testing.node import NodeUnderTest
 from tests.support import ROOT
 from tests.support.fuzzing import some_finding
+from tests.support.processes import run_python
 from tests.support.systems import needs_linux, needs_spawn
 
 ACK = b"\x53\xb0\0\2\0"
@@ -162,3 +163,22 @@ def test_a_killed_program_leaves_no_node(tmp_path, name, wrapper):
         assert program.stdout.readline() == b"None\n"
         program.send_signal(signal.Signals[name])
         assert output.read() == b""
+
+
+OPTIMIZED = """
+import sys
+from scapy_chitchat.testing.node import NodeUnderTest
+
+with NodeUnderTest(sys.executable + " -S node.py {listen} 0", cluster_id="c") as node:
+    try:
+        node.assert_survives([%r])
+    except AssertionError as error:
+        print(error)
+"""
+
+
+@needs_spawn
+@pytest.mark.long
+def test_a_failure_is_raised_when_python_skips_assert_statements(tmp_path):
+    (tmp_path / "node.py").write_text(NODE)
+    assert "exit code 7" in run_python(OPTIMIZED % ACK, tmp_path, PYTHONOPTIMIZE="1")
