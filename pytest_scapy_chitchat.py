@@ -7,7 +7,9 @@ which only a test that uses the fixture should cause. Scapy imports it too, wher
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import os
+import shlex
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -19,8 +21,10 @@ if TYPE_CHECKING:
 NAME = "chitchat_node"
 """The name of the fixture, the marker and the ini option."""
 
+_OPTIONS = ("--chitchat-node", "--chitchat-findings", "--chitchat-start-timeout", "--chitchat-check")
 
-def pytest_addoption(parser: pytest.Parser) -> None:
+
+def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginManager) -> None:
     """Add the options that start the node and name the folder for findings."""
     group = parser.getgroup("chitchat", "nodes of chitchat under test")
     command_help = "Command that starts the node of the fixture chitchat_node; {listen} stands for the node's address."
@@ -33,6 +37,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption("--chitchat-check", metavar="COMMAND", help=check_help)
     parser.addini(NAME, command_help)
     parser.addini("chitchat_check", check_help)
+    pluginmanager.register(_restart_plugin(), "chitchat-restart")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -54,6 +59,59 @@ def pytest_configure(config: pytest.Config) -> None:
 
 def scapy_ext(ext: object) -> None:
     """Do nothing. Scapy loads an extension only if each of its top-level modules has this function."""
+
+
+def _restart_plugin() -> object:
+    """Return a plugin that makes ``--chitchat-findings FOLDER`` work like ``--chitchat-findings=FOLDER``.
+
+    pytest looks for its ini file before it loads any plugin. It doesn't know our options at that point, so it mistakes
+    a value that is an existing path for a test path, and searches from there. No hook runs early enough to prevent
+    that, so we start pytest again with the "=" added.
+    """
+    import pytest
+
+    class Restart:
+        is_needed = False
+
+        @pytest.hookimpl(hookwrapper=True, tryfirst=True)
+        def pytest_load_initial_conftests(
+            self, early_config: pytest.Config, parser: pytest.Parser, args: list[str]
+        ) -> Iterator[None]:
+            """Keep the abandoned first start from loading conftest.py files, capturing output or measuring coverage."""
+            sources = (early_config.invocation_params.args, _environment_arguments())
+            self.is_needed = any(len(_with_paths_attached(given)) < len(given) for given in sources)
+            if self.is_needed:
+                args.clear()
+                early_config.known_args_namespace = parser.parse_known_args(["--noconftest", "--capture=no"])
+            yield
+
+        @pytest.hookimpl(tryfirst=True)
+        def pytest_cmdline_main(self, config: pytest.Config) -> int | None:
+            if not self.is_needed:
+                return None
+            invocation = config.invocation_params
+            with pytest.MonkeyPatch.context() as patch:
+                if addopts := _environment_arguments():
+                    patch.setenv("PYTEST_ADDOPTS", shlex.join(_with_paths_attached(addopts)))
+                return pytest.main(_with_paths_attached(invocation.args), invocation.plugins)
+
+    return Restart()
+
+
+def _environment_arguments() -> list[str]:
+    return shlex.split(os.environ.get("PYTEST_ADDOPTS", ""))
+
+
+def _with_paths_attached(arguments: Sequence[str]) -> list[str]:
+    """Return the arguments with each existing path that follows one of our options attached to it with "="."""
+    attached: list[str] = []
+    for argument in map(str, arguments):
+        previous = attached[-1] if attached else ""
+        if previous in _OPTIONS and os.path.exists(argument):  # Path.exists() fails on a long command
+            attached[-1] += f"={argument}"
+        else:
+            attached.append(argument)
+    return attached
 
 
 def _running_node(request: pytest.FixtureRequest) -> Iterator[NodeUnderTest]:

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from pathlib import Path
 
 import pytest
@@ -63,3 +64,40 @@ def test_a_suite_without_nodes_pays_nothing_for_the_plugin(tmp_path: Path, argum
     (tmp_path / "test_it.py").write_text("import sys\ndef test_it():\n    assert 'scapy' not in sys.modules\n")
     code, output = run_pytest(tmp_path, *arguments)
     assert code == 0, output
+
+
+PROJECT_INI = """
+[pytest]
+chitchat_node = my-node {listen}
+pythonpath = lib
+python_functions = check_*
+"""
+PROJECT_TEST = """
+import os
+
+def check_settings(pytestconfig):
+    assert pytestconfig.getini("chitchat_node") == "my-node {listen}"
+    assert pytestconfig.getoption("--chitchat-findings") == os.environ["ARTIFACTS"]
+"""
+
+
+@pytest.mark.parametrize("is_in_environment", [False, True])
+@pytest.mark.long
+def test_an_option_whose_value_is_an_existing_path_does_not_hide_the_ini_file(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_in_environment: bool
+) -> None:
+    project, artifacts = tmp_path / "project", tmp_path / "artifacts"
+    (project / "lib").mkdir(parents=True)
+    artifacts.mkdir()
+    (project / "pytest.ini").write_text(PROJECT_INI)
+    (project / "test_it.py").write_text(PROJECT_TEST)
+    (project / "lib" / "helper.py").touch()
+    (project / "conftest.py").write_text("import helper\n")  # fails without the ini file's pythonpath
+    monkeypatch.setenv("ARTIFACTS", str(artifacts))
+    arguments = ["--chitchat-findings", str(artifacts)]
+    if is_in_environment:
+        monkeypatch.setenv("PYTEST_ADDOPTS", shlex.join(arguments))
+        arguments = []
+    code, output = run_pytest(project, *arguments)
+    assert code == 0, output
+    assert output.count("1 passed") == 1
