@@ -12,6 +12,8 @@ from scapy_chitchat import __version__
 from scapy_chitchat.fuzz.failures.failure import Kind
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding, minimize_command, repetitions
 from scapy_chitchat.fuzz.log import caller_in, excerpt
+from scapy_chitchat.fuzz.strategies.keys import keys_in
+from scapy_chitchat.fuzz.strategies.pause import Pause
 from scapy_chitchat.fuzz.workflows.campaign import Campaign
 from scapy_chitchat.util import shell
 from scapy_chitchat.util.text import counted, one_line
@@ -80,6 +82,15 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
     """The source file of a panic, as the node's log has it."""
     subject: str = ""
     """What the cause is about, if several findings have one group."""
+    heartbeats: int = 0
+    """The number of additional messages that only carry the heartbeats of simulated members; absent if there are none.
+    They don't count towards ``messages`` and ``bytes``."""
+
+    @property
+    def extent(self) -> str:
+        """The size of the case, in the same words as in the text report."""
+        size = f"{counted(self.messages, 'message')}, {counted(self.bytes, 'byte')}"
+        return f"{size}, and {self.heartbeats:,} with heartbeats only" if self.heartbeats else size
 
     @property
     def details(self) -> str:
@@ -99,6 +110,8 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
         source = source_of(finding.group) or SourceLine("", "", "", 0)
         if caller := caller_in(finding.stderr) if finding.kind == "panic" else None:
             source = source_of(caller.place) or source
+        sent = [message for message in finding.messages if not isinstance(message, Pause)]
+        essential = [message for message in sent if not finding.deviations or any(keys_in([message]))]
         return cls(
             group=finding.group,
             kind=finding.kind,
@@ -106,8 +119,8 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
             fails=finding.fails,
             strategy=finding.strategy,
             seed=finding.seed,
-            messages=len(finding.messages),
-            bytes=finding.size,
+            messages=len(essential),
+            bytes=sum(map(len, essential)),
             reproduced=finding.reproduced,
             tries=finding.tries,
             seen=finding.seen,
@@ -127,6 +140,7 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
             of_crate=finding.of_crate,
             path=caller.path if caller else finding.path,
             subject=finding.subject,
+            heartbeats=len(sent) - len(essential),
         )
 
 
@@ -142,9 +156,8 @@ def describe_finding(finding: ReportedFinding, *, has_command: bool) -> str:
     if not finding.fails:
         lines += [f"{why_accepted(finding)}, so it does not fail the run", found]
     else:
-        size = f"{counted(finding.messages, 'message')}, {counted(finding.bytes, 'byte')}"
         tried = repetitions(finding.reproduced, finding.tries, has_command=has_command)
-        lines += [f"{size}; {tried}; seen {counted(finding.seen, 'time')}", found]
+        lines += [f"{finding.extent}; {tried}; seen {counted(finding.seen, 'time')}", found]
         if finding.of_crate:
             lines.append("it is a known failure of the chitchat crate: accept it with --known crate")
         if finding.unconfirmed:

@@ -20,6 +20,10 @@ from scapy_chitchat.fuzz.findings.known import Known
 from scapy_chitchat.fuzz.reports.junit import as_junit
 from scapy_chitchat.fuzz.reports.report import Report, ReportedFinding, SourceLine, source_of
 from scapy_chitchat.fuzz.reports.sarif import NO_FILE, as_sarif
+from scapy_chitchat.fuzz.strategies.draw import FAKE_NODES
+from scapy_chitchat.fuzz.strategies.heartbeats import heartbeat_message
+from scapy_chitchat.fuzz.strategies.keys import PLAIN, MadeUpMember, joining_of
+from scapy_chitchat.fuzz.strategies.pause import Pause
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.fuzz.workflows.campaign import Campaign, Plan
 from tests.support.commands import run
@@ -244,3 +248,19 @@ def test_the_exit_code_tells_a_target_that_is_not_there_from_wrong_usage(tmp_pat
         assert (done.returncode, done.stderr.count("\n")) == (2, 1), done.stderr
     assert run("fuzz", "reproduce", tmp_path).returncode == 2
     assert not list((tmp_path / "found").iterdir()), "a run without findings leaves no folder"
+
+
+@pytest.mark.parametrize(("deviations", "messages", "heartbeats"), [({}, 3, 0), ({"a": "a member joins"}, 1, 2)])
+def test_all_reports_count_messages_as_the_text_does(
+    report: Report, deviations: dict[str, str], messages: int, heartbeats: int
+) -> None:
+    joining = joining_of([MadeUpMember(FAKE_NODES[0], {"key": "value"}, PLAIN)])
+    heartbeat = heartbeat_message(FAKE_NODES[:1], 2)
+    case = (*joining, heartbeat, Pause(300), heartbeat, Pause(300))
+    finding = a_finding(PANIC, kind="panic", messages=case, deviations=deviations)
+    reported = ReportedFinding.of(finding)
+    report.findings = [reported]
+    assert (reported.messages, reported.heartbeats) == (messages, heartbeats)
+    assert reported.extent == finding.extent
+    assert finding.extent in as_junit(report).decode()
+    assert finding.extent in as_sarif(report).decode()
