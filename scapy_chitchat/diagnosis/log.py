@@ -22,7 +22,8 @@ from scapy_chitchat.diagnosis.facts import ClusterFacts
 _MOST_ENDED = 1000
 """The number of ended episodes that are remembered. The shortest are forgotten first."""
 
-_Lasting = dict[tuple[object, ...], Episode]
+_Key = tuple[object, ...]
+_Lasting = dict[_Key, Episode]
 """Episodes by their kind and their nodes."""
 
 
@@ -57,7 +58,7 @@ class EpisodeLog:
         """Return the ``found`` episodes with their true starts, and those of the last look that have ended since."""
         lasting: _Lasting = {}
         for episode in found:
-            key = episode.kind, *episode.nodes, *episode.others
+            key: _Key = episode.kind, *episode.nodes, *episode.others
             earliest = min(self._lasting.get(key, episode), episode, key=attrgetter("since"))
             may_be_older = earliest.may_be_older or _begins_with_capture(earliest, facts.reach)
             lasting[key] = replace(episode, since=earliest.since, may_be_older=may_be_older, seen=facts.now)
