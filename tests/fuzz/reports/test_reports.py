@@ -171,12 +171,13 @@ def test_a_panic_in_rusts_library_is_shown_at_its_caller(report: Report) -> None
 
 def test_both_reports_have_the_panic_and_its_cause_in_the_text(report: Report) -> None:
     more = {"symptom": "panicked: Error { kind: Empty }", "deviations": {"m": 'the key "port" = ""'}}
-    finding = a_finding("src/main.rs:2", kind="panic", messages=(b"x",), reproduced=5, tries=5, **more)
+    (joining,) = joining_of([MadeUpMember(FAKE_NODES[0], {"port": ""}, PLAIN)])
+    finding = a_finding("src/main.rs:2", kind="panic", messages=(joining,), reproduced=5, tries=5, **more)
     (result,) = sarif_results(report, finding)
     text = ElementTree.fromstring(as_junit(report)).findtext(".//failure", "")
     assert text.splitlines() == [
         'The node panics at src/main.rs:2: panicked: Error { kind: Empty }; cause: the key "port" = ""',
-        "1 message, 1 byte; reproduced 5 of 5; seen 1 time",
+        f"1 message, {len(joining)} bytes; reproduced 5 of 5; seen 1 time",
         "found by strategy order; the case is in findings/01-x",
         "reproduce it with: scapy-chitchat fuzz reproduce --trust findings/01-x",
     ]
