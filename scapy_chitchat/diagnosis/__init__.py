@@ -36,7 +36,7 @@ from scapy_chitchat.diagnosis.outages import Outages
 from scapy_chitchat.diagnosis.problem import KINDS, SEVERITIES, Problem, ProblemKind, Severity, order
 from scapy_chitchat.diagnosis.readiness import turned_ready, with_consequences
 from scapy_chitchat.diagnosis.vetoes import Occurrence, slow_answers, with_vetoes
-from scapy_chitchat.diagnosis.wording import describe
+from scapy_chitchat.diagnosis.wording import describe, with_source_addresses
 
 __all__ = ["KINDS", "SEVERITIES", "Diagnosis", "Problem", "ProblemKind", "Severity"]
 
@@ -149,6 +149,7 @@ class Diagnosis(ProblemsInFigures):
     def _problem(self, entry: Incident, facts: ClusterFacts, zero: int | None, end: float) -> Problem:
         """Return an entry in words. ``zero`` and ``end`` are as in ``_time_option``."""
         text, evidence, command, check = describe(entry)
+        command = with_source_addresses(command, facts.reach.sends_from)
         first = min(entry.episodes, key=lambda each: each.since)
         return Problem(
             kind=entry.main.kind,

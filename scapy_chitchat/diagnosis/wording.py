@@ -129,6 +129,19 @@ def read_from(sender: str) -> str:
     return f"read --from {shell.quote(sender)}"
 
 
+def with_source_addresses(command: str, sends_from: Sequence[tuple[str, str]]) -> str:
+    """Return a command that also selects nodes behind NAT. ``sends_from``: the node_id and source address of each.
+
+    ``--from`` and ``--to`` look up a node_id in digests, which only have the advertised address.
+    """
+    command += " "  # so that the last argument also ends in a space, and node-1 doesn't match node-10
+    for node_id, address in sends_from:
+        for option in ("--from", "--to"):
+            by_name = f" {option} {shell.quote(node_id)} "
+            command = command.replace(by_name, f"{by_name}{option} {shell.quote(address)} ")
+    return command.removesuffix(" ")
+
+
 def _frame(event: Event) -> str:
     return "end of the capture" if event.frame is None else f"frame {event.frame}"
 

@@ -27,6 +27,7 @@ from scapy_chitchat.cluster.results.member_history import Past, has_start_as_id,
 from scapy_chitchat.cluster.results.summaries import generations_named_by, node_figures, still_speaking
 from scapy_chitchat.cluster.traffic.peers import Peers
 from scapy_chitchat.cluster.traffic.requests import RECENT, Outcome
+from scapy_chitchat.net.addresses import as_in_packets
 
 if TYPE_CHECKING:
     from scapy_chitchat.cluster.inference.tracker import Tracker
@@ -138,6 +139,8 @@ class Reach(NamedTuple):
     gaps: Sequence[tuple[int, int]] = ()
     """The start and the end of each time of ten rounds or more that the capture may lack."""
     ignored: Sequence[IgnoredNode] = ()
+    sends_from: Sequence[tuple[str, str]] = ()
+    """The node_id and source address of each node that doesn't send from its advertised address, as behind NAT."""
 
 
 def reach(tracker: Tracker, peers: Peers, with_past: bool) -> Reach:
@@ -202,7 +205,18 @@ def reach(tracker: Tracker, peers: Peers, with_past: bool) -> Reach:
             IgnoredNode(ids[generation].node_id, copy(run), has_restarted=lives[generation].starts > 1)
             for generation, run in tracker.ignored_nodes.current(tracker.time, tracker.interval)
         ],
+        sends_from=_unadvertised_sources(tracker, peers) if with_past else (),
     )
+
+
+def _unadvertised_sources(tracker: Tracker, peers: Peers) -> list[tuple[str, str]]:
+    """Return the node_id and source address of each generation that advertises a different address."""
+    sources = set()
+    for generation in tracker.observers:
+        identity, address = tracker.ids[generation], peers.address_of(generation)
+        if address != as_in_packets(identity.gossip_advertise_addr):
+            sources.add((identity.node_id, address))
+    return sorted(sources)
 
 
 def _links(tracker: Tracker, pairs: list[GenerationPair], living: Collection[int]) -> list[Link]:
