@@ -65,7 +65,8 @@ def _has_default_time(layer: Packet) -> bool:
         return False
     if seconds == 0:
         return seconds is _unset_time()  # a zero that the user assigned is another object
-    was_dissected = layer.underlayer.original or layer.underlayer.raw_packet_cache
+    below = layer.underlayer
+    was_dissected = below is not None and (below.original or below.raw_packet_cache)
     if was_dissected and layer.payload and seconds > layer.payload.time:
         return False  # dissection creates a layer before its payload, so a later time was assigned
     # Scapy imports logging before it creates any layer, and a log record knows how long ago that import was.

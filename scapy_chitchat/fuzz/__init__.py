@@ -4,6 +4,7 @@
 Read workflows/campaign.py first. Each folder imports only from the lines above it:
 
     process.py, log.py   run a program, and read the panics in its log
+    watchdog.py          stop that program if the fuzzer dies
     strategies/          make cases
     failures/            lists the ways in which a target can fail
     targets/             starts and probes the node, and notices when it stops working

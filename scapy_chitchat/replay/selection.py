@@ -17,7 +17,6 @@ from scapy_chitchat.records.classes import Message
 from scapy_chitchat.records.sections import digest_of
 from scapy_chitchat.replay.tally import REFUSED, kind_of
 from scapy_chitchat.util.text import Patterns
-from scapy_chitchat.wire.headers import HEADER_SIZE
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, STREAM_LIMIT
 
 ECHO = "captured from this replay"
@@ -117,7 +116,7 @@ class Selector:
             return
         if first_fragment is not None and not is_wrapped:
             starts = range(UDP_HEADER_SIZE, _MAX_HEADER_OFFSET)
-            kinds = {kind_of(first_fragment[start : start + HEADER_SIZE]) for start in starts} - {REFUSED}
+            kinds = {kind_of(first_fragment[start:_MAX_HEADER_OFFSET]) for start in starts} - {REFUSED}
             if not any(self._has_wanted_type(kind, kind) for kind in kinds):
                 return
         self.wanted_but_lost += 1

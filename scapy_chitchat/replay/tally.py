@@ -7,17 +7,19 @@ import builtins
 from collections import Counter
 from dataclasses import dataclass, field
 
-from scapy_chitchat.wire.headers import ANSWERED_BY, HEADER_SIZE, HEADERS
+from scapy_chitchat.wire.headers import ANSWERED_BY, type_of
+from scapy_chitchat.wire.protocol import MessageType
 
 REFUSED = "refused"
 """The type under which messages are counted that no node accepts."""
 
-_KINDS = {header: kind.name for header, kind in HEADERS.items()}
+_KINDS = {None: REFUSED} | {kind: kind.name for kind in MessageType}
+"""Looking a name up here is several times faster than asking the enum for it."""
 
 
 def kind_of(data: bytes) -> str:
     """Return the type in a message's header, such as "Syn", or REFUSED if nodes refuse the header."""
-    return _KINDS.get(data[:HEADER_SIZE], REFUSED)
+    return _KINDS[type_of(data)]
 
 
 @dataclass
