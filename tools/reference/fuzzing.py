@@ -85,6 +85,19 @@ def page() -> Iterator[str]:
         """Some failures name no line of the application, such as a panic in Rust's library. Such a failure is a
         separate finding for each key that causes it."""
     )
+    yield "## When a member with the real keys is the cause"
+    yield paragraph(
+        """Many applications set some of their keys a few seconds after they start, so the first simulated members may
+        be missing them. Before the fuzzer blames a member "with the same keys as a real one", it therefore watches an
+        undisturbed node for 12 s, or for a third of the run if that is shorter. If a key appears or changes its shape,
+        the fuzzer tests whether that explains the failure instead. If a key appears later still, the fuzzer withdraws
+        the cause and repeats its tests."""
+    )
+    yield paragraph(
+        """To keep traffic on this machine, the fuzzer replaces the hosts in real values with loopback addresses. If a
+        member with those values makes the node fail, the cause lists the keys that were changed. Check whether your
+        application rejects the replaced hosts."""
+    )
     yield "## How the time is divided"
     yield paragraph(
         """The strategy `keys`, which tests the application, runs first. Of `--seconds 300`, it gets up to 180 s: 270 s
@@ -96,8 +109,9 @@ def page() -> Iterator[str]:
         deviations and longer waits come last. Values very like a cause are left until you have fixed it."""
     )
     yield paragraph(
-        """A value is mutated again when its shape changes, as from `loading` to `ready`, for up to four shapes. A key
-        counts as tested once a live member has shown a deviation of it for a whole wait."""
+        """A value is mutated again when its shape changes, as from `loading` to `ready`, for up to four shapes.
+        The order of JSON fields is not part of the shape. Hex and base64 values are also sent as valid values of other
+        lengths. A key counts as tested once a live member has shown a deviation of it for a whole wait."""
     )
     yield paragraph(
         """The strategies that test chitchat get the rest, each in turn at first. Minimizing one of their findings takes

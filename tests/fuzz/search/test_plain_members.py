@@ -10,7 +10,7 @@ from scapy_chitchat import encode
 from scapy_chitchat.fuzz.search import culprits
 from scapy_chitchat.fuzz.search.stored_cases import plain_members
 from scapy_chitchat.fuzz.strategies.draw import FAKE_NODES
-from scapy_chitchat.fuzz.strategies.keys import Deviation
+from scapy_chitchat.fuzz.strategies.keys import Deviation, RealKeys
 from scapy_chitchat.fuzz.strategies.messages import ack, section
 from scapy_chitchat.fuzz.workflows.minimization import Minimization
 from scapy_chitchat.records.classes import KeyValueOp
@@ -66,6 +66,15 @@ def test_a_key_that_arrives_after_the_verdict_withdraws_it(clock, monkeypatch):
 def test_plain_members_are_still_blamed_if_the_late_key_makes_no_difference(clock):
     application = replace(ANY_MEMBER, late_keys={"slots": 3})
     assert_all_explained(application, findings(application, clock, 120))
+
+
+def test_earlier_keys_are_outdated_by_a_new_key_or_shape_but_not_by_a_new_number():
+    real, latest = RealKeys(), {"state": "ready", "uptime": "9", "cache": "warm"}
+    real.learn(KeyValueOp(key, value, 1, "Set") for key, value in latest.items())
+    assert list(map(str, real.outdated_in({"state": "loading", "uptime": "1"}))) == [
+        'a member joins with the key "state" = "loading"',
+        'a member joins without the key "cache"',
+    ]
 
 
 def test_minimize_does_not_blame_members_that_are_missing_a_late_key(clock):
