@@ -118,7 +118,7 @@ class Diagnosis(ProblemsInFigures):
             episodes = [*outages.episodes, *splits(facts), *turned_ready(facts), *addresses_taken(facts)]
             for each in self._logs[cluster_id].episodes(find(facts), facts):
                 if frozenset((cluster_id, *each.others)) not in moves:
-                    episodes.append(outages.with_ending(each))
+                    episodes.append(outages.with_history(each))
             kept = [each for each in with_consequences(episodes) if (each.until or inf) >= self._forgotten_before]
             kept = [each for each in kept if with_dropped or not each.is_dropped]
             entries = entries_of(kept, facts.now, period)

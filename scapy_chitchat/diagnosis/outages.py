@@ -214,7 +214,7 @@ class Outages:
             maybe_replaced.sort(key=attrgetter("since"))
             yield self._judge("unreachable", "warning", maybe_replaced, wording.gone_or_replaced)
 
-    def with_ending(self, episode: Episode) -> Episode:
+    def with_history(self, episode: Episode) -> Episode:
         """Return an episode from another rule, with what the history of the nodes adds to it.
 
         If one of its nodes stopped as the episode ended, the episode gets that time as its end.
