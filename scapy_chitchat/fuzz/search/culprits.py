@@ -194,14 +194,15 @@ class CulpritSearch:
     def _blame_plain(self, failed: FailedTest) -> None:
         """Report that plain members make the node fail, unless it fails without any. Go on without that step or key."""
         finding = self._finding(failed)
+        has_watched = False
         if not self._outdated(failed):
             self._findings.doubt(finding.group)
             run_seconds = self._findings.plan.seconds or math.inf
-            self._player.await_late_keys(min(LONGEST_START, LATE_KEYS_SHARE * run_seconds))
+            has_watched = self._player.await_late_keys(min(LONGEST_START, LATE_KEYS_SHARE * run_seconds))
         if outdated := self._outdated(failed):
             self._blame_outdated_keys(failed, outdated)
             return
-        if Trial(self._target, finding).fails_alone(failed.seconds + 1):
+        if self._fails_alone(finding, failed.seconds + 1, has_watched=has_watched):
             if finding.kind in COST_KINDS:
                 self.checks = self.checks._replace(costs=False)
                 self._findings.withdraw(self._findings.has(finding.group) or finding)
@@ -212,6 +213,19 @@ class CulpritSearch:
                 return
         self._plain_groups.add(finding.group)
         self.last_step = failed.test.last.previous
+
+    def _fails_alone(self, finding: CampaignFinding, seconds: float, *, has_watched: bool) -> bool:
+        """Return True if a node without members fails like the finding within ``seconds`` after it has started.
+
+        ``has_watched``: the running node has never had members, so the time that it has survived counts.
+        """
+        trial, starter = Trial(self._target, finding), self._target.starter
+        # memory and CPU time weren't measured while the node was watched
+        if has_watched and finding.kind not in COST_KINDS:
+            survived = starter.age - max(starter.ready_age, finding.startup.least_age)
+            seconds = max(seconds - survived, QUICK_WAIT)
+            trial.is_started = True
+        return trial.fails_alone(seconds)
 
     def _outdated(self, failed: FailedTest) -> list[Deviation]:
         """Return how the plain members of a failed test deviate from the real keys that are known by now."""

@@ -182,16 +182,22 @@ class Player:
         dying = seconds_until_dead(self.most_members, lived=(LifeStep.DEATH - LifeStep.LIVE) * wait)
         return self._target.starter.start_seconds + steps * (self._longest_round + wait) + deaths * dying
 
-    def await_late_keys(self, age: float) -> None:
-        """Learn the keys that an undisturbed node sets in its first ``age`` seconds. Raises TimeUpError."""
+    def await_late_keys(self, age: float) -> bool:
+        """Learn the keys that an undisturbed node sets in its first ``age`` seconds. Raises TimeUpError.
+
+        Return True if a node was watched for that, and is still running.
+        """
         if self._learner.oldest_age >= age:
-            return
+            return False
         target = self._target
         self._prepare(Test((), LifeStep.JOIN, 0.0, needs_fresh_node=True))
         self._is_spent = True
-        while self._learner.oldest_age < age and not await_failure(target, LOOK_EVERY):
+        while self._learner.oldest_age < age:
+            if await_failure(target, LOOK_EVERY):
+                return False
             self._learner.learn()
             target.waiter.require_time()
+        return True
 
     # --- a test ---
 
