@@ -85,6 +85,10 @@ class Episode(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     """Set for an episode with ``links``."""
     may_be_older: bool = False
     """Whether it may have begun before ``since``. With ``from_start``, that is certain."""
+    has_eased: bool = False
+    """Whether its requests still fail, but too rarely for its rule, so that the figures in its words are outdated."""
+    is_ignored: bool = False
+    """Whether its node is running, but is ignored by its peers."""
     is_starting: bool = False
     """Whether its node has been NOT_READY ever since it started."""
     needs_control_plane: bool = False

@@ -29,6 +29,7 @@ def ignored_nodes(facts: ClusterFacts) -> Iterator[Episode]:
             since=node.run.since,
             last=node.run.last,
             from_start=was_ignored_at_once and not node.has_restarted,
+            is_ignored=True,
             words=partial(_describe, node),
         )
 
@@ -44,8 +45,6 @@ def _describe(node: IgnoredNode, episode: Episode) -> Words:
         text = f"{name} kept sending, but its peers ignored it for {length}."
     else:
         text = f"{name} keeps sending, but its peers have ignored it for {length}."
-    if node.has_restarted:
-        text += f" The generation_id of {name} stayed the same when it restarted."
     if not run.stale_heartbeat:
         evidence = "the answers to its Syns leave it out of their digests"
     else:

@@ -93,7 +93,7 @@ def _still_failing(episode: Episode, facts: ClusterFacts) -> Episode | None:
     times = sorted(outcome.time for outcome in outcomes if outcome.time >= episode.last and has_failed(outcome))
     if not times or any(later - time > patience for time, later in pairwise([episode.last, *times, facts.now])):
         return None
-    return replace(episode, last=times[-1], seen=facts.now)
+    return replace(episode, last=times[-1], seen=facts.now, has_eased=True)
 
 
 def _links_of(episode: Episode, reach: Reach) -> list[Link]:

@@ -117,7 +117,7 @@ def gone(command: str, history: OutageHistory, group: Sequence[Outage], episode:
 def too_few_younger(successors: int, history: OutageHistory, group: Sequence[Outage], episode: Episode) -> Words:
     """Describe nodes that ended before the capture, when younger nodes can only account for some of them."""
     words = gone("state --wide", history, [outage._replace(start=None) for outage in group], episode)
-    count = f"Only {counted(successors, 'younger node')} could have taken the place of these {len(group):,}."
+    count = f"With only {counted(successors, 'younger node')}, a single rollout can't explain all {len(group):,}."
     return words._replace(text=f"{words.text} {count}")
 
 
@@ -139,6 +139,12 @@ def not_heard(command: str, group: Sequence[Outage], episode: Episode) -> Words:
     heard = verb(episode, "has not heard/have not heard/did not hear")
     text = f"{names(episode.nodes)} {heard} {names(episode.others)} for {_length(group)}."
     return Words(text, [_silent(episode.others)], command, EITHER_SIDE)
+
+
+def not_heard_or_replaced(command: str, group: Sequence[Outage], episode: Episode) -> Words:
+    """Describe a capturing node that doesn't hear its only peer, and is young enough to have replaced it."""
+    words = not_heard(command, group, episode)
+    return words._replace(check=f"{EITHER_SIDE} If the cluster has only one node, this may be a rollout.")
 
 
 def stalled(_: OutageHistory, group: Sequence[Outage], episode: Episode) -> Words:

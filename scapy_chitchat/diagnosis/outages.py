@@ -113,9 +113,13 @@ class Outages:
             if outage.start and outage.start.lived:
                 del self._unjudged[outage]
                 unheard.append(unheard[0]._replace(member=outage.member))
-        severity: Severity = "warning" if self._is_spare(unheard) else "problem"
+        # In a cluster of one, the node also hears nobody if it has simply replaced its predecessor.
+        may_be_successor = len(unheard) == 1 and self._history.turnover.younger_nodes([unheard[0].member]).successors
+        severity: Severity = "warning" if may_be_successor or self._is_spare(unheard) else "problem"
         episode = self._judge("unreachable", severity, unheard, partial(wording.gone, "state --wide"))
-        words = partial(wording.not_heard, "state --wide", unheard)
+        words = partial(
+            wording.not_heard_or_replaced if may_be_successor else wording.not_heard, "state --wide", unheard
+        )
         yield replace(episode, nodes=capturing, others=episode.nodes, words=words)
 
     def _repeated(
@@ -208,7 +212,7 @@ class Outages:
             if younger.are_enough:
                 maybe_replaced += group
             else:
-                severity: Severity = "warning" if self._is_spare(group) else "problem"
+                severity: Severity = "warning" if younger.fit_several_rollouts or self._is_spare(group) else "problem"
                 yield self._judge("unreachable", severity, group, partial(wording.too_few_younger, younger.successors))
         if maybe_replaced:
             maybe_replaced.sort(key=attrgetter("since"))

@@ -42,6 +42,8 @@ class YoungerNodes(NamedTuple):
 
     ended: list[Lifetime]
     successors: int
+    fit_several_rollouts: bool
+    """Whether there are enough successors if some of the nodes that ended had themselves replaced others."""
 
     @property
     def are_enough(self) -> bool:
@@ -108,7 +110,8 @@ class Turnover:
         starts = [start for start in self._starts[self._roles.of(ends[0])] if start.lived and start not in taken]
         unseen = [end for end in ends if not end.lived and self._roles.pod(end).number is None]
         ended = [end for end in unseen if any(_is_younger(start, end) for start in starts)]
-        return YoungerNodes(ended, _count_successors(starts, ended))
+        fit_several_rollouts = _count_successors([*starts, *ended], ended) == len(ended)
+        return YoungerNodes(ended, _count_successors(starts, ended), fit_several_rollouts)
 
     def _settle(self, role: Role) -> None:
         """Match the starts of a role with its ends."""

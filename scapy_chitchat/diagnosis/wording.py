@@ -7,6 +7,7 @@ An episode that is over gets the past tense. ``describe`` adds how long it laste
 from __future__ import annotations
 
 from collections.abc import Sequence
+from operator import attrgetter
 from typing import Literal
 
 from scapy_chitchat.cluster import Event
@@ -52,6 +53,13 @@ def describe(entry: Incident) -> Words:
     """Return all that is said about an entry, including its length, its end and its repeats."""
     main, times = entry.main, entry.times
     text, evidence, command, check = main.words(main)
+    if main.has_eased and main.until is None:
+        text += " The rate has since dropped, but not to zero."
+    for number, other in enumerate(_told_alongside(entry)):
+        words = other.words(other)
+        opening = "Before that," if other.since < main.since else "After that,"
+        text += f" {'Then' if number else opening} {words.text}"
+        evidence = [*evidence, *words.evidence]
     if main.not_ready:
         text += f" Meanwhile, {counted(len(main.not_ready), 'node')} turned NOT_READY."
         evidence = [*evidence, f"the key readiness of {names(main.not_ready)} turned NOT_READY"]
@@ -66,6 +74,22 @@ def describe(entry: Incident) -> Words:
             evidence = [*evidence, f"also involved: {names(others, len(others))}"]
     check = check or f"Check {CHECKS.get(main.kind, 'the logs')}."
     return Words(text, evidence, command, "" if entry.severity == "note" else check)
+
+
+def _told_alongside(entry: Incident) -> list[Episode]:
+    """Return the episodes that an entry describes in addition to its main one.
+
+    A node is ignored right after a restart, so the two times merge into one, and counting repeats would hide either.
+    """
+    ignored = [episode for episode in entry.episodes if episode.is_ignored]
+    if not ignored:
+        return []
+    restarts = [episode for episode in entry.episodes if episode.kind == "restarted"]
+    latest = [max(episodes, key=attrgetter("since")) for episodes in (restarts, ignored) if episodes]
+    latest.sort(key=attrgetter("since"))
+    return [
+        episode for episode in latest if episode.kind != entry.main.kind or episode.is_ignored != entry.main.is_ignored
+    ]
 
 
 def _repeats(entry: Incident) -> str:

@@ -4,6 +4,7 @@
 Real nodes play each story in simulated time, and their own lists of live peers are the truth.
 """
 
+import re
 from types import SimpleNamespace
 
 import pytest
@@ -97,3 +98,23 @@ def test_a_node_that_returns_from_a_long_partition_is_not_ignored(tmp_path, host
     simulation = simulate([], 200, grace=grace, links=links)
     assert taken_back_at(simulation, 130) < 140
     assert not any("ignored" in each.text for each in problems(simulation, tmp_path, host))
+
+
+def test_the_downtime_before_a_node_is_ignored_is_reported_too(tmp_path):
+    (problem,) = problems(simulate([kill(100), start(VICTIM, 160)], 200), tmp_path, None)
+    assert re.search(r"^n3 keeps sending.* Before that, n3 restarted, after 6\d\.\d s of silence", problem.text)
+
+
+def test_a_peers_restart_does_not_end_the_problem(tmp_path):
+    steps = [*restart(110), {**kill(150), "host": address(PEER)}, {**start(PEER, 152), "generation": 1}]
+    (problem,) = [each for each in problems(simulate(steps, 200), tmp_path, PEER, 130) if each.nodes == ["n3"]]
+    assert problem.until is None
+    assert "times" not in problem.text
+
+
+def test_late_messages_from_a_dead_node_do_not_make_it_look_ignored(tmp_path):
+    slow = {"since": 60, "until": 200, "loss": 0, "delay": 15, "mtu": 0}
+    links = [{**slow, "sources": [address(VICTIM)], "destinations": [address(PEER)]}]
+    found = problems(simulate([kill(100)], 114, links=links), tmp_path, PEER, 90)
+    assert any("gone" in each.text for each in found)
+    assert not any("ignored" in each.text for each in found)

@@ -49,7 +49,7 @@ def test_a_rollout_that_stops_each_node_first_stays_calm():
 
 @pytest.mark.parametrize(
     ("younger", "severity", "words"),
-    [(2, "problem", "Only 2 younger nodes could have"), (3, "warning", "3 younger nodes have replaced them")],
+    [(2, "problem", "With only 2 younger nodes"), (3, "warning", "3 younger nodes have replaced them")],
 )
 def test_a_rollout_needs_a_younger_node_for_each_end(younger, severity, words):
     new = [searcher(f"new{number}", -300) for number in range(younger)]

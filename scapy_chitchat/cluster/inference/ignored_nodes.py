@@ -39,10 +39,17 @@ class IgnoredRun:
     stale_heartbeat: int
     """The heartbeat that the peers have for the node; 0 if their digests leave it out."""
     cluster_size: int
+    is_late: bool = False
+    """Whether the peers' heartbeat for the node kept increasing. Then it isn't stale: the node's messages are late."""
+
+    def is_proven(self, interval: int) -> bool:
+        """Return whether the run is too long to be a coincidence."""
+        return self.has_lasted(longest_silence(interval))
 
     def has_lasted(self, nanoseconds: int) -> bool:
         """Return whether the node has been ignored for this long, and was demonstrably running."""
-        return self.last - self.since >= nanoseconds and self.heartbeat != self.first_heartbeat
+        is_running = self.heartbeat != self.first_heartbeat
+        return self.last - self.since >= nanoseconds and is_running and not self.is_late
 
 
 class IgnoredNodes:
@@ -56,16 +63,22 @@ class IgnoredNodes:
         """Check what a SynAck with this ``digest`` says about the node that it goes to."""
         generation, now = asker.generation, syn_ack.time
         claimed = digest.heartbeat_of(generation)
+        run = self._runs.get(generation)
         if claimed <= asker.heartbeat and generation in digest.places:
-            self._runs.pop(generation, None)
+            # A peer that has just started accepts any heartbeat, but only until it hears the stale one from the others.
+            if run and not (run.is_proven(interval) and asker.heartbeat < run.stale_heartbeat):
+                del self._runs[generation]
             return
         if not interval or now - asker.last_digest_at > longest_pause(interval):
             return  # the Syn may have come from another node, which has taken over the address
-        run = self._runs.get(generation)
-        if run is None or claimed > run.stale_heartbeat > 0:
-            # If the peers' heartbeat for the node still increases, it isn't stale: the node's own messages are late.
+        if run and asker.heartbeat < run.heartbeat and not run.is_proven(interval):
+            run = None  # the node has only now restarted, so the earlier answers had some other reason
+        if run is None or self._has_expired(run, now, interval):
             run = IgnoredRun(now, syn_ack.frame, asker.heartbeat, now, asker.heartbeat, claimed, len(digest.places))
             self._runs[generation] = run
+        # For a few rounds after a restart, the last heartbeats of the previous run are still spreading.
+        if claimed > run.stale_heartbeat > 0 and now - run.since > longest_pause(interval):
+            run.is_late = True
         run.last, run.heartbeat = now, asker.heartbeat
         run.stale_heartbeat = max(run.stale_heartbeat, claimed)
         if run.has_lasted(longest_pause(interval)):
@@ -73,14 +86,16 @@ class IgnoredNodes:
 
     def current(self, now: int, interval: int) -> Iterator[tuple[int, IgnoredRun]]:
         """Yield the generations that are still sending at ``now``, and have been ignored for long enough to be sure."""
-        silence = longest_silence(interval)
         for generation, run in self._runs.items():
-            # A capture on one of its peers only shows the node when it happens to pick that peer.
-            rounds_between_contacts = max(1, run.cluster_size // _PEERS_PER_ROUND)
-            is_sending = self._owners.idle.watched(run.last, now) < silence * rounds_between_contacts
             is_replaced = self._owners.lives[generation].replaced_at > 0
-            if run.has_lasted(silence) and is_sending and not is_replaced:
+            if run.is_proven(interval) and not self._has_expired(run, now, interval) and not is_replaced:
                 yield generation, run
+
+    def _has_expired(self, run: IgnoredRun, now: int, interval: int) -> bool:
+        """Return whether the last answer of a run is so old that its node must have stopped, or been accepted."""
+        # A capture on one of its peers only shows the node when it happens to pick that peer.
+        rounds_between_contacts = max(1, run.cluster_size // _PEERS_PER_ROUND)
+        return self._owners.idle.watched(run.last, now) >= longest_silence(interval) * rounds_between_contacts
 
     def forget(self, generations: set[int]) -> None:
         """Forget generations that are gone from the cluster."""
