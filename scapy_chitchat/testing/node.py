@@ -20,7 +20,7 @@ from scapy_chitchat.fuzz.log import last_lines
 from scapy_chitchat.fuzz.oracles import all_oracles
 from scapy_chitchat.fuzz.oracles.delayed_failures import with_longer_pauses
 from scapy_chitchat.fuzz.process import TargetDownError, require_startable
-from scapy_chitchat.fuzz.strategies.pause import pause_seconds, with_pauses
+from scapy_chitchat.fuzz.strategies.pause import count_messages, pause_seconds, with_pauses
 from scapy_chitchat.fuzz.strategies.variation import as_new_generations, with_loopback_values
 from scapy_chitchat.fuzz.targets.launcher import START_SECONDS
 from scapy_chitchat.fuzz.targets.port import free_address
@@ -197,7 +197,7 @@ class NodeUnderTest:
     def _assert_passes(self, finding: CampaignFinding, campaign: Campaign, failure: Failure | None) -> None:
         """Count the try of a finding, leave a running node, and raise AssertionError for a failure that is new."""
         campaign.progress.cases += 1
-        campaign.progress.messages += len(finding.messages)
+        campaign.progress.messages += count_messages(finding.messages)
         if failure or self._target.oracles or not self._target.process:
             self._target.start()
         if failure and not campaign.plan.known.has(failure.group, failure.symptom, failure.release):

@@ -24,7 +24,7 @@ from scapy_chitchat.fuzz.findings.trial import Trial
 from scapy_chitchat.fuzz.search.batches import BatchQueue, CaseBatch, shares_of
 from scapy_chitchat.fuzz.search.finding_store import Findings
 from scapy_chitchat.fuzz.strategies.draw import Context, Draw
-from scapy_chitchat.fuzz.strategies.pause import pause_seconds
+from scapy_chitchat.fuzz.strategies.pause import count_messages, pause_seconds
 from scapy_chitchat.fuzz.strategies.registry import STRATEGIES
 from scapy_chitchat.fuzz.targets.target import Target
 
@@ -139,7 +139,7 @@ class BatchSender:
         seconds = time.monotonic() - started - pause_seconds(messages)
         self._resize_batches(batch.strategy, seconds, failure)
         progress.cases += len(batch.cases)
-        progress.messages += len(messages)
+        progress.messages += count_messages(messages)
         progress.by_strategy[batch.strategy] += len(batch.cases)
         self._cases_since_start += len(batch.cases)
         if pause_seconds(messages) > LONG_PAUSES or seconds > STALLED:

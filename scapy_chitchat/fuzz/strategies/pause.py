@@ -33,6 +33,11 @@ def pause_seconds(messages: Iterable[bytes]) -> float:
     return sum(item.seconds for item in messages if isinstance(item, Pause))
 
 
+def count_messages(messages: Iterable[bytes]) -> int:
+    """Return the number of messages in a case, not counting its pauses."""
+    return sum(not isinstance(item, Pause) for item in messages)
+
+
 def steps_of(messages: Iterable[bytes]) -> Iterator[tuple[CaseMessages, float]]:
     """Yield each row of messages without a pause, and the seconds until the next one."""
     step: list[bytes] = []
