@@ -149,7 +149,7 @@ class Diagnosis(ProblemsInFigures):
     def _problem(self, entry: Incident, facts: ClusterFacts, zero: int | None, end: float) -> Problem:
         """Return an entry in words. ``zero`` and ``end`` are as in ``_time_option``."""
         text, evidence, command, check = describe(entry)
-        command = with_source_addresses(command, facts.reach.sends_from)
+        command = with_source_addresses(command, facts.reach.past.sends_from)
         first = min(entry.episodes, key=lambda each: each.since)
         return Problem(
             kind=entry.main.kind,

@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import partial
 
-from scapy_chitchat.cluster.results.reachability import IgnoredNode
+from scapy_chitchat.cluster.results.member_history import IgnoredNode
 from scapy_chitchat.diagnosis.episode import Episode, Words
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.problem import duration, short
@@ -19,7 +19,7 @@ _ADVICE_WHILE_IGNORED = "Restart it with a higher generation ID, and use a new o
 def ignored_nodes(facts: ClusterFacts) -> Iterator[Episode]:
     """Yield an episode for each node that its peers consider dead although it is sending."""
     reach = facts.reach
-    for node in reach.ignored:
+    for node in reach.past.ignored:
         was_ignored_at_once = node.run.since - reach.began < reach.silence
         yield Episode(
             # To its peers it is as good as dead, so it has to raise the same alerts as a node that we can't hear.

@@ -39,8 +39,12 @@ _NAME_WITH_PORT = re.compile(rf"{_BEFORE}(?P<name>{_NAME})(?=:(?P<port>{_PORT}){
 _HOST_FIELD = re.compile(rf'(?P<start>{HOST_KEY}": ?")(?P<value>[^"]*)')
 # Outside of a URL, what comes before an "@" may be the host, as in db.example.com@zone-a. So a login has no dots.
 _LOGIN = rf"(?:[\w-]+(?::[^\s/@]*)?@(?={_NAME}|{_IPV4}))?"
-_LEADING_HOST = re.compile(rf"\A(?![\w+.-]+://|unix:|dns:[A-Za-z])(?P<before>{_LOGIN})(?P<host>[\w.-]+)", re.ASCII)
-_ONLY_A_HOST = re.compile(rf"(?:[\w.:-]+@)?{_NAME}(?::\d+)?", re.ASCII)
+_LEADING_HOST = re.compile(
+    rf"\A(?![\w+.-]+://|unix:(?!\d+$))(?P<before>dns:(?=[A-Za-z])|{_LOGIN})(?P<host>[A-Za-z0-9_.-][\w.-]*)"
+)
+_ONLY_A_HOST = re.compile(rf"(?:[\w.:-]+@|dns:)?{_NAME}(?::\d+)?")
+_QUANTITY = re.compile(r"(?i)\d+(?:\.\d+)?(?:[kmgtp]i?b?|b|[num]?s|min|h|d)")
+"""Matches the value of a setting such as mem_per_host=16GiB."""
 _ENDS_IN_HOST_KEY = re.compile(f"{HOST_KEY}$")
 _ENDS_IN_ADDRESS = re.compile(r"(?i)addr(?:ess)?$")
 
@@ -52,7 +56,7 @@ _OTHER_ADDRESS = re.compile(
     | (?:mailto:)?[\w.+%'-]+@(?:[\w-]+\.)+[A-Za-z]{2,}        # email
     | 0x[0-9a-fA-F]{9,}                                       # wallet or memory; any shorter could be IPv4 in hex
     | [a-z]{2,10}1[02-9ac-hj-np-z]{38,}                       # wallet in Bech32
-    | (?=.*\d)(?=.*[A-Z])[1-9A-HJ-NP-Za-km-z]{25,}            # wallet in Base58
+    | (?=.*\d)(?=.*[A-Z])[1-9A-HJ-NP-Za-km-z]{32,}            # wallet in Base58
     | \d+[A-Za-z]?,?\ [A-Z0-9].*                              # street
     """,
     re.VERBOSE,
@@ -86,11 +90,8 @@ _ANY_LOOKALIKE = re.compile(
 
 
 def may_have_host(data: bytes) -> bool:
-    """Return False if encoded keys and values certainly have no host. This is much faster than decoding them."""
-    if _has_sign_of_host(data):
-        return True
-    lowercase = data.lower()
-    return b"host" in lowercase or b"addr" in lowercase or b"endpoint" in lowercase
+    """Return False if ``has_other_host`` can't find anything in these bytes. This is much faster than decoding them."""
+    return any(sign.search(data) for sign in _SIGNS)
 
 
 def has_host(value: str) -> bool:
@@ -104,20 +105,25 @@ def to_loopback(key: str, value: str, *, lookalikes: bool = False) -> tuple[str,
     The start of a key is never a host, as in ``shard:2048``. ``lookalikes``: use the cruder rules of ``fuzz generate``,
     whose output is promised to stay the same. They also move what only looks like a host.
     """
-    move = _move_lookalikes if lookalikes else partial(_move_hosts, key)
-    new_key = move(f":{key}")[1:] if _has_sign_of_host(key.encode()) else key
+    new_key, new_value = _move_evident_hosts(key, value, lookalikes)
     if not lookalikes and _ENDS_IN_HOST_KEY.search(key) and _ONLY_A_HOST.fullmatch(value):
-        return new_key, _move_leading_host(key, value)
-    return new_key, move(value) if _has_sign_of_host(value.encode()) else value
+        new_value = _move_leading_host(key, value)
+    return new_key, new_value
 
 
 def has_other_host(key: str, value: str, *, lookalikes: bool = False) -> bool:
-    """Return True if a key or its value has a host that may be another machine, which ``to_loopback`` would move."""
-    return to_loopback(key, value, lookalikes=lookalikes) != (key, value)
+    """Return True if a key or its value evidently contains a host that may be another machine.
+
+    A bare name doesn't count, even under a key such as "api_addr". Test cases put words like "garbage" there on
+    purpose, and holding those back would let a test pass without having sent them.
+    """
+    return _move_evident_hosts(key, value, lookalikes) != (key, value)
 
 
-def _has_sign_of_host(data: bytes) -> bool:
-    return any(sign.search(data) for sign in _SIGNS)
+def _move_evident_hosts(key: str, value: str, lookalikes: bool) -> tuple[str, str]:
+    move = _move_lookalikes if lookalikes else partial(_move_hosts, key)
+    new_key = move(f":{key}")[1:] if may_have_host(key.encode()) else key
+    return new_key, move(value) if may_have_host(value.encode()) else value
 
 
 def _move_hosts(key: str, text: str) -> str:
@@ -154,7 +160,7 @@ def _text_before(match: re.Match[str]) -> str:
 
 def _move_leading_host(key: str, value: str) -> str:
     """Move the host that a value starts with. ``key``: the key or JSON field name, which ends in ``HOST_KEY``."""
-    if _is_other_address(key, value):
+    if _is_other_address(key, value) or _QUANTITY.fullmatch(value):
         return value
     if _parse_ip(re.split("[/, ]", value)[0]):  # _move_ip handles it; the "fd00" of fd00::1 isn't a name
         return value

@@ -10,6 +10,10 @@ import pytest
 from scapy_chitchat.net.hosts import has_other_host, may_have_host, to_loopback
 
 HOSTS = [
+    ("host", "bücher.example", "localhost"),
+    ("addr", "Worker1ProductionEastCanary2", "localhost"),
+    ("address", "dns:db.example.com", "dns:localhost"),
+    ("host", "unix:7000", "localhost:7000"),
     ("grpc", "10.42.3.12:7281", "127.66.3.12:7281"),
     ("grpc", "[2001:db8::7]:7281", "[::1]:7281"),
     ("grpc", "pod-11.logs.pod.cluster.local:7281", "localhost:7281"),
@@ -52,6 +56,8 @@ HOSTS = [
 ]
 
 NOT_HOSTS = [
+    ("mem_per_host", "16GiB"),
+    ("timeout_per_host", "30s"),
     ("pci_address", "0000:c5:00.0"),
     ("address", "00000000:3B:00.1"),
     ("bus_addr", "c5:00.0"),
@@ -88,7 +94,7 @@ NOT_HOSTS = [
 
 
 def in_json(name: str, value: str) -> str:
-    return json.dumps({"cores": 4, name: value, "zone": "a"})
+    return json.dumps({"cores": 4, name: value, "zone": "a"}, ensure_ascii=False)
 
 
 @pytest.mark.parametrize(("key", "value", "moved"), HOSTS)
@@ -99,9 +105,15 @@ def test_a_host_is_moved_to_loopback(key: str, value: str, moved: str) -> None:
 
 @pytest.mark.parametrize(("key", "value", "moved"), HOSTS)
 def test_the_guards_notice_a_host_until_it_is_moved(key: str, value: str, moved: str) -> None:
-    assert may_have_host(f"{key}\0\0{value}".encode())
-    assert has_other_host(key, value)
+    assert may_have_host(in_json(key, value).encode())
+    assert has_other_host("meta", in_json(key, value))
+    assert not has_other_host("meta", in_json(key, moved))
     assert not has_other_host(key, moved)
+
+
+def test_the_guards_let_a_bare_word_through_but_not_a_name_with_a_port() -> None:
+    assert not has_other_host("api_addr", "garbage")
+    assert has_other_host("api_addr", "3f4e5a6b7c8d:7281")
 
 
 @pytest.mark.parametrize(("key", "value"), NOT_HOSTS)

@@ -4,15 +4,19 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from copy import copy
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
 from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.inference.ignored_nodes import IgnoredRun
 from scapy_chitchat.cluster.nodes.life import Absence
 from scapy_chitchat.cluster.nodes.liveness_rules import Votes, is_dead_in_diagnosis, longest_pause, longest_silence
 from scapy_chitchat.cluster.results.summaries import generations_named_by, node_figures
+from scapy_chitchat.cluster.traffic.peers import Peers
+from scapy_chitchat.net.addresses import as_in_packets
 
 if TYPE_CHECKING:
     from scapy_chitchat.cluster.inference.tracker import Tracker
@@ -59,6 +63,15 @@ class Lifetime(msgspec.Struct, frozen=True, eq=False, gc=False):
     """The start and the end of each time in which its heartbeat did not rise for over five rounds, and then went on."""
 
 
+class IgnoredNode(NamedTuple):
+    """A node that keeps sending while its peers ignore its heartbeats."""
+
+    node_id: str
+    run: IgnoredRun
+    has_restarted: bool
+    """Whether the capture shows it restarting with the same generation_id."""
+
+
 class Past(NamedTuple):
     """The history of a cluster."""
 
@@ -67,9 +80,14 @@ class Past(NamedTuple):
     """``IdlePeriods.watched``: the length of a time without the gaps of the capture."""
     losses: Sequence[tuple[int, str, str]] = ()
     """The time, the sender and the receiver of the latest lost requests."""
+    # These two are here because programs unpack ``Reach``, so it can't have more fields.
+    ignored: Sequence[IgnoredNode] = ()
+    """The nodes that their peers are still ignoring. This is set even if the rest of the history isn't wanted."""
+    sends_from: Sequence[tuple[str, str]] = ()
+    """The node_id and source address of each node that doesn't send from its advertised address, as behind NAT."""
 
 
-def past(tracker: Tracker, observers: list[Observer], latest: int) -> Past:
+def past(tracker: Tracker, peers: Peers, observers: list[Observer], latest: int) -> Past:
     """Return the history of a cluster. ``observers`` still send digests, and a heartbeat last rose at ``latest``."""
     ids, named = tracker.ids, generations_named_by(observers)
     silence, pause = longest_silence(tracker.interval), longest_pause(tracker.interval)
@@ -117,7 +135,25 @@ def past(tracker: Tracker, observers: list[Observer], latest: int) -> Past:
         for time, one, other in tracker.losses.lost_requests
         if one is not None
     ]
-    return Past(members, watched, losses)
+    return Past(members, watched, losses, ignored_nodes(tracker), _unadvertised_sources(tracker, peers))
+
+
+def ignored_nodes(tracker: Tracker) -> tuple[IgnoredNode, ...]:
+    """Return the nodes that are sending right now, while their peers ignore them."""
+    return tuple(
+        IgnoredNode(tracker.ids[generation].node_id, copy(run), has_restarted=tracker.lives[generation].starts > 1)
+        for generation, run in tracker.ignored_nodes.current(tracker.time, tracker.interval)
+    )
+
+
+def _unadvertised_sources(tracker: Tracker, peers: Peers) -> list[tuple[str, str]]:
+    """Return the node_id and source address of each generation that advertises a different address."""
+    sources = set()
+    for generation in tracker.observers:
+        identity, address = tracker.ids[generation], peers.address_of(generation)
+        if address != as_in_packets(identity.gossip_advertise_addr):
+            sources.add((identity.node_id, address))
+    return sorted(sources)
 
 
 def _count_votes(tracker: Tracker, generation: int, observers: list[Observer]) -> Votes:

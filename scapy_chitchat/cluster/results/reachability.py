@@ -11,23 +11,20 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Sequence
-from copy import copy
 from operator import attrgetter
 from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
 from scapy_chitchat.cluster.base.units import SECOND
-from scapy_chitchat.cluster.inference.ignored_nodes import IgnoredRun
 from scapy_chitchat.cluster.inference.partitions import Split
 from scapy_chitchat.cluster.nodes.key_history import History
 from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause, longest_silence
 from scapy_chitchat.cluster.results.coverage import GenerationPair
-from scapy_chitchat.cluster.results.member_history import Past, has_start_as_id, key_of, past
+from scapy_chitchat.cluster.results.member_history import Past, has_start_as_id, ignored_nodes, key_of, past
 from scapy_chitchat.cluster.results.summaries import generations_named_by, node_figures, still_speaking
 from scapy_chitchat.cluster.traffic.peers import Peers
 from scapy_chitchat.cluster.traffic.requests import RECENT, Outcome
-from scapy_chitchat.net.addresses import as_in_packets
 
 if TYPE_CHECKING:
     from scapy_chitchat.cluster.inference.tracker import Tracker
@@ -80,15 +77,6 @@ class Misaddressed(NamedTuple):
     advertised: str
 
 
-class IgnoredNode(NamedTuple):
-    """A node that keeps sending while its peers ignore its heartbeats."""
-
-    node_id: str
-    run: IgnoredRun
-    has_restarted: bool
-    """Whether the capture shows it restarting with the same generation_id."""
-
-
 class Reach(NamedTuple):
     """Facts for the diagnosis of a cluster: which nodes are gone, do not reach each other, or lack changes."""
 
@@ -138,9 +126,6 @@ class Reach(NamedTuple):
     """Whether the nodes are Quickwit's; None if the capture does not show that."""
     gaps: Sequence[tuple[int, int]] = ()
     """The start and the end of each time of ten rounds or more that the capture may lack."""
-    ignored: Sequence[IgnoredNode] = ()
-    sends_from: Sequence[tuple[str, str]] = ()
-    """The node_id and source address of each node that doesn't send from its advertised address, as behind NAT."""
 
 
 def reach(tracker: Tracker, peers: Peers, with_past: bool) -> Reach:
@@ -162,7 +147,7 @@ def reach(tracker: Tracker, peers: Peers, with_past: bool) -> Reach:
         ended=tracker.time,
         silence=silence,
         splits=list(tracker.splits.since(0 if with_past else tracker.time)),
-        past=past(tracker, observers, latest) if with_past else Past(),
+        past=past(tracker, peers, observers, latest) if with_past else Past(ignored=ignored_nodes(tracker)),
         links=links,
         isolated=list(_isolated(tracker, peers, pairs, speaking, living)),
         misaddressed=[
@@ -201,22 +186,7 @@ def reach(tracker: Tracker, peers: Peers, with_past: bool) -> Reach:
             for period in tracker.owners.idle.all
             if period.is_gap and period.until - period.since >= silence
         ],
-        ignored=[
-            IgnoredNode(ids[generation].node_id, copy(run), has_restarted=lives[generation].starts > 1)
-            for generation, run in tracker.ignored_nodes.current(tracker.time, tracker.interval)
-        ],
-        sends_from=_unadvertised_sources(tracker, peers) if with_past else (),
     )
-
-
-def _unadvertised_sources(tracker: Tracker, peers: Peers) -> list[tuple[str, str]]:
-    """Return the node_id and source address of each generation that advertises a different address."""
-    sources = set()
-    for generation in tracker.observers:
-        identity, address = tracker.ids[generation], peers.address_of(generation)
-        if address != as_in_packets(identity.gossip_advertise_addr):
-            sources.add((identity.node_id, address))
-    return sorted(sources)
 
 
 def _links(tracker: Tracker, pairs: list[GenerationPair], living: Collection[int]) -> list[Link]:
