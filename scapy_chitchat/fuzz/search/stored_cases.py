@@ -24,6 +24,7 @@ from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.net.hosts import to_loopback
 
 NO_SINGLE_CULPRIT = "no single member has caused this failure on its own"
+"""What ``minimize`` reports once it has ruled out each member on its own."""
 
 
 def plain_members(finding: CampaignFinding) -> list[str]:
