@@ -4,8 +4,8 @@
     python -m tests.manual.reader PAGE [--quick] [--without-nodes]
 
 Run it in an empty folder and in a network namespace, because the examples send. A block is left out if the line before
-it is the comment ``<!-- not run: why -->``. Numbers in printed lines may differ, as may the order of the lines,
-and ``…`` stands for any text.
+it is the comment ``<!-- not run: why -->``. The printed lines may come in any order, and ``…`` stands for any text.
+Numbers may differ too, except in the output of a command that only reads a sample capture.
 """
 
 from __future__ import annotations
@@ -77,13 +77,18 @@ def commands(text: str) -> Iterator[tuple[str, list[str]]]:
         yield command, shown
 
 
-def lacking(shown: list[str], printed: str) -> list[str]:
-    """Return the lines of the page that are like no printed one."""
+def is_repeatable(command: str) -> bool:
+    """Return whether a command prints the same numbers every time, because it only reads a sample capture."""
+    return "pcaps/" in command and not NEEDS_NODES.search(command)
+
+
+def lacking(shown: list[str], printed: str, *, exact: bool = False) -> list[str]:
+    """Return the lines of the page that don't match any printed line. ``exact``: the numbers must be equal too."""
 
     def plain(line: str) -> str:
-        return " ".join(
-            re.sub(r"\d+([,.]\d+)*", "0", line).replace("messages", "message").replace("times", "time").split()
-        )
+        if not exact:
+            line = re.sub(r"\d+([,.]\d+)*", "0", line).replace("messages", "message").replace("times", "time")
+        return " ".join(line.split())
 
     lines = [plain(line) for line in printed.splitlines()]
     patterns = {line: ".*".join(map(re.escape, plain(line).split("…"))) for line in shown if line.strip("… ")}
@@ -105,8 +110,9 @@ def type_in(command: str, shown: list[str]) -> None:
         time.sleep(0.1)
     Path("printed").unlink()
     allowed = {0, *(code for words, code in EXIT_CODES.items() if words in command)}
-    if code not in allowed or "Traceback" in printed or lacking(shown, printed):
-        sys.exit(f"{printed[-3000:]}\nexit code {code}; not printed: {lacking(shown, printed)}")
+    missing = lacking(shown, printed, exact=is_repeatable(command))
+    if code not in allowed or "Traceback" in printed or missing:
+        sys.exit(f"{printed[-3000:]}\nexit code {code}; not printed: {missing}")
 
 
 def follow(block: Block, names: dict[str, Any], *, has_nodes: bool) -> None:
@@ -145,7 +151,7 @@ def prepare_clone() -> None:
     Path("bin/sudo").chmod(0o755)
     for name in ("XDG_CONFIG_HOME", "WIRESHARK_CONFIG_DIR", "COLUMNS", "SUDO_UID", "PYTEST_ADDOPTS"):
         os.environ.pop(name, None)
-    os.environ.update(HOME=os.getcwd(), PATH=f"{os.getcwd()}/bin:{sys.prefix}/bin:{os.environ['PATH']}")
+    os.environ.update(TZ="UTC", HOME=os.getcwd(), PATH=f"{os.getcwd()}/bin:{sys.prefix}/bin:{os.environ['PATH']}")
 
 
 def main() -> None:

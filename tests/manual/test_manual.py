@@ -69,6 +69,7 @@ def test_the_examples_of_a_page_work(page, tmp_path):
     [
         "```sh\nfalse\n```",
         "```\n$ echo one\ntwo\n```",
+        "```\n$ scapy-chitchat read -c 1 --fields frame,type pcaps/quickwit-healthy.pcap.gz\n2 Syn\n```",
         "```python\n>>> 1\n2\n```",
         "```sh\nsudo scapy-chitchat -h\n```",
     ],
@@ -94,4 +95,5 @@ def test_output_is_compared_apart_from_its_numbers():
     (first, shown), second = commands(block)
     assert (first, second) == ("one \\\n  two", ('three "a\nb"', []))
     assert lacking(shown, "else\n  1,200   keys of bob, and more") == []
+    assert lacking(shown, "8 keys of bob, and more", exact=True) == ["7 keys of bob, …"]
     assert lacking(shown, "7 keys of carol, and more") == ["7 keys of bob, …"]
