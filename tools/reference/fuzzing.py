@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes fuzzing.md: what fails a run, what a seed fixes, and the ways in which a node fails."""
+"""Writes fuzzing.md: what fails a run, how the fuzzer runs a node, and the ways in which a node fails."""
 
 from __future__ import annotations
 
@@ -18,31 +18,31 @@ OUTCOMES = (
         "A finding of your own",
         "yes",
         "`01-…`",
-        "The node panicked, ended, gave no answer for `--timeout`, or kept failing its `--check`.",
+        "The node panicked, exited, didn't respond within `--timeout`, or kept failing its `--check`.",
     ),
     (
         "An unconfirmed finding",
         "yes",
         "`01-…`",
-        "The case was not tried on a fresh node, for lack of time or of `--spawn`.",
+        "The case wasn't retried on a fresh node, because time ran out or you didn't use `--spawn`.",
     ),
     (
-        "A known failure of the crate",
+        "A known bug in the crate",
         "unless `--known crate`",
         "`crate-01-…`",
-        "The sections below describe these failures.",
+        "These failures are described below.",
     ),
-    ("A known finding", "no", "`known-01-…`", "`--known` lists it. It is counted, but not minimized."),
+    ("A known finding", "no", "`known-01-…`", "It is listed in `--known`, so it is counted but not minimized."),
     ("Allowed by the protocol", "no", "`allowed-01-…`", "The attack works because chitchat has no authentication."),
-    ("Not reproduced on a fresh node", "no", "none", "A state check failed, but not in every try on a fresh node."),
+    ("Not reproduced on a fresh node", "no", "none", "A state check failed, but not on every retry."),
 )
 
 FIXED = (
     ("`fuzz generate`", "Every byte, on every machine."),
     (
         "`fuzz run --count`",
-        """Each strategy's cases, but not their order, if the node has the same identity and keys as before. The cases
-        of `liar` and `variation` differ anyway, because they build on the node's answers.""",
+        """Each strategy's cases, but not their order, as long as the node has the same identity and keys. The
+        `liar` and `variation` cases still vary, because they build on the node's responses.""",
     ),
     (
         "`fuzz run --seconds`",
@@ -51,13 +51,38 @@ FIXED = (
 )
 
 BLIND_SPOTS = (
-    "No message says which members a node considers live. The checks infer that from the node's stored heartbeats.",
+    "Nodes don't report which members they consider live, so the checks infer it from the stored heartbeats.",
     "A tombstone that is dropped too early goes unnoticed if its grace period ends before the next check.",
     "A forged update goes unnoticed if the node writes the same update at that moment.",
     "Memory and CPU time are measured for the whole process, so the checks cannot tell chitchat from the application.",
-    "Except during `keys`, `--known crate` therefore also accepts the memory and CPU time of your application.",
-    "During the strategy `keys`, only memory and CPU time are checked.",
+    "As a result, `--known crate` also accepts excessive memory or CPU use by your application, except during `keys`.",
+    "During the `keys` strategy, only memory and CPU time are checked.",
 )
+
+HOSTS = (
+    ("An IP address", "`10.42.3.12`, `2001:db8::7`", "`127.66.3.12`, `::1`"),
+    ("A name in a URL or gRPC target", "`https://example.org/a`, `dns:///indexer:7281`", "`localhost` as the name"),
+    ("A name with port 80, 443, or 1000 and above", "`db-0.prod:5432`, `3f4e5a6b7c8d:7281`", "`localhost` as the name"),
+    (
+        "A single name under a key that ends in `host`, `hostname`, `addr`, `address` or `endpoint`",
+        '`"host": "db"`',
+        "`localhost`",
+    ),
+    ("A PCI, MAC, email or wallet address", '`"pci_address": "0000:c5:00.0"`', "the same value"),
+    (
+        "A plain word with a number that isn't a well-known port, unless the key suggests an address",
+        "`cpu:4000`",
+        "the same value",
+    ),
+)
+
+COVERAGE_EXAMPLE = r"""```sh
+LLVM_PROFILE_FILE=/dev/null RUSTFLAGS="-C instrument-coverage -C llvm-args=-runtime-counter-relocation" \
+    cargo build --release --manifest-path tests/peer/Cargo.toml --target-dir build/coverage
+NODE="build/coverage/release/chitchat-peer node --version 0.13 --node-id n --cluster-id test --listen {listen}"
+scapy-chitchat fuzz run --to 127.0.0.1:7290 --seconds 600 --coverage --corpus cases/ --spawn "$NODE"
+scapy-chitchat fuzz corpus cases/ --to 127.0.0.1:7290 --spawn "$NODE"
+```"""
 
 
 def _failures() -> Iterator[tuple[str, str, str]]:
@@ -73,73 +98,180 @@ def _failures() -> Iterator[tuple[str, str, str]]:
 
 def page() -> Iterator[str]:
     yield "# The fuzzer's rules"
-    yield paragraph("On this page, a finding is a failure of the tested node, and not a finding of the decoder.")
+    yield paragraph(
+        """This page has the details behind the [fuzzing guide](../fuzzing.md). Here, a finding always means a
+        failure of the node under test."""
+    )
+    yield from _results()
+    yield from _running()
+    yield from _checks()
+
+
+def _results() -> Iterator[str]:
     yield "## What fails a run"
     yield table(("Outcome", "Fails the run", "Folder", "Meaning"), OUTCOMES)
     yield paragraph(
-        """A panic fails the run even if it cannot be reproduced. Crashes with different reasons in the log, such as a
-        stack overflow and a failed allocation, are different findings. To accept all of them, write the title without
-        the reason into the `--known` file."""
+        """A panic fails the run even if it can't be reproduced. Crashes that log different reasons, such as a stack
+        overflow and a failed allocation, count as separate findings. If a failure doesn't point to a line in your
+        application, as with a panic in Rust's standard library, you get one finding per key that causes it."""
+    )
+    yield "## The --known file"
+    yield paragraph(
+        """Each line identifies a finding by its title, or a panic by its location, its message or both. To accept a
+        crash whatever its reason, leave the reason out of the title. The wildcards `*` and `?` work everywhere
+        except in the first word of a title, and lines that start with `#` are comments. The report lists the lines
+        that matched nothing, so that you can remove the entries for bugs you have fixed."""
+    )
+    yield "## JUnit and SARIF reports"
+    yield paragraph(
+        """The JUnit report has one test per finding, plus a passing test for each strategy that found nothing. The
+        SARIF report points to the source line of each panic in your repository, and uses the path `no-source-file`
+        for findings without one. A finding that doesn't fail the run appears as a skipped test in JUnit and as a
+        note in SARIF. GitHub shows notes as alerts until you dismiss them."""
+    )
+    yield "## Reproducing and minimizing"
+    yield paragraph(
+        """`fuzz reproduce` accepts one finding's folder, several, or the folder of a whole run. It never overwrites
+        `stderr.txt`, which keeps the original log. A finding's `case.pcapng` doesn't include the heartbeats that
+        keep the simulated members live during pauses."""
     )
     yield paragraph(
-        """Some failures name no line of the application, such as a panic in Rust's library. Such a failure is a
-        separate finding for each key that causes it."""
+        """Some failures take two members, such as an overflow when their values are added up. If no single member is
+        the cause, `fuzz minimize` looks for a pair, which can take many minutes. A failing `--check` also takes
+        longer to explain than a panic."""
     )
     yield "## When a member with the real keys is the cause"
     yield paragraph(
-        """Many applications set some of their keys a few seconds after they start, so the first simulated members may
-        be missing them. Before the fuzzer blames a member "with the same keys as a real one", it therefore watches an
-        undisturbed node for 12 s, or for a third of the run if that is shorter. If a key appears or changes its shape,
-        the fuzzer tests whether that explains the failure instead. If a key appears later still, the fuzzer withdraws
-        the cause and repeats its tests."""
+        """Many applications set some keys a few seconds after they start, so the first simulated members may be
+        missing them. Before it blames a member "with the same keys as a real one", the fuzzer watches an undisturbed
+        node for up to 12 s and tests whether a late key explains the failure instead. If a key appears later still,
+        it withdraws the cause and repeats its tests."""
     )
     yield paragraph(
-        """To keep traffic on this machine, the fuzzer replaces the hosts in real values with loopback addresses. If a
-        member with those values makes the node fail, the cause lists the keys that were changed. Check whether your
-        application rejects the replaced hosts."""
+        """The real values may also fail because the fuzzer has [replaced their hosts](#which-hosts-are-replaced). In
+        that case the cause lists the keys that were changed, and you should check whether your application rejects
+        loopback addresses there."""
+    )
+
+
+def _running() -> Iterator[str]:
+    yield "## Starting and stopping the node"
+    yield paragraph(
+        """If your node listens on `0.0.0.0`, use `--to 127.0.0.1:PORT`. It may advertise any address of this
+        machine. The fuzzer recognizes panics logged by Rust's default hook, tracing-panic, log-panics and
+        color-eyre. A panic that isn't logged to standard output or standard error is only noticed if the node exits
+        or stops gossiping."""
+    )
+    yield paragraph(
+        """To test a node that is already running, or any node on Windows, use `--to` without `--spawn`. The fuzzer
+        then can't read panics or minimize cases, and it stops when the node does."""
+    )
+    yield paragraph(
+        """A wrapper such as a script or `docker run` has 5 s to clean up after SIGTERM before its processes are
+        killed. Run Docker with `--init --rm --network host`; without `--init`, the node ignores SIGTERM. If the
+        fuzzer itself is killed, a watchdog process stops the node. The watchdog is written in Python too, so `pkill
+        -9 python` leaves the node running."""
+    )
+    yield paragraph(
+        """Many applications gossip for a few seconds before they read any keys, so the fuzzer waits for `--check` to
+        pass after each start. Without a check, it notes which keys the node sets late in its first start, such as
+        `readiness=READY`, and waits for those. If your node routes requests to the simulated members, the check
+        fails simply because nothing is listening there. The fuzzer detects this, and then only counts the check
+        after those members have died."""
+    )
+    yield "## Which hosts are replaced"
+    yield paragraph(
+        """To keep traffic on your machine, the fuzzer replaces the hosts in the values it has learned. It recognizes
+        a host from the value and from its key or JSON field name:"""
+    )
+    yield table(("Value", "Examples", "What the node gets"), HOSTS)
+    yield paragraph(
+        """Any other host name looks like an ordinary word and reaches the node unchanged. So does a bare word in one
+        of your own cases, such as `api_addr=garbage`."""
     )
     yield "## How the time is divided"
     yield paragraph(
-        """The strategy `keys`, which tests the application, runs first. Of `--seconds 300`, it gets up to 180 s: 270 s
-        once the application has failed, and 60 s if the node has no keys."""
+        """The `keys` strategy, which tests your application, runs first. In a 300 s run it gets up to 180 s, or 270
+        s once the application has failed, or 60 s if the node has no keys. The strategies that test chitchat share
+        the rest. With `--count`, `keys` skips its slow tests and gets at most half of the cases. With neither
+        `--seconds` nor `--count`, the fuzzer repeats a five-minute plan until you stop it."""
     )
     yield paragraph(
-        """Suppose that the node panics in the first test. For the first minute, the fuzzer holds the suspected keys
-        back, and looks for further bugs with the others. From then on, finding causes comes first. Less likely
-        deviations and longer waits come last. Values very like a cause are left until you have fixed it."""
+        """Your application may only read a key when a timer fires, so the first tests wait for timers of up to 5 s,
+        and later ones for up to 10 s. A key counts as tested once a live member has had a faulty version of it for
+        one whole wait. `--json` lists everything that was and wasn't tested. Values that closely resemble a known
+        cause are skipped until you have fixed that bug."""
     )
     yield paragraph(
-        """A value is mutated again when its shape changes, as from `loading` to `ready`, for up to four shapes.
-        The order of JSON fields is not part of the shape. Hex and base64 values are also sent as valid values of other
-        lengths. A key counts as tested once a live member has shown a deviation of it for a whole wait."""
-    )
-    yield paragraph(
-        """The strategies that test chitchat get the rest, each in turn at first. Minimizing one of their findings takes
-        up to a third of the remaining time. With `--known crate`, `keys` uses its whole share, and continues with
-        random values. With `--count`, it leaves out the slow tests, and gets at most half of the cases. Without either
-        option, the fuzzer repeats the plan of a five-minute run until you stop it."""
-    )
-    yield paragraph(
-        """`--seconds` counts from the end of the first start. A run may overrun it by one try, such as the `--timeout`
-        for a node that has just fallen silent. The report has the whole time."""
+        """`--seconds` counts from when the node has first started. A run can go over by one attempt, for example
+        while it waits out `--timeout` for a node that has just stopped responding."""
     )
     yield "## What a seed fixes"
     yield table(("Command", "What the same `--seed` repeats"), FIXED)
+    yield "## The pytest fixture"
+    yield paragraph(
+        """Set the node's command with `--chitchat-node`, the `chitchat_node` ini option or
+        `@pytest.mark.chitchat_node(COMMAND)`. `--chitchat-check` and `--chitchat-start-timeout` work like the
+        fuzzer's `--check` and `--start-timeout`. The fixture is a `NodeUnderTest` from
+        `scapy_chitchat.testing.node`, which you can also use without pytest. Its `address` is the node's
+        `HOST:PORT`, and `context.cluster_id` is the cluster ID to put in your own Syns."""
+    )
+    yield paragraph(
+        """In `assert_survives(cases)`, each case is one message or a list of messages, as bytes or Scapy layers. A
+        number in the list is a pause, so `[[syn, 3.0, ack]]` is one case with a 3 s pause. The `seed`, `strategies`,
+        `capture` and `known` arguments work as in `fuzz run`, and `state=True` adds the [state
+        checks](#state-checks)."""
+    )
+    yield paragraph(
+        """A finding loaded with `read_finding` is tested as in `fuzz reproduce`, but with your commands instead of
+        the stored ones. If you want to edit the case, pass the `CASE` list from its `case.py` instead. That list
+        isn't adapted to the new node's address and IDs, and it needs `state=True` to detect corrupt state, so make
+        sure the test fails before you fix the bug."""
+    )
+    yield paragraph(
+        """`replay_capture(path, …)` sends captured messages at full speed, rewritten to use the node's cluster ID
+        and loopback addresses. Pauses are only kept for a finding's `case.pcapng`."""
+    )
+    yield "## Coverage-guided fuzzing"
+    yield paragraph(
+        """With `--coverage`, the fuzzer keeps each case that reaches a new line of chitchat's code, and mutates it
+        further. This needs an instrumented, unstripped build for 64-bit Linux, made with stable Rust 1.82 to 1.100.
+        Give your node short grace periods, so that the code that removes keys and members gets to run."""
+    )
+    yield COVERAGE_EXAMPLE
+    yield paragraph(
+        """The cases are saved in the `--corpus` folder, one capture each, and the next run starts from them. A
+        corpus works with any node, and you can merge two by copying the files into one folder. `fuzz corpus` removes
+        the cases that add no coverage and shortens the rest, but never deletes a capture that you added yourself."""
+    )
+
+
+def _checks() -> Iterator[str]:
     yield "## Panics of the published crate"
     releases = {place.removeprefix("chitchat-").partition("/")[0] for place in PANICS}
     first, *_, last = sorted(releases, key=lambda release: tuple(map(int, release.split("."))))
     yield paragraph(
-        f"""The fuzzer knows the lines at which chitchat {first} to {last} can panic, and `--known crate` accepts only
-        panics at those lines. A panic in a patched copy of the crate counts as your own finding. If your copy is from
-        `cargo vendor` or Git, keep its `Cargo.toml` on this machine, because the fuzzer reads the release from that
-        file."""
+        f"""The fuzzer knows the lines where chitchat {first} to {last} can panic, and `--known crate` only accepts
+        panics on those lines. A panic in a patched copy of the crate counts as your own finding. If your copy comes
+        from `cargo vendor` or Git, keep its `Cargo.toml` on this machine, because the fuzzer reads the version from
+        it."""
     )
+    yield "## State checks"
+    yield paragraph(
+        """After each batch of cases, the fuzzer checks that the node still has its own keys and versions, hasn't
+        added the members that the cases made up, and has a correct copy of `witness`, a well-behaved simulated
+        member. It also looks for responses that are much larger than the request, since they allow amplification
+        attacks. On Linux, with `--spawn` and outside a container, it checks memory use and CPU time as well."""
+    )
+    yield paragraph(
+        """Some corruption only shows when a key changes, so have your node update one during the test. The checks
+        have these blind spots:"""
+    )
+    yield "\n".join(f"- {spot}" for spot in BLIND_SPOTS)
     yield "## Ways in which a node fails"
     yield paragraph(
         """In the first column, "by design" marks what the protocol allows, and "crate" marks what `--known crate`
-        accepts. To accept another finding, copy its title into the `--known` file. The last seven can occur only with
-        `--nodes`."""
+        accepts. To accept any other finding, copy its title into the `--known` file. The last seven can only occur
+        with `--nodes`."""
     )
     yield table(("Kind", "Title", "Meaning"), _failures())
-    yield "The state checks have these blind spots:"
-    yield "\n".join(f"- {spot}" for spot in BLIND_SPOTS)
