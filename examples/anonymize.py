@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Write a new capture in which cluster_ids, node_ids, keys, values and IP addresses are replaced by aliases.
+"""Anonymize a capture by replacing its cluster_ids, node_ids, keys, values and IP addresses with aliases.
 
     python examples/anonymize.py gossip.pcapng -o public.pcapng [--keep readiness]
 
-No frame is copied: each message is decoded and built again. Times, ports, lengths and the messages' numbers stay.
-docs/recipes.md says what the result still reveals. The printed list of aliases is private.
+Every message is rebuilt from scratch, but timestamps, ports, lengths, heartbeats and versions are preserved. Before you
+publish the result, read what it still reveals in docs/recipes.md. Keep the printed list of aliases private. With -o -,
+that list goes to standard error.
 """
 
 from __future__ import annotations
@@ -35,24 +36,24 @@ NOISE = string.ascii_letters + string.digits + string.punctuation
 
 
 class Aliases:
-    """Gives the same text or address the same alias each time. Aliases are counted, so they cannot be reversed."""
+    """Assigns each string or address a stable alias. Aliases are numbered in order, so they can't be reversed."""
 
     def __init__(self, kept_keys: Collection[str]) -> None:
         self.kept_keys = kept_keys
         self.unused_keys = set(kept_keys)
         self.given: dict[str, dict[str, str]] = {field: {} for field in ("ip", *PREFIXES)}
         self._new: list[tuple[str, str]] = []
-        """The field and the text of each key and value that the present message has shown first."""
+        """The keys and values first seen in the current message, as (field, string) pairs."""
 
     def rebuilt(self, message: Message, size: int) -> bytes:
-        """Return the bytes of a message with aliases. Random padding in new keys and values keeps it near ``size``."""
+        """Encode a message with aliases, adding random padding to new keys and values to keep it near ``size``."""
         self._new.clear()
         data = encode(self.record(message))
         paddings = [(field, text, self.given[field][text].rstrip("_")) for field, text in self._new]
         noise = "".join(random.choices(NOISE, k=sum(len(text.encode()) for _, text in self._new)))
 
         def with_noise(percent: int) -> bytes:
-            """Give each new text as many random characters as this share of its compressed size."""
+            """Encode the message, padding each new string with ``percent`` % of its compressed size in random text."""
             at = 0
             for field, text, name in paddings:
                 length = len(text.encode())
@@ -68,7 +69,7 @@ class Aliases:
         return data
 
     def text(self, field: str, text: str) -> str:
-        """Return an alias that is padded to the length of the text, so that a large digest stays large."""
+        """Return a string's alias, padded to the original length so that a large digest stays large."""
         given = self.given.setdefault(field, {})
         if text and text not in given:
             given[text] = f"{PREFIXES.get(field, 'text')}{len(given) + 1}".ljust(len(text.encode()), "_")
@@ -76,7 +77,7 @@ class Aliases:
         return text and given[text]
 
     def ip(self, text: str) -> str:
-        """Return another address of the same kind, because `diagnose` reports nodes that advertise the wrong kind."""
+        """Return an alias of the same kind, such as loopback, since `diagnose` checks what kind a node advertises."""
         ip = ip_address(text)
         if isinstance(ip, IPv6Address) and ip.ipv4_mapped:
             return f"::ffff:{self.ip(str(ip.ipv4_mapped))}"
@@ -90,7 +91,7 @@ class Aliases:
         return given.setdefault(text, str(ip_address(first) + len(given)))
 
     def record(self, record: Any) -> Any:
-        """Return a message, digest entry or operation with aliases. A text field that is unknown here gets one, too."""
+        """Return an anonymized message, digest entry or operation. Even unknown string fields get an alias."""
         fields = asdict(record)
         self.unused_keys.discard(fields.get("key", ""))
         kept = ("type", "status", *(("key", "value") if fields.get("key") in self.kept_keys else ()))
@@ -108,13 +109,13 @@ class Aliases:
 
 
 def digest_order(entry: Any) -> tuple[str, int, int, int, int]:
-    """Return the key by which nodes sort a digest."""
+    """Return the sort key that nodes use for digest entries."""
     ip = ip_address(entry.ip)
     return entry.node_id, entry.generation_id, ip.version, int(ip), entry.port
 
 
 def anonymize(messages: Iterable[Any], writer: CaptureWriter, aliases: Aliases) -> int:
-    """Write the rebuilt messages. Return the number of those that could not be rebuilt."""
+    """Write the anonymized messages, and return how many were dropped because they couldn't be rebuilt."""
     dropped = 0
     for captured in sent_messages(messages):
         old = captured.datagram
@@ -128,7 +129,7 @@ def anonymize(messages: Iterable[Any], writer: CaptureWriter, aliases: Aliases) 
 
 
 def parse_arguments() -> argparse.Namespace:
-    """Return the arguments. Exit if the output would replace a file, or receive the list of aliases."""
+    """Parse the command line. Exit if the output would overwrite a file or be mixed with the private alias list."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("captures", nargs="+", metavar="CAPTURE", help="a file, a folder, or - for standard input")
     parser.add_argument("-o", dest="output", required=True, help="a new file, or - for standard output")
@@ -152,7 +153,7 @@ def parse_arguments() -> argparse.Namespace:
 
 
 def main() -> None:
-    """Write the new capture, and print the aliases. The exit code is 1 if anything went wrong."""
+    """Write the anonymized capture and print the aliases. Exit with code 1 if anything went wrong."""
     arguments = parse_arguments()
     aliases, counters, troubles = Aliases(arguments.keep), Counters(), list[object]()
     try:
@@ -164,7 +165,7 @@ def main() -> None:
             skip_bytes=arguments.skip_bytes,
             on_error=troubles.append,
         )
-        with CaptureWriter(arguments.output) as writer:  # with -, print writes to standard error from here on
+        with CaptureWriter(arguments.output) as writer:  # with -o -, this redirects print() to standard error
             dropped = anonymize(messages, writer, aliases)
     except (CaptureError, OSError) as error:
         sys.exit(str(error))

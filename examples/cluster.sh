@@ -1,12 +1,12 @@
 #!/bin/sh
 # SPDX-License-Identifier: GPL-2.0-or-later
-# The cluster of docs/guide.md: three real chitchat nodes on the loopback interface, in the background.
+# Runs the demo cluster for docs/guide.md in the background: three real chitchat nodes on the loopback interface.
 #
-#     examples/cluster.sh start       starts alice, bob and carol, or starts them afresh
-#     examples/cluster.sh stop carol  ends one node
-#     examples/cluster.sh stop        ends all nodes
+#     examples/cluster.sh start       starts alice, bob and carol, or restarts them
+#     examples/cluster.sh stop carol  stops one node
+#     examples/cluster.sh stop        stops all nodes
 #
-# A node reads its commands from a FIFO (tests/peer/README.md), so no process is ever ended by its name or number.
+# Each node takes commands from a FIFO (see tests/peer/README.md), so this script never has to kill a process.
 set -eu
 cd "$(dirname "$0")/.."
 peer=${CHITCHAT_PEER:-tests/peer/target/release/chitchat-peer}
@@ -17,7 +17,8 @@ fail() {
     exit 1
 }
 
-# Only chitchat 0.13, without optimization. The links give the programs the paths of the full build, which replaces them.
+# To save time, make a debug build with chitchat 0.13 only. Symlinks put the programs where the full release build
+# would, and that build replaces them if you run it later.
 build() {
     command -v cargo >/dev/null ||
         fail "real nodes need Rust 1.91 or later (rustup.rs); for a simulated one, see 'Without Rust' in docs/guide.md."
@@ -29,7 +30,7 @@ build() {
     done
 }
 
-# Opened for reading, too, a FIFO takes the command even if the node has ended.
+# Open the FIFO for both reading and writing, so that the write doesn't block if the node has already exited.
 tell() { [ -p "$folder/$1" ] && echo "$2" 1<>"$folder/$1"; }
 
 stop() {
@@ -41,7 +42,7 @@ stop() {
     echo "$1 has ended"
 }
 
-# On macOS, the loopback interface has only 127.0.0.1.
+# Stop all nodes and report why one didn't start. On macOS, it may be because the loopback interface only has 127.0.0.1.
 give_up() {
     for node in alice bob carol; do stop $node >/dev/null || true; done
     advice=
@@ -68,7 +69,7 @@ start() {
     echo "$1 listens on $2"
 }
 
-# Nodes send a key only when it changes, so bob counts his jobs.
+# Nodes only send a key when it changes, so update bob's job counter every second to give you something to watch.
 work() {
     jobs=0
     while sleep 1 && [ "$(cat "$folder/started")" = $$ ]; do
@@ -87,7 +88,7 @@ start/)
     start bob 127.0.0.2:7280 worker
     start carol 127.0.0.3:7280 worker
     work </dev/null >/dev/null 2>&1 &
-    sleep 3 # until all know each other
+    sleep 3 # give the nodes time to discover each other
     ;;
 stop/)
     for node in alice bob carol; do stop $node || true; done

@@ -1,10 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A check for a test suite: has every node received a change after a number of seconds?
+"""Check that a change reached every node in time, using a capture from your test suite.
 
     python examples/everybody_has_it.py pcaps/story.pcap.gz indexer-1 7 10
 
-The arguments are a capture, a node_id, a version of this node's keys, and the seconds since the first message. If some
-nodes lack the version at that time, the program prints their names and exits with 1.
+This example checks that every node has version 7 of indexer-1's keys 10 seconds after the first message in the capture.
+If any nodes are still behind at that point, the script prints their names and exits with code 1.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from scapy_chitchat.cluster import ClusterState
 
 
 def who_lacks(capture: str, node_id: str, version: int, seconds: float) -> list[str]:
-    """Return the observers that lack this version of the node, a number of seconds after the first message.
+    """Return the nodes that don't have ``version`` of ``node_id`` yet, ``seconds`` after the first message.
 
-    Raise ValueError if no message has named the node by then.
+    Raises ValueError if no message has mentioned ``node_id`` by then.
     """
     cluster, end = Cluster(), Decimal(0)
     for message in read_messages(capture):
@@ -34,7 +34,7 @@ def who_lacks(capture: str, node_id: str, version: int, seconds: float) -> list[
 
 
 def lacking(state: ClusterState, node_id: str, version: int) -> list[str]:
-    """Return the running observers whose copy of the node is older than the version, or that have no copy."""
+    """Return the running nodes whose copy of ``node_id``'s keys is missing or older than ``version``."""
     at_work = {(node.node_id, node.generation_id) for node in state.nodes if node.run == "current"}
     return [
         observer.node_id

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Print the metrics that ``sniff --metrics`` would have had at the end of a capture.
+"""Print the metrics that ``sniff --metrics`` would have reported at the end of a capture.
 
 python examples/metrics_of_a_capture.py pcaps/story.pcap.gz
 """

@@ -1,13 +1,15 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Open gossip that was encrypted on its way: one byte, a nonce of 24 bytes, and the message in XChaCha20-Poly1305.
+"""An example ``--unwrap`` function for reading encrypted gossip.
+
+In this example, each datagram consists of a marker byte, a 24-byte nonce and the message, encrypted with
+XChaCha20-Poly1305. Adapt ``opened`` to the format that your own nodes use. To try it out, run this file as a script to
+make an encrypted copy of a capture, and then diagnose the copy:
 
     cd examples
     pip install pynacl
     export GOSSIP_KEY=000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f
     python sealed.py ../pcaps/story.pcap.gz sealed.pcapng
     scapy-chitchat diagnose --unwrap sealed:opened sealed.pcapng
-
-The fourth line writes an encrypted copy of a capture, to try the last one.
 """
 
 from __future__ import annotations
@@ -29,7 +31,7 @@ NONCE = 24
 
 
 def opened(data: bytes) -> bytes | None:
-    """Return the message in a datagram, or None if it was not encrypted with the key."""
+    """Decrypt a datagram and return the message, or None if it wasn't encrypted with our key."""
     start = len(FIRST) + NONCE
     if not data.startswith(FIRST) or len(data) < start:
         return None
@@ -40,7 +42,7 @@ def opened(data: bytes) -> bytes | None:
 
 
 def sealed(message: bytes) -> bytes:
-    """Return the datagram that an encrypting node would send."""
+    """Encrypt a message and return the datagram that a node would send."""
     nonce = os.urandom(NONCE)
     return FIRST + nonce + encrypt(message, None, nonce, KEY)
 

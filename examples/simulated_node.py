@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Something to talk to without Rust: the answering machine plays alice, of the cluster "demo", at 127.0.0.1:7282.
+"""Simulate a node, so that you can try the tools without installing Rust.
 
     python examples/simulated_node.py [SECONDS]
 
-This is a simulation. It answers Syns, but it starts no exchange, and stores nothing that it is sent.
+The node is called alice, belongs to the "demo" cluster and listens on 127.0.0.1:7282. It answers Syns, but unlike a
+real node, it never starts a handshake or stores what it receives. It runs for SECONDS, or until you press Ctrl-C.
 """
 
 import sys

@@ -1,4 +1,4 @@
-# The image for the other files in this folder. Build it in the root of the repository:
+# The image used by the other examples in this folder. Build it from the root of the repository:
 #   docker build -f examples/deploy/Dockerfile -t scapy-chitchat .
 FROM python:3.12-slim
 COPY . /src

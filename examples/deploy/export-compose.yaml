@@ -1,7 +1,8 @@
-# An export on a Dask cluster in Docker Compose. Set CAPTURES and TABLES to the absolute paths of two folders, then:
+# Runs an export on a Dask cluster in Docker Compose. Set CAPTURES to the absolute path of the input folder and TABLES
+# to that of the output folder, then run:
 #   docker compose -f examples/deploy/export-compose.yaml up -d worker
 #   docker compose -f examples/deploy/export-compose.yaml run --rm export
-# If the export is interrupted, repeat the second command.
+# If the export is interrupted, run the second command again to resume it.
 services:
   scheduler:
     build: &image {context: ../.., dockerfile: examples/deploy/Dockerfile}

@@ -1,4 +1,4 @@
-# An export on a Dask cluster in Kubernetes. Workers can be added and removed during the export.
+# Runs an export on a Dask cluster in Kubernetes. You can add and remove workers while it's running.
 apiVersion: v1
 kind: Service
 metadata: {name: dask}
@@ -16,7 +16,7 @@ spec:
     spec:
       containers:
         - name: scheduler
-          image: scapy-chitchat  # your image, from the Dockerfile in this folder
+          image: scapy-chitchat  # your image, built from the Dockerfile in this folder
           command: [dask, scheduler, --no-dashboard]
 ---
 apiVersion: apps/v1
@@ -28,7 +28,7 @@ spec:
   template:
     metadata: {labels: {app: dask-worker}}
     spec:
-      serviceAccountName: captures  # may read the captures and write the tables
+      serviceAccountName: captures  # needs permission to read the captures and write the tables
       containers:
         - name: worker
           image: scapy-chitchat

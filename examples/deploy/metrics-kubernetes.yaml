@@ -1,9 +1,10 @@
-# One exporter on each host, in the host's network namespace.
-# It starts as root, because Kubernetes gives capabilities only to root. SETUID and SETGID let it switch to nobody.
-# --dedup is necessary, because the packets of a pod pass several interfaces of the host.
-# Add --probe HOST:PORT --allow-remote, so that a restarted exporter knows the keys (docs/monitoring.md). A pod has a
-# network namespace of its own, so it counts as another machine even on this host.
-# --tunnels is not needed: on the pod's interface, packets are not encapsulated yet.
+# Runs one metrics exporter per host, in the host's network namespace.
+# It starts as root, because Kubernetes only gives capabilities to root, and then uses SETUID and SETGID to switch to
+# the nobody user.
+# --dedup is needed because a pod's packets cross several of the host's interfaces, and are captured on each one.
+# Add --probe HOST:PORT --allow-remote so that the exporter can fetch the current keys after a restart (see
+# docs/monitoring.md). A pod has its own network namespace, so it counts as remote even if it's on the same host.
+# You don't need --tunnels, because packets aren't encapsulated yet on the pod's interface.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -21,7 +22,7 @@ spec:
       hostNetwork: true
       containers:
         - name: sniff
-          image: scapy-chitchat  # your image, from the Dockerfile in this folder
+          image: scapy-chitchat  # your image, built from the Dockerfile in this folder
           command: [scapy-chitchat, sniff, -i, any, --dedup, --metrics, "[$(HOST_IP)]:9117"]  # IPv4 or IPv6
           env:
             - name: HOST_IP

@@ -1,4 +1,4 @@
--- Which nodes lack updates? Counts the versions that each sender's last digest before a given time lacks.
+-- Which nodes are behind at a given time? Counts the versions missing from each sender's latest digest.
 WITH last AS (
     SELECT source, node_id, generation_id, arg_max(max_version, message) AS has
     FROM 'tables/digest_entries/**/*.parquet'

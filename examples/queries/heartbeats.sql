@@ -1,4 +1,4 @@
--- By how much does each node's heartbeat rise per second, according to its own messages?
+-- How much does each node's heartbeat increase per second, according to its own messages?
 WITH said AS (
     SELECT node_id, generation_id, heartbeat, min(time) AS time
     FROM 'tables/digest_entries/**/*.parquet'

@@ -1,4 +1,4 @@
--- How long did each change of the key readiness take to reach all live nodes?
+-- How long did each change to the readiness key take to reach all live nodes?
 SELECT changed.time, node_id, changed.value, version, propagated.seconds, propagated.last
 FROM 'tables/events/**/*.parquet' AS changed
 JOIN 'tables/events/**/*.parquet' AS propagated USING (cluster_id, node_id, generation_id, version)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Run the queries of this folder with Polars instead of DuckDB.
+"""Run the queries in this folder with Polars instead of DuckDB.
 
 scapy-chitchat export pcaps/story.pcap.gz -o tables
 python examples/queries/with_polars.py
