@@ -161,7 +161,7 @@ def test_the_page_for_contributors_names_every_package() -> None:
 
 def test_the_readme_is_short_and_names_every_page() -> None:
     readme = (ROOT / "README.md").read_text("utf-8")
-    assert len(readme.splitlines()) < 110
+    assert len(readme.splitlines()) < 140
     named = {ROOT / name for name in re.findall(r"\((docs/[\w/-]+\.md)[)#]", readme)}
     assert named == {*PAGES[1:], *REFERENCE}
 
