@@ -110,11 +110,12 @@ def test_every_filter_that_is_recommended_is_one_of_the_dissector() -> None:
 
     names = set(re.findall(r'"(chitchat\.[a-z0-9_.]+)"', (ROOT / "lua" / "chitchat.lua").read_text("utf-8")))
     names |= {f"chitchat.{code.replace('-', '_')}" for code in EXPERTS}
-    names |= {f"chitchat.{name}" for name in ("ports", "tree_items", "late_after")}  # preferences
+    names |= {f"chitchat.{name}" for name in ("ports", "tree_items", "late_after", "skip_bytes")}  # preferences
     used = set(re.findall(r"chitchat\.[a-z0-9_.]+", "\n".join(each.condition for each in FILTERS)))
-    used |= set(
-        re.findall(r"(?<![-/])chitchat\.(?!so\b)[a-z0-9_.]+", (ROOT / "docs" / "wireshark.md").read_text("utf-8"))
-    )
+    for page in ("wireshark.md", "reference/wireshark-analysis.md"):
+        used |= set(
+            re.findall(r"(?<![-/])chitchat\.(?!so\b|lua\b)[a-z0-9_.]+", (ROOT / "docs" / page).read_text("utf-8"))
+        )
     assert len(used) > 10
     assert used <= names
 

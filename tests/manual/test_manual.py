@@ -16,9 +16,10 @@ from tests.support.namespaces import namespace
 from tests.support.tools import needs
 
 GUIDE = ROOT / "docs" / "guide.md"
+WIRESHARK_REFERENCE = ROOT / "docs" / "reference" / "wireshark-analysis.md"
 PAGES = [
     page
-    for page in (ROOT / "README.md", *sorted(ROOT.glob("docs/*.md")))
+    for page in (ROOT / "README.md", *sorted(ROOT.glob("docs/*.md")), WIRESHARK_REFERENCE)
     if page.name not in ("guide.md", "contributing.md") and any(blocks(page.read_text("utf-8")))
 ]
 """contributing.md has the commands that run the tests, and says which of its others they leave out."""
