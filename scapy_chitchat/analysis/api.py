@@ -26,22 +26,22 @@ _LEAST_NANOSECONDS = 10**10
 
 @dataclass(frozen=True, kw_only=True)
 class Analysis:
-    """What captures show about their clusters. Its sentences are those of ``diagnose``, and name its options."""
+    """The result of an analysis. Its strings are worded as in the ``diagnose`` command, and mention its options."""
 
     states: list[ClusterState] = field(repr=False)
     """The state of each cluster at the end, or at the time ``until``."""
     problems: list[Problem]
-    """Problems, warnings and notes, the worst first. An empty list alone does not mean that all is well."""
+    """Problems, warnings and notes, worst first. An empty list doesn't prove that all is well, so check ``ok``."""
     why_not_judged: str
-    """Why there is no all-clear although nothing worse than a note was found, such as a short capture; else empty."""
+    """If nothing worse than a note was found but there is no all-clear, the reason (such as a short capture)."""
     all_clear: str
-    """The sentence that says that no problem was found; empty unless the captures allow that verdict."""
+    """A sentence saying that no problems were found. Empty unless the captures support that conclusion."""
     warnings: list[str]
-    """What the captures lack, what could not be read or was corrected, and what the all-clear leaves open."""
+    """Warnings about missing, unreadable or corrected data, and anything that the all-clear doesn't cover."""
 
     @property
     def ok(self) -> bool:
-        """Whether there is an all-clear, so that ``diagnose`` would exit with 0."""
+        """True if the cluster got the all-clear, in which case ``diagnose`` would exit with 0."""
         return bool(self.all_clear)
 
 
@@ -55,16 +55,16 @@ def analyze_captures(
     unwrap: Unwrap | None = None,
     skip_bytes: int = 0,
 ) -> Analysis:
-    """Return the states and the problems of the clusters in captures, or why they cannot be judged.
+    """Work out the state of each cluster in the captures, and diagnose its problems.
 
-    ``captures``: a file, a folder, a pattern, packets or messages as for ``read_messages``, or a list of these.
-    Give those of several hosts together.
-    ``until``: a time as for ``--until``, such as "+30", a datetime, or nanoseconds since 1970, as an event has them.
-    The result has the states at that time, and the problems that had begun by then; later messages show their end.
-    ``cluster_id``: only this cluster. ``settings``: settings of the nodes that messages do not show.
-    ``ports``, ``unwrap``, ``skip_bytes``: as in ``read_messages``.
+    ``captures``: a file, a folder, a glob pattern, packets or messages (see ``read_messages``), or a list of these. If
+    you captured on several hosts, pass all the captures in one call. ``until``: a string in the format of ``--until``
+    (such as "+30"), a datetime, or nanoseconds since 1970 (such as an event's time). You get the states at that time,
+    and the problems that had started by then. Later messages are still used to find out when those problems ended.
+    ``cluster_id``: only analyse this cluster. ``settings``: node settings that can't be seen in the messages.
+    ``ports``, ``unwrap``, ``skip_bytes``: see ``read_messages``.
 
-    Raises TypeError or ValueError for a wrong argument, and CaptureError if a capture cannot be opened.
+    Raises TypeError or ValueError for an invalid argument, and CaptureError if a capture can't be opened.
     """
     paths, end = capture_names("captures", captures, by_capture=True), _time_text(until)
     check_type("cluster_id", cluster_id, str | None, "a text")

@@ -21,22 +21,22 @@ class Counters:
     reassembled: int = 0
     """Datagrams that were reassembled from fragments."""
     incomplete: int = 0
-    """Datagrams of which fragments are missing."""
+    """Datagrams with missing fragments."""
     first_only: int = 0
     """Datagrams of which only the first fragment was captured, as with a port filter. ``incomplete`` includes them."""
     datagrams: int = 0
     duplicates: int = 0
     """Copies of messages that were dropped."""
     other: int = 0
-    """Datagrams that are no chitchat messages."""
+    """Datagrams that aren't chitchat messages."""
     old: int = 0
     """Datagrams that look like messages of chitchat before 0.8. ``other`` includes them."""
     strange: int = 0
-    """Datagrams on chitchat's own ports that look like no message of any version. ``other`` includes them."""
+    """Datagrams on chitchat's own ports that don't look like any version of the protocol. Included in ``other``."""
     magic_at: dict[int, int] = field(default_factory=dict)
     """The number of strange datagrams with the header of a message, by the bytes before it: perhaps a signature."""
     cut: int = 0
-    """Messages of which the capture has only the first part."""
+    """Messages that were truncated in the capture."""
     short: int = 0
     """Frames whose headers are cut off or damaged."""
     unreadable: int = 0
@@ -48,7 +48,7 @@ class Counters:
     unknown_inside: dict[str, int] = field(default_factory=dict)
     """Packets in tunnels that cannot be opened, by the kind of tunnel."""
     too_deep: int = 0
-    """Packets that were skipped because they are in too many tunnels inside each other."""
+    """Packets that were skipped because they were nested in too many tunnels."""
     overlapping: int = 0
     """Datagrams dropped because their fragments overlap: no node accepts them."""
     cut_frames: int = 0

@@ -46,7 +46,7 @@ class Datagram(NamedTuple):
     destination_port: int
     data: bytes
     cut: int
-    """The number of bytes that the capture lacks at the end of the data: 0 if it has all, True if that is unknown."""
+    """The number of bytes truncated from the end of the data: 0 if none were, or True if the number is unknown."""
     tunnel: tuple[str, ...] = ()
     """The tunnels around the datagram, outermost first, such as "vxlan 5001 10.0.0.1 > 10.0.0.2"."""
     frames: tuple[Frame, ...] = ()

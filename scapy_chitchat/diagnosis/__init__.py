@@ -73,7 +73,7 @@ class Diagnosis(ProblemsInFigures):
         cluster.each_second(self._look)
 
     def see(self, event: Event) -> None:
-        """Take the next event of the engine, from which problems may follow."""
+        """Process the next event from the ``Cluster``."""
         self._time = max(self._time, event.time)
         if self._events[event.cluster_id].see(event) or event.key in _WATCHED_KEYS:
             self._next_look = 0
@@ -129,9 +129,9 @@ class Diagnosis(ProblemsInFigures):
         return sorted(problems, key=order)
 
     def forget(self, before: int) -> None:
-        """Forget the problems of forgotten generations, and those that ended before this time, in nanoseconds.
+        """Forget problems that ended before this time (in nanoseconds), and those of forgotten generations.
 
-        In a long-running process, call it after ``Cluster.forget``.
+        In a long-running process, call this after ``Cluster.forget``.
         """
         self._forgotten_before = before
         generations = self._cluster.runs()

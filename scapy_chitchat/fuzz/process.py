@@ -23,7 +23,7 @@ from scapy_chitchat.util.text import printable
 
 
 class TargetDownError(Exception):
-    """The target cannot be tested. The message is one line and says what to do."""
+    """Raised when the node can't be tested. The one-line error message says what to do."""
 
 
 def describe_exit(code: int) -> str:

@@ -82,11 +82,12 @@ def _register_links() -> None:
 class ChitchatSession(DefaultSession):
     """A session for Scapy's ``sniff()`` that reassembles IP fragments and returns one packet per chitchat message.
 
-    It decapsulates tunnels, and finds messages on any UDP port. Other packets are dropped. For a tunnelled message, the
-    packet begins with the inner IP header, and its ``comments`` name the tunnels.
+    It finds messages on any UDP port, even inside tunnels, and drops all other packets. A tunnelled message is returned
+    from its inner IP header onwards, with the tunnels listed in the packet's ``comments``.
 
-    ``ports``: only read datagrams from or to these UDP ports. ``skip_bytes``: the number of bytes before each message.
-    ``unwrap``: a function that returns the message in the bytes of a datagram, or None if there is none.
+    ``ports``: only read datagrams to or from these UDP ports. ``skip_bytes``: the number of bytes to skip before each
+    message. ``unwrap``: a function that extracts the message from a datagram's payload, or returns None if there isn't
+    one.
 
         sniff(iface="eth0", session=ChitchatSession, prn=lambda p: p.summary())
         sniff(offline="capture.pcap", session=ChitchatSession(ports=[7281]))

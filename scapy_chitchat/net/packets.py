@@ -16,7 +16,7 @@ UDP_HEADER_SIZE = 8
 
 
 class Endpoints(NamedTuple):
-    """The sender and the receiver of a datagram. Both addresses are of the same version of IP."""
+    """The sender and receiver of a datagram. Both addresses must use the same IP version."""
 
     source: str
     source_port: int

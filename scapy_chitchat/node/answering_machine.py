@@ -38,9 +38,9 @@ from scapy_chitchat.wire.protocol import MAX_U64, UDP_PORTS, MessageType
 
 
 class GossipSocket(SuperSocket):
-    """A UDP socket that Scapy can use without root: it receives and sends whole packets.
+    """A UDP socket that lets Scapy send and receive packets without root.
 
-    ``listen``: ``HOST:PORT`` on this machine; port 0 takes a free one.
+    ``listen``: the local ``HOST:PORT`` to bind to. Use port 0 to pick a free port.
     """
 
     nonblocking_socket = True  # otherwise Scapy adds a pipe to select(), which on Windows takes only sockets
@@ -82,20 +82,28 @@ LARGEST_SYN = 1024 * 1024
 
 
 class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names them)
-    """An answering machine that plays a node of ``cluster``: a Membership, a dict, JSON text or a JSON file's path.
+    """A Scapy answering machine that simulates a node, answering each Syn with the members of ``cluster``.
 
-    It answers Syns with the members of this cluster. The JSON is that of ``scapy-chitchat probe --json``. Without root,
-    give it a socket with the address of a member. With root, it also answers for addresses at which no program listens:
+    ``cluster``: a Membership, a dict, a JSON string or the path of a JSON file. The JSON format is the one that
+    ``scapy-chitchat probe --json`` prints. ``allow_remote``: by default, only nodes on this machine get an answer, and
+    all members must have loopback addresses. That's because a node gossips with every member it hears about, so it
+    could end up joining a real cluster. Set this to lift both restrictions. ``kwargs``: Scapy's usual options, such as
+    ``opened_socket``, ``iface`` and ``verbose``.
+
+    You don't need root if you pass a socket that is bound to a member's address. With root, you can sniff on an
+    interface instead, and answer for addresses that nothing is listening on:
 
         with GossipSocket("127.0.0.1:7280") as listening:
             ChitchatNode_am(cluster=cluster, opened_socket=listening)()
         ChitchatNode_am(cluster=cluster, iface="eth0", allow_remote=True)()
 
-    The call runs until Ctrl-C. ``.bg()`` in its place answers in a thread, and returns a sniffer with ``stop()``. To
-    join a running cluster, send one of its nodes a Syn whose digest names the member.
+    The call runs until you press Ctrl-C. To answer in a background thread instead, call ``.bg()``, which returns a
+    sniffer that you can ``stop()``. A line is printed for every reply unless you create the machine with
+    ``verbose=False``.
 
-    Unless ``allow_remote`` is set, it answers only nodes on this machine, and all members must have loopback addresses:
-    a node sends gossip to every member that it reads about, and could join a real cluster.
+    Each Syn increments the heartbeat of every member, so real nodes see them as alive. If you pass a Membership, you
+    can edit its members while the machine is running, and the next reply will reflect your changes. The machine never
+    starts a handshake itself. To join a running cluster, send one of its nodes a Syn whose digest lists your member.
     """
 
     function_name = "chitchat_node"

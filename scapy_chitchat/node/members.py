@@ -40,7 +40,7 @@ FORMAT = Format("scapy-chitchat.cluster", 1)
 
 
 class KeyValue(msgspec.Struct):
-    """A key of a member, with value, version and status. Version 0 stands for the next free version."""
+    """One of a member's keys, with its value, version and status. Leave the version at 0 to use the next free one."""
 
     key: str
     value: str
@@ -99,7 +99,10 @@ class Membership(msgspec.Struct):
 
     @classmethod
     def from_json(cls, text: str | bytes) -> Membership:
-        """Return the cluster that a JSON text describes. Raises ValueError with the place of the error."""
+        """Parse a cluster from a JSON string.
+
+        Raises ValueError if the JSON is invalid, giving the position of the error.
+        """
         return msgspec.convert(FORMAT.read_json(text), cls)
 
     def answer(self, syn: Syn) -> SynAck | BadCluster:

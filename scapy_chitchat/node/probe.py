@@ -44,7 +44,7 @@ MACOS_HINT = (
 
 
 class ProbeError(Exception):
-    """The probed node sent no answer, or a wrong one. The error's text is one line and says what to check."""
+    """Raised when the node doesn't answer, or answers incorrectly. The one-line error message says what to check."""
 
 
 class NoAnswerError(ProbeError):
@@ -61,32 +61,32 @@ class NotChitchatError(ProbeError):
 
 @dataclass(frozen=True)
 class Answer(AnswerUntold):
-    """A probed node's knowledge about its cluster, and how the probe went."""
+    """What a probed node knows about its cluster, along with statistics about the probe."""
 
     address: str
     version: int
-    """The protocol version of the first answer and of its question."""
+    """The protocol version of the first request that was answered."""
     seconds: float
-    """The time between the first answer and its question."""
+    """The round-trip time of the first request that was answered."""
     answers: int
     """The number of answers."""
     size: int
-    """Their size in bytes."""
+    """The total size of the answers, in bytes."""
     watched: float
-    """Seconds between the first digest and the last: members whose heartbeats rose meanwhile are alive."""
+    """The seconds between the first and last digests. Members whose heartbeats increased in that time are alive."""
     cluster: Membership
     """The cluster as the node knows it. Each member is a ToldMember."""
     trouble: str
-    """Why the node did not tell everything, in one line. Empty if it did, or if members are ``stuck``."""
+    """A one-line reason why the result is incomplete. Empty if it is complete, or if members are ``stuck``."""
 
     @property
     def members(self) -> list[ToldMember]:
-        """The members of the cluster. Each says how much of its state the probed node has told."""
+        """The members of the cluster. Each one records how much of its state the probe retrieved."""
         return cast("list[ToldMember]", self.cluster.members)
 
     @property
     def is_complete(self) -> bool:
-        """True if the node has told everything that it knows."""
+        """True if the probe retrieved everything that the node knows."""
         return not self.trouble and all(member.complete for member in self.members)
 
 
@@ -100,18 +100,17 @@ def probe(
     watch: float = 0,
     allow_remote: bool = False,
 ) -> Answer:
-    """Return all members and keys that the node at ``target`` (``HOST:PORT``) knows.
+    """Ask the node at ``target`` (``HOST:PORT``) for all the members and keys that it knows about.
 
-    Nothing changes on the node except its own heartbeat.
+    Probing doesn't change anything on the node except its own heartbeat.
 
-    ``cluster_id``: the one in the node's configuration; with another one, the node tells nothing.
-    ``version``: the protocol version; None tries 1, then 0, which nodes before 0.12 need.
-    ``timeout``: seconds to wait for an answer after each try. ``tries``: how often a question is sent at most.
-    ``watch``: ask again after so many seconds, to see which members are alive; 0: ask once.
+    ``cluster_id``: must match the node's configuration, or the node rejects the probe. ``version``: the protocol
+    version. By default, the probe tries 1 and then falls back to 0, which nodes older than 0.12 need. ``timeout``: how
+    many seconds to wait for each answer. ``tries``: the maximum number of times to send each request. ``watch``: ask
+    again after this many seconds, to see which members are alive. With 0, the node is only asked once.
+    ``allow_remote``: allow a node on another machine.
 
-    ``allow_remote``: whether the node may be on another machine.
-
-    Raises ProbeError if the node does not answer as expected, and TargetError if the address is wrong or not allowed.
+    Raises ProbeError if the node doesn't answer as expected, and TargetError if the address is invalid or not allowed.
     """
     check_type("target", target, str, 'a text such as "127.0.0.1:7280"')
     versions = VERSIONS[::-1] if version is None else (ProtocolVersion(version),)

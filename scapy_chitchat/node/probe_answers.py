@@ -24,7 +24,7 @@ from scapy_chitchat.wire.protocol import DeletionStatus
 
 
 class ToldMember(Member):
-    """A member of the cluster as a probed node describes it: how much is known of it, and whether it is alive."""
+    """A cluster member as reported by the probed node, including how complete its state is and whether it is alive."""
 
     told_up_to: int = 0
     """The node has told all changes up to this version."""

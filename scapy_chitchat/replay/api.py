@@ -56,28 +56,27 @@ def replay_captures(
     unwrap: Unwrap | None = None,
     skip_bytes: int = 0,
 ) -> ReplayResult:
-    """Send the messages of captures to the node at ``to`` (``HOST:PORT``), and check that it has stored them.
+    """Send captured messages to the node at ``to`` (``HOST:PORT``), and check that it stored their contents.
 
-    The node keeps the members and keys, so use one that you can throw away. As in the command ``replay``, messages of
-    another cluster are skipped, and so are those that would make the node gossip to other machines.
+    The node keeps the replayed members and keys, so use one that you can throw away. Like the ``replay`` command, this
+    skips messages from another cluster, and messages that would make the node gossip with other machines.
 
-    ``captures``: a file, a folder, a pattern, packets or messages as for ``read_messages``, or a list of these.
-    A generator of packets or messages is read as it goes, except that ``fill_gaps`` has to read all of it first.
-    ``cluster_id``: the node's cluster, if the captures are of another one.
-    ``to_loopback``: move the members to 127.0.0.0/8. Addresses in values stay; a UserWarning says so beforehand.
-    ``fill_gaps``: let the node take the keys that follow versions which the captures lack.
-    ``verify``: ask the node afterwards, and compare its members and keys with those that were sent.
-    ``allow_remote``: allow a node on another machine, and messages with addresses of other machines.
-    ``speed``, ``rate``, ``asap``, ``max_gap``: the pace, as in ``Pace``. You get a UserWarning before any pause of
-    more than a minute.
-    ``loop``: how often to send everything; 0 for no end. ``seconds``: the time after which no more is sent.
-    ``rewriting``: further changes, such as other node_ids. ``choice``: which messages to send.
-    ``skip_refused``: skip messages that nodes refuse.
-    ``ports``, ``drop_duplicates``, ``unwrap``, ``skip_bytes``: as in ``read_messages``.
+    ``captures``: a file, a folder, a glob pattern, packets or messages (see ``read_messages``), or a list of these.
+    Generators are read lazily, unless you use ``fill_gaps``, which needs all the input first. ``cluster_id``: the
+    node's cluster ID, if the captures come from a different cluster. ``to_loopback``: move the members' addresses into
+    127.0.0.0/8. Addresses inside values aren't changed, and you get a UserWarning about them before the replay starts.
+    ``fill_gaps``: make the node accept keys even if earlier versions are missing from the captures. ``verify``: probe
+    the node afterwards, and compare its members and keys with what was sent. ``allow_remote``: allow a node on another
+    machine, and messages that contain other machines' addresses. ``speed``, ``rate``, ``asap``, ``max_gap``: how fast
+    to send (see ``Pace``). You get a UserWarning before any pause of more than a minute. ``loop``: how many times to
+    send everything, or 0 to loop forever. ``seconds``: stop sending after this many seconds. ``rewriting``: other
+    changes to make, such as renaming nodes. ``choice``: which messages to send. ``skip_refused``: skip invalid
+    messages, which a node would drop. ``ports``, ``drop_duplicates``, ``unwrap``, ``skip_bytes``: see
+    ``read_messages``.
 
-    Before anything is sent, raises TypeError or ValueError for a wrong argument, and CaptureError if a capture cannot
-    be opened. What goes wrong later is among the ``failures`` of the result. Generators are the exception: if one
-    raises an error or yields an unusable item, the replay stops there and raises that error.
+    Before anything is sent, this raises TypeError or ValueError for an invalid argument, and CaptureError if a capture
+    can't be opened. Later errors are reported in the result's ``failures`` instead. However, if a generator raises an
+    exception or yields an unusable item, the replay stops and the exception is raised to you.
     """
     check_type("allow_remote", allow_remote, bool, "True or False")
     address = _address(to, allow_remote=allow_remote)

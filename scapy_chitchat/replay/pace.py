@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True)
 class Pace:
-    """The pace of a replay: ``speed`` times as fast as captured, ``rate`` messages per second, or ``asap``: at once."""
+    """How fast to replay: ``speed`` times the original, ``rate`` messages per second, or with no delay (``asap``)."""
 
     speed: float = 1.0
     rate: float | None = None

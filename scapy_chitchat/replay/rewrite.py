@@ -38,7 +38,7 @@ class TooLargeError(RewriteError):
 
 
 class LoopbackAddresses:
-    """Replaces IP addresses by addresses of 127.0.0.0/8, from 127.1.0.1 on. Different addresses stay different.
+    """Maps IP addresses to distinct addresses in 127.0.0.0/8, starting at 127.1.0.1.
 
     IPv6 addresses also become IPv4 addresses, because IPv6 has only one loopback address.
     """
@@ -71,17 +71,17 @@ class Rewriting:
     cluster_id: str | None = None
     """The cluster_id for all Syns."""
     nodes: Mapping[str, str] = field(default_factory=dict)
-    """New node_ids by the old ones."""
+    """Maps old node IDs to new ones."""
     addresses: Mapping[str, str] = field(default_factory=dict)
-    """New gossip addresses by the old ones, each with or without a port."""
+    """Maps old gossip addresses to new ones. The port is optional in both."""
     new_generation: bool = False
     """Whether to give nodes a generation_id as if they had just been started."""
     heartbeat_offset: int = 0
-    """The number to add to all heartbeats, and again in each further pass."""
+    """A number to add to every heartbeat. It is added again on each pass."""
     version: int | None = None
     """The protocol version for all messages."""
     fill_gaps: bool = False
-    """Whether to change the deltas that a node would ignore because the capture lacks earlier versions."""
+    """Whether to adjust deltas that a node would ignore because earlier versions are missing from the capture."""
     loopback: LoopbackAddresses | None = None
     """Assigns loopback addresses to all addresses that ``addresses`` does not contain."""
 

@@ -44,27 +44,27 @@ _OUTPUT_ERRORS = errno.EPIPE, errno.EIO, errno.ENOSPC, errno.EDQUOT, errno.EFBIG
 
 @dataclass(frozen=True, kw_only=True)
 class ReplayResult:
-    """What a replay has sent, and what came of it. Its sentences are those of the command, and name its options."""
+    """The outcome of a replay. Its strings are worded as in the ``replay`` command, and mention its options."""
 
     tally: Tally
     """The numbers of sent, skipped and answered messages."""
     failures: list[str]
-    """Why the replay has failed, and what to do."""
+    """Why the replay failed, and what to do about it."""
     warnings: list[str]
-    """What you may not have expected, such as messages that the address guard has skipped."""
+    """Things that you might not expect, such as messages skipped because they contain remote addresses."""
     verified: bool = False
     """Whether the node was asked afterwards, and everything that you selected had reached it. If something hadn't,
     ``failures`` or ``warnings`` say what and why. Also False if the messages don't name any member."""
     members: int = 0
-    """The number of sent members that the verification looked for."""
+    """The number of members that verification looked for on the node."""
     keys: int = 0
-    """The number of sent keys that it looked for."""
+    """The number of keys that verification looked for on the node."""
     differences: tuple[str, ...] = ()
-    """A sentence for each sent member or key that the node lacks, or has in an older version."""
+    """One sentence for each replayed member or key that is missing or out of date on the node."""
 
     @property
     def ok(self) -> bool:
-        """Whether there is no failure, so that the command would exit with 0."""
+        """True if nothing failed, in which case the command would exit with 0."""
         return not self.failures
 
 

@@ -37,11 +37,11 @@ class Choice:
     """Selects captured messages by their type, their sender and their time."""
 
     types: frozenset[str] = frozenset()
-    """Names of message types, such as "Syn", as the header states them; empty for all."""
+    """The message types to select, such as "Syn", going by the message header. If empty, all types are selected."""
     sender: Patterns = ""
     """The node_id, the address, or the address and port of the sender, or a list of these. Wildcards are allowed."""
     in_time: Callable[[int], bool] | None = None
-    """Gets the time of each message in nanoseconds since 1970, and returns True to select it."""
+    """A function that takes a message's time, in nanoseconds since 1970, and returns True to select it."""
 
 
 class Selected(NamedTuple):

@@ -24,37 +24,37 @@ def kind_of(data: bytes) -> str:
 
 @dataclass
 class Tally:
-    """Counts messages that were sent, skipped and answered. Gossip has no transaction ids to pair them by.
+    """Counts of sent, skipped and answered messages. Gossip has no transaction IDs, so answers aren't paired up.
 
-    ``sent``, ``skipped`` and ``not_selected`` add up to the UDP datagrams of all passes, plus the ``added`` messages.
+    ``sent``, ``skipped`` and ``not_selected`` add up to the number of UDP datagrams in all passes, plus ``added``.
     """
 
     sent: Counter[str] = field(default_factory=Counter)
-    """Number of messages by type. Those that nodes refuse count as "refused"."""
+    """The number of messages sent, by type. Invalid messages are counted under "refused"."""
     bytes: int = 0
     """The size of all sent messages."""
     skipped: Counter[str] = field(default_factory=Counter)
-    """Number of messages by the reason why they were not sent."""
+    """The number of messages that weren't sent, by reason."""
     answers: Counter[str] = field(default_factory=Counter)
-    """Number of answers by type. Datagrams that are no messages count as "refused"."""
+    """The number of answers, by type. Datagrams that aren't valid messages are counted under "refused"."""
     nobody: int = 0
     """How often the target's machine reported that no program listens there."""
     dropped: int = 0
-    """Datagrams for which the node's socket had no room, as far as the kernel reports it."""
+    """The number of datagrams that the kernel reported dropping because the node's socket buffer was full."""
     seconds: float = 0.0
     """How long the sending took."""
     late: float = 0.0
-    """The most seconds by which a message was sent too late."""
+    """The furthest that the replay fell behind schedule, in seconds."""
     first_syn_ack: builtins.bytes = field(default=b"", repr=False)
     """The node's first answer to a Syn of its cluster."""
     answered_syn: builtins.bytes = field(default=b"", repr=False)
     """The last Syn that was sent before this answer."""
     not_selected: Counter[str] = field(default_factory=Counter)
-    """Number of datagrams by the reason why they were not wanted: "filtered out", "not chitchat" or "duplicate"."""
+    """The number of datagrams that weren't selected, by reason: "filtered out", "not chitchat" or "duplicate"."""
     added: int = 0
-    """Number of further messages that the filling of gaps has made."""
+    """The number of extra messages generated to fill gaps."""
     ended_early: bool = False
-    """Whether a time limit, an error or Ctrl-C has ended the replay. The rest of the input is then not counted."""
+    """Whether a time limit, an error or Ctrl-C stopped the replay. If so, the rest of the input isn't counted."""
 
     @property
     def wanted(self) -> int:
@@ -68,7 +68,7 @@ class Tally:
 
     @property
     def unanswered(self) -> int:
-        """Number of sent messages that lack the answer they expect, estimated from the number of answers by type."""
+        """The number of messages that didn't get the expected answer, estimated from the totals for each type."""
         return max(self.wanted - self.answered - self.answers["BadCluster"], 0)
 
     def count_answer(self, data: builtins.bytes) -> None:

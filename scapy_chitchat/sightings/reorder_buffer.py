@@ -111,7 +111,7 @@ class Sightings:
                 insort(sighting.direction.sender.held, sighting, key=_BY_HEARTBEAT)
 
     def take(self, message: CapturedMessage) -> list[CapturedMessage]:
-        """Take the next captured message, and return those that were held long enough, in order of sending."""
+        """Add the next captured message, and return any messages that are now ready, in the order they were sent."""
         datagram = message.datagram
         data, capture = datagram.data, datagram.capture
         direction = self._endpoints.directions.get(ends_of(datagram)) or self._endpoints.direction(datagram)
@@ -307,7 +307,7 @@ class Sightings:
         return self._copies.count
 
     def corrections(self) -> list[str]:
-        """Return a line of text for each fault of the captures that was corrected so far, such as a wrong clock."""
+        """Return one line for each capture error that has been corrected so far, such as a wrong clock."""
         lines = [*self._clocks.corrections(), *self._endpoints.corrections()]
         if self._copies.count:
             lines.append(f"{self._copies.count:,} copies of messages skipped")

@@ -36,10 +36,13 @@ from scapy_chitchat.util.text import printable
 
 
 class NodeUnderTest:
-    """A node that is started by a command, in which ``{listen}`` stands for its address. Use this as a context manager.
+    """A context manager that runs your node for a test. In ``command``, write ``{listen}`` where its address goes.
 
-    If the node fails, the smallest case is written to a folder below ``findings``, and the node is started again. No
-    message is sent that contains addresses beyond this machine's loopback.
+    If the node fails, the smallest case that triggers the failure is saved in a folder under ``findings``, and the node
+    is restarted. Messages that contain non-loopback addresses are never sent.
+
+    To generate cases for this node yourself, pass its ``context`` property to ``fuzz.cases``. It is a ``Context`` that
+    holds the node's identity and cluster ID.
     """
 
     def __init__(
@@ -52,13 +55,14 @@ class NodeUnderTest:
         start_timeout: float = START_SECONDS,
         check: str = "",
     ) -> None:
-        """``cluster_id``: None to learn it from the node. ``patience``: seconds without an answer that are a failure.
+        """``cluster_id``: the node's cluster ID. By default, it is learned from the node.
 
-        ``findings``: the folder for the cases that make the node fail. It is created when it is needed.
-        ``start_timeout``: how many seconds the node may take to start and answer. ``check``: a command that exits
-        with 0 if the application at ``{listen}`` is ready and works.
+        ``patience``: how many seconds the node can go without answering before that counts as a failure. ``findings``:
+        where to save the cases that make the node fail. The folder is created when needed. ``start_timeout``: how many
+        seconds to wait for the node to start answering. ``check``: a health check command, which must exit with 0 if
+        the application at ``{listen}`` is ready and working.
 
-        Raises TypeError or ValueError for a wrong argument, and TargetDownError if the node does not start or answer.
+        Raises TypeError or ValueError for an invalid argument, and TargetDownError if the node doesn't start or answer.
         """
         check_type("command", command, str, "a text")
         check_type("findings", findings, (str, PathLike), "a path")
@@ -103,22 +107,22 @@ class NodeUnderTest:
         state: bool = False,
         capture: str | Path | None = None,
     ) -> CampaignProgress:
-        """Send cases. If the node fails, raise an AssertionError that names the finding and the folder of its case.
+        """Send cases to the node. If it fails, raise an AssertionError that says how, and where the case was saved.
 
-        The call waits for timers of the application, which takes 10 s for given cases and about a minute for a count.
-        A case with pauses is sent, and counted, a second time with longer ones.
-        A finding, or a case with played members, is tried as by ``fuzz reproduce``: this restarts the node, takes about
-        a minute to pass, and writes no folder.
+        Some failures only appear when one of the application's timers fires, so the call waits for them. This takes 10
+        seconds if you supply the cases, and about a minute if you pass a count. A case with pauses is sent (and
+        counted) a second time with longer pauses. A saved finding, or a case with simulated members, is run the same
+        way as in ``fuzz reproduce``, which restarts the node, takes about a minute to pass, and doesn't save a folder.
 
-        ``cases``: the result of ``read_finding``, the ``CASE`` of a case.py, a list of cases, or how many to generate
-        with ``seed`` and ``strategies``. A case has messages, as bytes or layers, and pauses in seconds.
-        ``known``: a list of patterns for findings that are no failure, as for ``Known``; ``["crate"]`` allows the known
-        bugs of chitchat. ``state``: True to check the node's state and costs, too. ``capture``: a file whose keys
-        and messages generated cases use.
+        ``cases``: the result of ``read_finding``, the ``CASE`` from a case.py, a list of cases, or the number of cases
+        to generate from ``seed`` and ``strategies``. A case consists of messages (bytes or layers) and pauses (in
+        seconds). ``known``: a list of patterns for findings that shouldn't fail the test (see ``Known``). Use
+        ``["crate"]`` to allow chitchat's own known bugs. ``state``: also check the node's state and resource usage.
+        ``capture``: a capture file whose keys and messages are used to generate cases.
 
-        Raises TypeError or ValueError for a wrong argument, and ValueError if there is no case, if all contain
-        addresses of other machines, or if the state cannot be checked. Raises TargetDownError if passing a finding
-        would prove no fix.
+        Raises TypeError or ValueError for an invalid argument. You also get a ValueError if there are no cases, if they
+        all contain other machines' addresses, or if the state can't be checked. Raises TargetDownError if a saved
+        finding can't be tested in a way that would prove the bug is fixed.
         """
         check_type("state", state, int, "True or False")
         if state and not self._target.knows_cluster:
@@ -211,12 +215,14 @@ class NodeUnderTest:
             raise AssertionError("\n  ".join(map(printable, lines)))
 
     def replay_capture(self, *captures: str | Path, rewriting: Rewriting | None = None) -> CampaignProgress:
-        """Send the messages of captures as fast as the node reads them. Raises AssertionError if the node fails.
+        """Send captured messages as fast as the node can read them. Raises AssertionError if the node fails.
 
-        The ``case.pcapng`` of a finding keeps its pauses. In its folder and without ``rewriting``, it is the finding.
+        A finding's ``case.pcapng`` is replayed with its pauses. If the file is still in the finding's folder and you
+        don't pass ``rewriting``, this is the same as testing the finding itself.
 
-        ``captures``: paths of files. ``rewriting``: a ``scapy_chitchat.replay.Rewriting`` with the changes to make. By
-        default, the messages get the node's cluster_id and loopback addresses. Those in values are always moved.
+        ``captures``: the paths of the capture files. ``rewriting``: a ``scapy_chitchat.replay.Rewriting`` with the
+        changes to make. By default, the messages are given the node's cluster ID and loopback addresses. Addresses
+        inside values are always moved to loopback.
         """
         check_type("rewriting", rewriting, Rewriting | None, "a Rewriting")
         return self.assert_survives(self._cases_in(captures, rewriting))

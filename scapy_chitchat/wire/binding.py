@@ -17,7 +17,7 @@ from scapy_chitchat.wire.protocol import UDP_PORTS
 
 
 def bind(*ports: int) -> None:
-    """Dissect UDP datagrams from or to the port numbers ``ports`` as chitchat. Raises ValueError for an invalid one."""
+    """Tell Scapy to dissect UDP datagrams to or from ``ports`` as chitchat. Raises ValueError for an invalid port."""
     from scapy.layers.inet import UDP
 
     for port in ports:

@@ -56,4 +56,4 @@ class BreakOff(ValueError):
 
 
 class UnbuildableError(ValueError):
-    """A packet has a value that cannot be encoded; the message names the layer and the field."""
+    """Raised when a packet has a value that can't be encoded. The error message gives the layer and the field."""

@@ -16,10 +16,13 @@ from textwrap import dedent, fill
 from typing import Any
 
 import msgspec
+from scapy.ansmachine import AnsweringMachine
 from scapy.packet import Packet
 
+from scapy_chitchat.cluster import Event
 from scapy_chitchat.records import classes
 from scapy_chitchat.wire import conditions
+from tools.reference import json_keys
 from tools.reference.markdown import OutOfStepError, code, paragraph, table
 from tools.reference.python_types import INTERNAL, OTHERS, check_explained, has_entry, shown_type
 from tools.surface.declared import ADVANCED, EVERYDAY, Name
@@ -27,7 +30,11 @@ from tools.surface.sources import definitions, member
 
 _CONSTANTS = definitions(classes) | definitions(conditions)
 
-_ARGUMENT = re.compile(r"(?:^|(?<=\.)\s+)(?=(?:`\w+`, )*`\w+`: |Raises )")
+_GROUPS = Path(__file__).with_name("python_groups.md").read_text("utf-8")
+_INTRODUCTIONS = dict(re.findall(r"(?ms)^## ([^\n]+)\n\n(.+?)\n+(?=^## |\Z)", _GROUPS))
+"""The introduction and example for each group of names, by heading."""
+
+_ARGUMENT = re.compile(r"(?:^|(?<=\.)\s+)(?=(?:`\w+`,\s)*`\w+`:\s|Raises\s)")
 """The place in a paragraph at which the description of an argument, or of the errors, begins."""
 
 _ERROR = re.compile(r"(?<=[Rr]aises )[A-Z]\w+|\b[A-Z]\w+Error\b")
@@ -37,38 +44,43 @@ def page() -> Iterator[str]:
     """Yield the page of the everyday names."""
     yield "# Python API"
     yield paragraph(
-        """This page has the everyday names, and [Advanced Python API](python-advanced.md) the others. Later releases
-        [keep](compatibility.md) both. For more examples, see [Scapy and Python](../scapy.md),
-        [replay](../replay.md#from-python) and [troubleshooting](../troubleshooting.md#from-python)."""
+        """This page describes the functions and classes that most scripts need. The lower-level ones are in the
+        [advanced Python API](python-advanced.md), and both are covered by our
+        [compatibility promise](compatibility.md). If you're new to the package, start with
+        [Scapy and Python](../scapy.md)."""
     )
     yield Path(__file__).with_name("python_opening.md").read_text("utf-8").strip()
     yield "## Find a name"
     yield paragraph(
-        """A heading says what to import: `probe` means `from scapy_chitchat import probe`, and `fuzz.cases` means
-        `from scapy_chitchat.fuzz import cases`. A heading with "from" describes a result that you do not import."""
+        """Each heading tells you what to import. For example, `probe` means `from scapy_chitchat import probe`, and
+        `fuzz.cases` means `from scapy_chitchat.fuzz import cases`. A heading such as "Answer, from `probe()`" describes
+        a return value, which you don't need to import."""
     )
     yield paragraph(
-        """Addresses are texts such as `"127.0.0.1:7280"` or `"[::1]:7280"`. Times are nanoseconds since 1970, unless a
-        text says otherwise. A field without a text means the same as the [JSON key](json.md) or the
-        [term](../glossary.md) of its name; [protocol.md](../protocol.md) has the fields of layers. Types without a
-        heading are [at the end](#other-types)."""
+        """Addresses are strings such as `"127.0.0.1:7280"` or `"[::1]:7280"`, and timestamps are in nanoseconds since
+        1970 unless stated otherwise. If a field has no description, look up its name in the [JSON reference](json.md)
+        or the [glossary](../glossary.md). The layers' fields are explained in the [protocol guide](../protocol.md),
+        and a few supporting types are listed [at the end](#other-types)."""
     )
     yield _index(EVERYDAY)
-    yield "On the other page:"
+    yield "The advanced API covers:"
     yield _index(ADVANCED, "python-advanced.md")
     yield from _entries(EVERYDAY)
     yield "## Other types"
-    yield "A program does not need to import these, and their names may change."
+    yield "These types appear in the entries above. You don't need to import them, and their names may change."
     yield table(("Type", "Meaning"), ((code(name), text) for name, text in sorted(OTHERS.items())))
-    yield paragraph(f"Internal, beyond [what was released](compatibility.md): {code(*INTERNAL)}.")
+    yield paragraph(
+        f"The following types are internal, apart from [what has been released](compatibility.md): {code(*INTERNAL)}."
+    )
 
 
 def advanced_page() -> Iterator[str]:
     """Yield the page of the other names."""
     yield "# Advanced Python API"
     yield paragraph(
-        """These are the parts behind the [everyday names](python.md). That page says
-        [how to import a name](python.md#find-a-name), and has the [types without a heading](python.md#other-types)."""
+        """This page describes the lower-level building blocks behind the [Python API](python.md). You'll need them to
+        analyse live traffic, run your own fuzzing campaigns or write your own output. The main page explains
+        [how to import each name](python.md#find-a-name), and lists the [supporting types](python.md#other-types)."""
     )
     yield _index(ADVANCED)
     yield from _entries(ADVANCED)
@@ -88,6 +100,8 @@ def _entries(jobs: dict[str, list[Name]]) -> Iterator[str]:
         raise OutOfStepError(f"tools/surface/declared.py: headings of one page share the anchors {sorted(shared)}")
     for job, names in jobs.items():
         yield f"## {job}"
+        if job in _INTRODUCTIONS:
+            yield _INTRODUCTIONS[job]
         for name in names:
             yield f"### {_heading(name)}"
             for is_list, blocks in groupby(_description(name), lambda block: block.startswith("- ")):
@@ -103,7 +117,7 @@ def _heading(name: Name) -> str:
 
 
 def _anchor(heading: str) -> str:
-    return re.sub(r"[^\w ]", "", heading.lower()).replace(" ", "-")
+    return re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
 
 
 def _description(name: Name) -> Iterator[str]:
@@ -124,6 +138,9 @@ def _class(name: Name) -> Iterator[str]:
     has_own_init = "def __init__" in inspect.getsource(thing) and not issubclass(thing, Exception)
     if has_own_init:
         yield _signature(name.name, thing.__init__)
+    elif issubclass(thing, AnsweringMachine):  # Scapy passes the constructor's keywords on to parse_options
+        _, *options = inspect.signature(thing.parse_options).parameters.values()
+        yield _call(name.name, ["*", *(f"{option.name}={_value(option.default)}" for option in options), "**kwargs"])
     elif name.is_input:
         yield _call(name.name, _fields(thing, members))
     yield from _text(thing.__doc__)
@@ -146,10 +163,18 @@ def _kind(attribute: object) -> str:
 
 
 def _attributes(of: type, names: list[str]) -> Iterator[str]:
-    """Yield attributes as the items of a list. Neighbours without a text share an item."""
-    for text, group in groupby(names, lambda name: member(of, name).text.replace("``", "`")):
+    """Yield attributes as the items of a list. Neighbours without a description share an item."""
+    for text, group in groupby(names, lambda name: _attribute_text(of, name)):
         typed = code(*(f"{name}: {shown_type(member(of, name).type, of)}" for name in group))
         yield _item(f"{typed}. {text}")
+
+
+def _attribute_text(of: type, name: str) -> str:
+    """Return the description of an attribute. Event fields without a docstring reuse the one from json.md."""
+    text = member(of, name).text.replace("``", "`")
+    if of is Event and not text:
+        return json_keys.timeline()[name].replace("null", "None").replace("](#", "](json.md#")
+    return text
 
 
 def _fields(of: type, promised: list[str]) -> Iterator[str]:

@@ -15,14 +15,14 @@ from tools.surface.declared import SHOWN
 WITH_ENTRY = {name.name for name in SHOWN}
 
 OTHERS = {
-    "TargetError": "An address is wrong or not allowed. Catch it as `ValueError`.",
-    "NewerFormat": "A file is from a later release. Catch it as `ValueError`.",
+    "TargetError": "An address is invalid or not allowed. Catch it as `ValueError`.",
+    "NewerFormat": "A file was written by a later release. Catch it as `ValueError`.",
     "WriteError": "A capture cannot be written. Catch it as `OSError`.",
-    "UnsetType": "The type of `msgspec.UNSET`, the value of a field that does not apply. It counts as false.",
-    "Json": "A value of JSON. Times are `Decimal`s.",
+    "UnsetType": "The type of `msgspec.UNSET`, the value of a field that doesn't apply. It is falsy.",
+    "Json": "A JSON value. Timestamps are `Decimal`s.",
     "ReportedFinding": "Its attributes are the keys of a finding in the fuzzer's [JSON report](json.md).",
-    "Family": "A `Metric` of prometheus_client.",
-    "RecordBatch": "Rows of a table in pyarrow.",
+    "Family": "A prometheus_client `Metric`.",
+    "RecordBatch": "A batch of table rows in pyarrow.",
 }
 """Types that no program needs to import from this package. They are described, but their names are not frozen."""
 

@@ -18,7 +18,7 @@ class Name(NamedTuple):
     path: str
     """Where it is imported from, below ``scapy_chitchat``."""
     members: str = ""
-    """The promised members of a class, separated by blanks. ``*`` stands for the fields of a result."""
+    """The promised members of a class, separated by spaces. ``*`` stands for the fields of a result."""
     result_of: str = ""
     """How users get an instance, if the path is not promised."""
     is_input: bool = False
@@ -142,7 +142,7 @@ ADVANCED = {
         Name("sightings.Sightings", "take finish corrections"),
         Name("cluster.Settings", "*", is_input=True),
     ],
-    "Results of the engine": [
+    "Cluster results": [
         *(Name(f"cluster.{name}State", "*") for name in ("Observer", "Replica")),
         *(
             Name(f"cluster.{name}", "*")
@@ -162,7 +162,7 @@ ADVANCED = {
         Name("metrics.families.families"),
         Name("metrics.families.written"),
     ],
-    "Parts of reading and replaying": [
+    "Low-level reading and replay": [
         Name("capture.Datagram", "* nanoseconds", is_input=True),
         Name("capture.Counters", "*", is_input=True),
         Name("capture.notes"),

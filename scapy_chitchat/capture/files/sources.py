@@ -40,7 +40,7 @@ _LONGEST_WAIT = 60.0
 
 
 class CaptureError(Exception):
-    """A capture cannot be read, or not to its end. The message is one line with the name of the file."""
+    """Raised when all or part of a capture can't be read. The one-line error message includes the file name."""
 
 
 class CutOff(CaptureError):
@@ -242,9 +242,9 @@ def _open_at_once(path: str, flags: int) -> int:
 
 
 def expand(names: Iterable[str]) -> list[str]:
-    """Return the captures that the arguments of a command name: files, folders, URLs, and patterns such as ``*.pcap``.
+    """Expand file names, folders, URLs and patterns such as ``*.pcap`` into a list of captures, as the commands do.
 
-    Raises CaptureError for a folder without captures and a pattern that matches nothing.
+    Raises CaptureError if a folder contains no captures, or if a pattern matches nothing.
     """
     found: list[str] = []
     for name in names:

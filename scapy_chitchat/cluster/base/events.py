@@ -99,7 +99,10 @@ class Result(msgspec.Struct, frozen=True, gc=False):
 
 
 class Event(Result, frozen=True, kw_only=True, gc=False):
-    """An event in a cluster: one line of ``scapy-chitchat timeline --json``."""
+    """Something that happened in a cluster. Each event is one line of ``scapy-chitchat timeline --json``.
+
+    The ``event`` field says what kind of event it is. Fields that don't apply to that kind are ``msgspec.UNSET``.
+    """
 
     time: int
     """Nanoseconds since the epoch; ``epoch_seconds`` has them as seconds."""

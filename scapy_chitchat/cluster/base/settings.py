@@ -14,10 +14,10 @@ RulesName = Literal["0.9", "0.10.0", "0.10.1", "0.11.2"]
 
 
 class Settings(msgspec.Struct, frozen=True, kw_only=True):
-    """Settings of the nodes that no message shows, and the versions to follow. The defaults are those of the crate."""
+    """Node settings that can't be seen in the messages, and which keys to follow. The defaults match the crate's."""
 
     interval: float | None = None
-    """The seconds between the gossip rounds of a node; None: the median of the rounds in the capture."""
+    """The gossip interval in seconds. By default, the median interval in the capture is used."""
     initial_interval: float | None = None
     """The failure detector's ``initial_interval`` in seconds; None: 5, or what a cluster of up to four nodes shows."""
     threshold: float = 8.0
@@ -27,10 +27,13 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     max_interval: float = 10.0
     """The failure detector's ``max_interval`` in seconds. Longer intervals are not recorded."""
     dead_grace: float | None = None
-    """The ``dead_node_grace_period`` in seconds; None: estimated when a dead node leaves the digests."""
+    """The ``dead_node_grace_period`` in seconds. By default, it is estimated when a dead node leaves the digests."""
     rules: RulesName | None = None
-    """How nodes treat a section; None: like 0.11.2 to 0.13, until a node shows that it has other rules."""
+    """Which chitchat version's rules to assume for applying deltas.
+
+    By default, nodes are assumed to behave like 0.11.2 to 0.13 until one of them is seen to behave differently.
+    """
     follow: tuple[str, str | Sequence[str]] | None = None
-    """The versions to follow: a pattern for their key, and one or several for their node_id, as in ``fnmatch``."""
+    """The keys to follow, as a pair: a key pattern, and one or more node ID patterns. Both use ``fnmatch`` syntax."""
     follow_limit: int = 1000
-    """The number of followed versions that are remembered. If there are more, the oldest are dropped."""
+    """The maximum number of followed versions to remember. The oldest are dropped first."""

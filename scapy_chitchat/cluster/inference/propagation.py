@@ -31,17 +31,17 @@ fits no datagram, it was sent but not read, or the observer sends nothing any mo
 
 
 class Rung(msgspec.Struct, gc=False):
-    """When one observer had a version, or why it lacks the version."""
+    """When a version reached one observer, or why it didn't."""
 
     observer: ChitchatId
     time: int | None
-    """Nanoseconds since the epoch; None if the observer lacks the version."""
+    """When the observer received the version, in nanoseconds since 1970, or None if it doesn't have it."""
     why: Why | None = None
-    """Why the observer lacks the version; None if it has it."""
+    """Why the observer doesn't have the version, or None if it does."""
 
 
 class Step(Result, frozen=True, kw_only=True, gc=False):
-    """One version of a followed key, and when each observer had it."""
+    """One version of a followed key, and when it reached each observer."""
 
     cluster_id: str | None
     subject: ChitchatId
@@ -50,11 +50,11 @@ class Step(Result, frozen=True, kw_only=True, gc=False):
     version: int
     status: str
     owner_time: int
-    """The time at which the owner first stated this version or a later one."""
+    """When the owner first announced this version or a later one."""
     first_time: int
     """The time at which the content was first sent."""
     rungs: list[Rung]
-    """The observers without the owner, in the order in which they had the version. Those that lack it are last."""
+    """The observers other than the owner, in the order they received the version. Those without it come last."""
     decimals: int = 6
     """The decimals of a second in the capture."""
 

@@ -23,7 +23,7 @@ GenerationPair: TypeAlias = "tuple[int, int | None, Pair]"
 
 
 class PairCoverage(Result, frozen=True, kw_only=True, gc=False):
-    """The captured messages of one node to another: how many the capture has, and how fast they were answered."""
+    """The messages from one node to another: how many were captured, and how quickly they were answered."""
 
     source: str
     """The node_id of the sender."""
@@ -42,7 +42,7 @@ class PairCoverage(Result, frozen=True, kw_only=True, gc=False):
 
 
 class Coverage(Result, frozen=True, kw_only=True, gc=False):
-    """The captured part of one cluster's traffic: by node, by pair of nodes, and as a sentence."""
+    """How much of a cluster's traffic was captured, per node and per pair of nodes."""
 
     cluster_id: str
     nodes: list[str]
@@ -54,7 +54,7 @@ class Coverage(Result, frozen=True, kw_only=True, gc=False):
     pairs: list[PairCoverage]
     """The senders and receivers with captured messages."""
     text: str
-    """A sentence about what the capture lacks; empty if it is complete."""
+    """A sentence describing what is missing from the capture. Empty if the capture is complete."""
 
 
 def coverage(trackers: Collection[Tracker], peers: Peers) -> list[Coverage]:

@@ -38,7 +38,7 @@ class Lifetime(msgspec.Struct, frozen=True, eq=False, gc=False):
     started: int = 0
     """When it started, or first appeared during the capture; 0 if that is unknown."""
     first: int = 0
-    """When the capture first named it."""
+    """When it first appeared in the capture."""
     last: int = 0
     """The time of its last sign of life, or else ``first``."""
     lived: bool = True
@@ -46,13 +46,13 @@ class Lifetime(msgspec.Struct, frozen=True, eq=False, gc=False):
     is_gone: bool = False
     """Whether it has been silent for long enough to count as gone."""
     is_dropped: bool = False
-    """Whether the digests no longer name it."""
+    """Whether it has been removed from the digests."""
     is_captured: bool = False
     """Whether the capture would have shown its messages."""
     absences: Sequence[Absence] = ()
-    """Without those that were only gaps of the capture."""
+    """The periods in which it was absent, not counting gaps in the capture itself."""
     services: str = ""
-    """The value of Quickwit's key ``enabled_services``; empty if the capture lacks it."""
+    """The value of Quickwit's ``enabled_services`` key, or empty if that wasn't captured."""
     announced: int = 0
     """When it announced its shutdown; 0 if it has not. Only Quickwit's indexers do so, after SIGTERM."""
     turned_ready: int = 0
@@ -60,7 +60,7 @@ class Lifetime(msgspec.Struct, frozen=True, eq=False, gc=False):
     fatal: str = ""
     """The finding and the frame of a message that makes nodes panic, if it got one as it fell silent."""
     silences: Sequence[tuple[int, int]] = ()
-    """The start and the end of each time in which its heartbeat did not rise for over five rounds, and then went on."""
+    """The start and end of each period in which its heartbeat stalled for over five rounds and then resumed."""
 
 
 class IgnoredNode(NamedTuple):

@@ -78,7 +78,7 @@ class Misaddressed(NamedTuple):
 
 
 class Reach(NamedTuple):
-    """Facts for the diagnosis of a cluster: which nodes are gone, do not reach each other, or lack changes."""
+    """The facts that a diagnosis is based on: which nodes are gone, can't reach each other, or are missing changes."""
 
     cluster_id: str = ""
     interval: int = 0
@@ -90,7 +90,7 @@ class Reach(NamedTuple):
     ended: int = 0
     """The time of the last message."""
     silence: int = 0
-    """The time without a sign of life after which a node counts as gone."""
+    """How long a node must show no sign of life before it counts as gone."""
     splits: Sequence[Split] = ()
     past: Past = Past()
     links: Sequence[Link] = ()
@@ -98,14 +98,14 @@ class Reach(NamedTuple):
     isolated: Sequence[Isolated] = ()
     misaddressed: Sequence[Misaddressed] = ()
     starved: frozenset[str] = frozenset()
-    """The nodes that have long lacked keys which others have. Only known for the sources of troubled links."""
+    """The nodes that have long been missing keys that others have. Only known for senders on links with problems."""
     lags: dict[str, int] = {}
-    """The nodes whose changes reach no other node in time, and the versions that the nearest other node lacks."""
+    """The nodes whose changes reach no other node in time, and how many versions the closest node is behind."""
     changes: dict[str, int] = {}
     """The versions that each speaking node has written per second, in the last ten seconds or more."""
     living: Sequence[ChitchatId] = ()
     stuck: dict[str, int] = {}
-    """The nodes with a key-value that fits no datagram, and the versions that other nodes lack."""
+    """The nodes with a key-value too large to fit in a datagram, and how many versions other nodes are missing."""
     is_near_limit: bool = False
     """Whether the digest of a live node nearly fills a datagram."""
     not_ready: dict[str, int] = {}
@@ -113,11 +113,11 @@ class Reach(NamedTuple):
     failed: dict[str, int] = {}
     """The same for the value ``failed`` of the key ``ingester.status``."""
     unknown_readiness: Sequence[str] = ()
-    """The live nodes that have set keys which the capture lacks, so that it cannot tell their readiness."""
+    """The live nodes whose readiness is unknown, because some of their keys are missing from the capture."""
     knows_nobody: frozenset[str] = frozenset()
-    """The live nodes whose digests name only themselves."""
+    """The live nodes whose digests list only themselves."""
     is_probed: bool = False
-    """Whether a probe has told the keys from before the capture."""
+    """Whether a probe supplied the keys that were set before the capture started."""
     members: frozenset[tuple[str, int]] = frozenset()
     """The node_id and generation_id of each generation that the digests name, unless it was replaced."""
     starting: frozenset[str] = frozenset()
@@ -125,7 +125,7 @@ class Reach(NamedTuple):
     is_quickwit: bool | None = None
     """Whether the nodes are Quickwit's; None if the capture does not show that."""
     gaps: Sequence[tuple[int, int]] = ()
-    """The start and the end of each time of ten rounds or more that the capture may lack."""
+    """The start and end of each period of ten or more rounds that may be missing from the capture."""
 
 
 def reach(tracker: Tracker, peers: Peers, with_past: bool) -> Reach:

@@ -32,7 +32,7 @@ _ROUNDS_PRESUMED_READ = 4
 
 
 class KeyValueState(msgspec.Struct, frozen=True, gc=False):
-    """A key-value of a node. A deleted one remains until it is collected."""
+    """The value of one of a node's keys. Deleted keys are kept until they are garbage-collected."""
 
     value: str
     version: int
@@ -77,7 +77,7 @@ class ObserverState(msgspec.Struct, frozen=True, gc=False):
 
 
 class NodeState(msgspec.Struct, frozen=True, gc=False):
-    """The state of a node as it knows itself, or else as the best informed other node knows it."""
+    """A node's own view of its state or, if that wasn't captured, the view of the best-informed other node."""
 
     node_id: str
     generation_id: int
@@ -104,7 +104,7 @@ class NodeState(msgspec.Struct, frozen=True, gc=False):
 
 
 class ClusterState(Result, frozen=True, gc=False):
-    """The state of one cluster at a time: its nodes, and what each observer knows about them."""
+    """A snapshot of one cluster: its nodes, and what each of them knows about the others."""
 
     cluster_id: str | None
     time: int

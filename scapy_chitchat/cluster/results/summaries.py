@@ -19,7 +19,7 @@ from scapy_chitchat.records.identity import ChitchatId
 
 
 class NodeFigures(NamedTuple):
-    """A member of a cluster as the other nodes know it: their verdicts, and how many of its versions they lack."""
+    """How the other nodes see a member: whether they consider it alive, and how far behind they are."""
 
     node_id: str
     alive: int
@@ -27,21 +27,21 @@ class NodeFigures(NamedTuple):
     dead: int
     """The number of other nodes that consider it dead."""
     behind: int
-    """The number of its versions that the observer furthest behind lacks."""
+    """How many of its versions are missing on the observer that is furthest behind."""
     behind_in_all: int
-    """The sum of the versions that the observers lack."""
+    """How many of its versions are missing, summed over all observers."""
     phi: float | None
-    """The highest phi that another node has of it now; None if it cannot be known."""
+    """The highest phi that any other node currently has for it, or None if that is unknown."""
     heard: int = 0
-    """The time in nanoseconds since 1970 at which its heartbeat last rose in a digest, or else it was first named."""
+    """When its heartbeat last increased in a digest (or else when it first appeared), in nanoseconds since 1970."""
 
 
 class ClusterFigures(NamedTuple):
-    """The figures of one cluster for metrics and live views, such as its members and the size of its digests."""
+    """Summary statistics for one cluster, such as its members and digest size, for metrics and live views."""
 
     cluster_id: str
     observers: int
-    """The number of members that speak."""
+    """The number of members that send messages."""
     digest_bytes: int
     """The bytes of the largest last Syn of a member, which carries its digest; 0 if there was none."""
     predicted: float | None

@@ -115,7 +115,7 @@ class CampaignFinding(msgspec.Struct):
 
     @property
     def cause(self) -> str:
-        """What makes the node fail, in words; empty unless the case has failed again, and its control has passed."""
+        """A description of what makes the node fail. Empty unless the failure was reproduced and its control passed."""
         is_proven = self.reproduced and not self.unfinished and len(self.deviations) <= MOST_CULPRITS
         return "; and ".join(self.deviations.values()) if is_proven else ""
 
@@ -160,7 +160,7 @@ class CampaignFinding(msgspec.Struct):
 
     @property
     def title(self) -> str:
-        """The sentence that names this finding in reports."""
+        """The one-sentence summary shown for this finding in reports."""
         return with_subject(title_of(self.group), CAUSE_UNKNOWN if self.deviations and not self.cause else self.subject)
 
     @property
@@ -310,7 +310,10 @@ def remove_finding(finding: CampaignFinding) -> None:
 
 
 def read_finding(folder: str | Path) -> CampaignFinding:
-    """Read the finding in a folder. Raises ValueError if there is none, or if its format is newer than this program."""
+    """Load a finding that the fuzzer saved in ``folder``.
+
+    Raises ValueError if the folder doesn't contain a finding, or if it uses the format of a later release.
+    """
     check_type("folder", folder, (str, PathLike), "a path")
     folder = Path(folder)
     try:

@@ -22,11 +22,12 @@ _MESSAGE = "panicked: "
 
 
 class Known:
-    """Findings that are no failures: their titles, or their groups. ``*`` and ``?`` are wildcards.
+    """Patterns for findings that shouldn't count as failures. They match a finding's title or group.
 
-    ``chitchat-*/src/state.rs:*`` stands for all panics in this file, in every version of the crate, and the word
-    ``crate`` for the known failures of the published crate. ``panicked: TEXT`` names a panic by its message, and may
-    follow a place: ``src/main.rs:* panicked: invalid address*``.
+    You can use ``*`` and ``?`` as wildcards. For example, ``chitchat-*/src/state.rs:*`` matches every panic in that
+    file, in any version of the crate. The word ``crate`` matches the known bugs in the published crate. To match a
+    panic by its message, use ``panicked: TEXT``, optionally after a location: ``src/main.rs:* panicked: invalid
+    address*``.
     """
 
     def __init__(self, patterns: Iterable[str] = ()) -> None:
@@ -37,9 +38,9 @@ class Known:
 
     @classmethod
     def of(cls, text: str) -> Known:
-        """Return the known findings in a text, one per line. Empty lines and lines that begin with # are ignored.
+        """Parse a string with one pattern per line. Empty lines and lines that start with # are ignored.
 
-        A comment may name the format: ``# scapy-chitchat.known 1``. Raises NewerFormat for a later version.
+        A comment can specify the format version: ``# scapy-chitchat.known 1``. Raises NewerFormat for a later version.
         """
         lines = list(map(_strip, text.splitlines()))
         for line in lines:

@@ -35,9 +35,9 @@ def watched_target(
     *,
     allow_remote: bool = False,
 ) -> Target:
-    """Return a target with all oracles, and with ``nodes - 1`` neighbours: nodes with the same command.
+    """Return a Target with all failure checks enabled, plus ``nodes - 1`` neighbours that run the same command.
 
-    The other arguments are those of Target.
+    See Target for the other arguments.
     """
     check_number("nodes", nodes, 1, whole=True)
     target = Target(address, command, cluster_id, patience, all_oracles(), allow_remote=allow_remote)

@@ -23,17 +23,17 @@ class Plan:
     strategies: tuple[str, ...] = ()
     """Names as ``fuzz list`` prints them; empty for all."""
     cases: int | None = None
-    """The number of cases after which the campaign ends."""
+    """Stop after this many cases."""
     seconds: float | None = None
-    """The time after which it ends."""
+    """Stop after this many seconds."""
     rate: float = 20_000.0
-    """The most messages per second."""
+    """The maximum number of messages per second."""
     stop_on_first: bool = False
-    """Whether it ends at the first finding."""
+    """Whether to stop at the first finding."""
     narrow_seconds: float = 60.0
-    """The longest time to reduce one case."""
+    """The maximum time to spend minimizing one case."""
     known: Known = field(default_factory=Known)
-    """Findings that are only counted: they are neither reduced nor a reason to stop."""
+    """Known findings. These are counted, but they aren't minimized and don't stop the campaign."""
 
     def __post_init__(self) -> None:
         """Raise TypeError or ValueError for a wrong argument."""
@@ -56,7 +56,7 @@ class Plan:
 
 @dataclass
 class CampaignProgress:
-    """The work and the findings of a campaign so far."""
+    """What a campaign has sent and found so far."""
 
     cases: int = 0
     messages: int = 0

@@ -32,12 +32,12 @@ ODD_ADDRESSES = (
 
 @dataclass(frozen=True)
 class Context:
-    """A strategy's knowledge of the node that gets its cases."""
+    """What the strategies need to know about the node under test."""
 
     cluster_id: str = "default"
     receiver: ChitchatId = DEFAULT_RECEIVER
     captured: tuple[bytes, ...] = ()
-    """Messages of a capture, for the strategies that change real messages."""
+    """Captured messages, for the strategies that mutate real traffic."""
     members: tuple[ChitchatId, ...] = ()
     """The other real nodes of the receiver's cluster. Oracles check what the receiver holds of them."""
     held: tuple[NodeDigest, ...] = ()

@@ -12,7 +12,7 @@ NEXT = 1000
 
 
 class Pause(bytes):
-    """A pause among the messages of a case. It is of type ``bytes`` as they are, but do not send it: wait."""
+    """A pause between the messages of a case. It is a ``bytes`` subclass, but you should wait instead of sending it."""
 
     def __new__(cls, milliseconds: int) -> Pause:
         """Return a pause of at least 1 ms."""

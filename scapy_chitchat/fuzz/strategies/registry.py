@@ -89,14 +89,14 @@ def _sort_strategies() -> None:
 
 
 class Case(NamedTuple):
-    """A case, with all that is needed to make the same case again."""
+    """A test case, along with everything needed to generate it again."""
 
     strategy: str
     seed: int
     number: int
-    """Counts the cases of the strategy, from 0."""
+    """The index of the case within its strategy, starting at 0."""
     messages: CaseMessages
-    """The datagrams to send, in order. Check each with ``isinstance(message, Pause)``: a pause is no datagram."""
+    """The datagrams to send, in order. Some items may be pauses, so check with ``isinstance(message, Pause)``."""
 
     @property
     def name(self) -> str:
@@ -105,7 +105,7 @@ class Case(NamedTuple):
 
 
 def case(strategy: str, seed: int, number: int, context: Context) -> Case:
-    """Make the case with this number of a strategy. The same arguments always give the same bytes."""
+    """Generate case number ``number`` of a strategy. The same arguments always produce the same bytes."""
     draw = Draw((seed << 96) + (zlib.crc32(strategy.encode()) << 64) + number, context)
     messages: CaseMessages = ()
     while not messages:  # a strategy returns nothing if no message can hold the values that it drew
@@ -116,10 +116,10 @@ def case(strategy: str, seed: int, number: int, context: Context) -> Case:
 
 
 def cases(seed: int, strategies: Sequence[str] = (), context: Context = ANY_NODE, first: int = 0) -> Iterator[Case]:
-    """Yield cases without end.
+    """Yield an endless stream of test cases.
 
-    ``strategies``: names as ``fuzz list`` prints them. The default leaves out ``new-versions``, and also ``keys``
-    unless the context has ``captured`` messages. ``first``: the number of cases to skip.
+    ``strategies``: strategy names, as printed by ``fuzz list``. By default, all are used except ``new-versions``, and
+    ``keys`` is only used if the context has ``captured`` messages. ``first``: the number of cases to skip.
     """
     left_out = (NEW_VERSIONS,) if context.captured else (NEW_VERSIONS, KEYS)
     usable = [name for name in STRATEGIES if name not in left_out]

@@ -72,7 +72,7 @@ def _forwarded(path: str) -> Any:
 
 
 class Target(TargetLook):
-    """The node under test, at ``address``. With a ``command``, the fuzzer can start a fresh node at any time."""
+    """The node under test, at ``address``. If you give a ``command``, the fuzzer can start a fresh node at any time."""
 
     # The parts own and describe these attributes.
     address: Address = _forwarded("launcher.address")
@@ -114,12 +114,15 @@ class Target(TargetLook):
         *,
         allow_remote: bool = False,
     ) -> None:
-        """``command``: starts the node; empty if it runs already. ``cluster_id``: None to learn it from the node.
+        """``address``: HOST:PORT, or a tuple. ``command``: starts the node. Leave it empty if it is already running.
 
-        ``patience``: seconds without an answer that are a failure. ``allow_remote``: True if the node may read
-        addresses of other machines, to which it then sends gossip. ``neighbours``: the other nodes to start, which join
-        the target. ``name``: the node_id, for the placeholder ``{node_id}`` in the command.
-        ``address``: HOST:PORT, or a tuple. ``oracles``: internal. Raises TypeError or ValueError for a wrong argument.
+        ``cluster_id``: the node's cluster ID. By default, it is learned from the node. ``patience``: how many seconds
+        the node can go without answering before that counts as a failure. ``allow_remote``: allow messages that contain
+        other machines' addresses. The node will then gossip with those machines. ``neighbours``: other nodes to start,
+        which join the target's cluster. ``name``: the node ID to substitute for ``{node_id}`` in the command.
+        ``oracles``: internal.
+
+        Raises TypeError or ValueError for an invalid argument.
         """
         address = checked_address(address, allow_remote=allow_remote)
         check_type("command", command, str | None, "a text")
@@ -196,7 +199,7 @@ class Target(TargetLook):
         self.pulse.stop()
 
     def close(self) -> None:
-        """End the nodes that were started, and close the sockets. The target cannot be used any more."""
+        """Stop any nodes that were started, and close the sockets. The target can't be used afterwards."""
         self.end()
         for neighbour in self.neighbours:
             neighbour.close()

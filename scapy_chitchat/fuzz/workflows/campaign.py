@@ -41,7 +41,7 @@ CYCLE = 300.0
 
 
 class Campaign:
-    """Sends cases to a target as a plan says, and collects the findings."""
+    """Sends cases to a target according to a plan, and collects the findings."""
 
     def __init__(
         self,
@@ -54,11 +54,13 @@ class Campaign:
         explorer: Explorer | None = None,
         warn: Callable[[str], None] = lambda text: None,
     ) -> None:
-        """``folder``: gets a folder for each finding. ``watch``: called often, without arguments, to show ``progress``.
+        """``folder``: where to save the findings, each in its own subfolder.
 
-        ``captured``: the bytes of real messages, for the strategies that change them.
-        ``corpus``, ``explorer``: internal, for coverage. ``warn``: called with a text to show at once.
-        Raises TypeError for a wrong argument.
+        ``watch``: called frequently with no arguments, so that you can display ``progress``. ``captured``: the bytes of
+        captured messages, for the strategies that mutate real traffic. ``corpus``, ``explorer``: internal, used for
+        coverage. ``warn``: called with each warning that should be shown immediately.
+
+        Raises TypeError for an invalid argument.
         """
         check_type("target", target, Target, "the result of watched_target")
         check_type("plan", plan, Plan, "a Plan")
@@ -101,7 +103,10 @@ class Campaign:
         return 10 * math.ceil((self.progress.seconds + left / self._scheduler.share) / 10)
 
     def run(self) -> None:
-        """Send cases until the plan is done, or until the first finding if the plan says so. Raises TargetDownError."""
+        """Send cases until the plan is complete, or until the first finding if ``stop_on_first`` is set.
+
+        Raises TargetDownError if the node can't be tested.
+        """
         self._begin()
         with ExitStack() as opened:
             queue = None
