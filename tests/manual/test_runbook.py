@@ -35,7 +35,7 @@ CAPTURED = [
     ("A change does not arrive.", STORY, 45, r"(?s)janitor-0 .* indexer-0 .* janitor-0 fits no datagram"),
     ("A node keeps restarting.", RECORDED / "nine-restarts.pcap.xz", 71, r"(?s)(indexer-2 \(earlier\).*){9}"),
 ]
-NOT_READY, STOPPED = "Quickwit is not ready.", "Gossip has stopped, but the processes run."
+NOT_READY, STOPPED = "Quickwit is not ready.", "Gossip has stopped, but the processes are still running."
 
 
 def test_every_row_is_tried():
