@@ -2,7 +2,7 @@
 """Every finding shows in ``read``, ``export``, ``report``, a display filter and the packet list.
 
 A fast path skips the checks of a message that resembles an earlier one. So each example follows a clean message of the
-same members, and is then repeated. The recipe for a finding in docs/contributing.md names the fast paths.
+same members, and is then repeated. The recipe for a finding in docs/extending.md names the fast paths.
 """
 
 from __future__ import annotations

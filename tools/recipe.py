@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Applies a recipe of docs/contributing.md to the files of this checkout.
+"""Applies a recipe of docs/extending.md to the files of this checkout.
 
 A recipe is a file in tests/recipe. It resembles a diff, but has no line numbers, so that it outlives changes nearby:
 "--- PATH" names a file, and "@@ COMMENT" begins a change, whose old lines must be in that file exactly once.

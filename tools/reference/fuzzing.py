@@ -76,6 +76,38 @@ HOSTS = (
     ),
 )
 
+QUICKWIT_NODE = r"""```sh
+rm -rf qwdata && mkdir qwdata && echo 'version: 0.8' > node.yaml
+export QW_DATA_DIR=qwdata QW_LISTEN_ADDRESS=127.0.0.1 QW_REST_LISTEN_PORT=${1##*:} QW_DISABLE_TELEMETRY=1
+exec quickwit run --config node.yaml
+```"""
+
+QUICKWIT_CHECK = r"""```sh
+api() { path=$1; shift; curl -sf -m 30 "http://$node/api/v1/$path" "$@"; }
+node=$1
+curl -sf -m 3 "http://$node/health/readyz" || exit 1
+if ! api indexes/logs; then
+    api indexes --json '{"version": "0.8", "index_id": "logs", "doc_mapping": {}}'
+    api 'logs/ingest?commit=force' -d '{"n": 1}'
+fi
+api 'logs/search?query=*' | grep '"num_hits": *[1-9]'
+```"""
+
+QUICKWIT_RUN = r"""```sh
+scapy-chitchat fuzz run --to 127.0.0.1:7290 --seconds 300 --known crate \
+    --spawn "sh node.sh {listen}" --check "sh check.sh {listen}"
+```"""
+
+GENERATE_EXAMPLE = r"""```sh
+scapy-chitchat fuzz generate --seed 1 --count 10000 -w cases.pcapng
+```"""
+
+CLUSTER_EXAMPLE = r"""```sh
+scapy-chitchat fuzz run --to 127.0.0.1:7290 --seconds 10 --nodes 3 \
+    --spawn "tests/peer/target/release/chitchat-peer node \
+    --version 0.13 --cluster-id test --listen {listen} --node-id {node_id} --seed {seed}"
+```"""
+
 COVERAGE_EXAMPLE = r"""```sh
 LLVM_PROFILE_FILE=/dev/null RUSTFLAGS="-C instrument-coverage -C llvm-args=-runtime-counter-relocation" \
     cargo build --release --manifest-path tests/peer/Cargo.toml --target-dir build/coverage
@@ -104,6 +136,7 @@ def page() -> Iterator[str]:
     )
     yield from _results()
     yield from _running()
+    yield from _setups()
     yield from _checks()
 
 
@@ -203,6 +236,11 @@ def _running() -> Iterator[str]:
         cause are skipped until you have fixed that bug."""
     )
     yield paragraph(
+        """When a real value changes shape, as from `loading` to `ready`, the fuzzer tests that key again, for up to
+        four shapes. The order of JSON fields doesn't count as a new shape, and hex and base64 values also get valid
+        values of other lengths."""
+    )
+    yield paragraph(
         """`--seconds` counts from when the node has first started. A run can go over by one attempt, for example
         while it waits out `--timeout` for a node that has just stopped responding."""
     )
@@ -232,6 +270,40 @@ def _running() -> Iterator[str]:
         """`replay_capture(path, …)` sends captured messages at full speed, rewritten to use the node's cluster ID
         and loopback addresses. Pauses are only kept for a finding's `case.pcapng`."""
     )
+
+
+def _setups() -> Iterator[str]:
+    yield "## Fuzzing Quickwit"
+    yield paragraph(
+        """Quickwit needs an empty data directory each time it starts, so it takes a small wrapper script. The script
+        gets the node's address as its argument, and passes the port on to Quickwit. Save this as `node.sh`:"""
+    )
+    yield QUICKWIT_NODE
+    yield paragraph(
+        """The health check runs a search. It first creates an index with one document, which also makes the node
+        publish the keys for a shard. Save this as `check.sh`:"""
+    )
+    yield QUICKWIT_CHECK
+    yield "Quickwit takes about 9 seconds to restart after each failure, so allow at least five minutes:"
+    yield QUICKWIT_RUN
+    yield paragraph(
+        """On a debug build of Quickwit's main branch (commit 9fd01432a) on two cores, a five-minute run found three
+        failures and explained two of them. The third is an overflow that only happens when the values of two members
+        are added up, and `fuzz minimize` needed another 14 minutes to find that pair."""
+    )
+    yield "## Testing chitchat itself"
+    yield paragraph(
+        """Every strategy except `keys` tests the chitchat crate rather than your application. `fuzz list` describes
+        them, and `--strategy` chooses among them. You can also write cases to a file, and send them later with
+        [`replay`](../replay.md):"""
+    )
+    yield GENERATE_EXAMPLE
+    yield paragraph(
+        """To see whether [corrupt state](#state-checks) spreads from one node to others, start a cluster with
+        `--nodes`. Only the first node receives the cases. The others join it through `{seed}`, which stands for the
+        address of a seed node and has nothing to do with the fuzzer's random seed."""
+    )
+    yield CLUSTER_EXAMPLE
     yield "## Coverage-guided fuzzing"
     yield paragraph(
         """With `--coverage`, the fuzzer keeps each case that reaches a new line of chitchat's code, and mutates it
