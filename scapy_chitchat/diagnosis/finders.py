@@ -2,7 +2,7 @@
 """List the rules that find episodes, and define those that need no file of their own.
 
 To add a rule, write a function that takes the facts and yields the episodes that last now, and add it to ``FINDERS``.
-The log (log.py) ends and remembers them. docs/contributing.md has an example.
+The log (log.py) ends and remembers them. docs/extending.md has an example.
 """
 
 from __future__ import annotations
