@@ -96,7 +96,7 @@ class Turnover:
         is_seen = role != UNKNOWN and are_all_seen
         return RoleCount(
             role,
-            ended=sum(since <= each.last <= until for each in counted),
+            ended=sum(since <= end.last <= until for end in counted),
             started=sum(since <= each.started <= until for each in self._starts[role]),
             fewest=self._roles.fewest(role, min(each.last for each in ended), until) if is_seen else 0,
         )

@@ -45,8 +45,8 @@ def simulate(steps, end, nodes=4, grace=86400, links=()):
 
 def problems(simulation, folder, host, begin=0):
     captured = simulation.captured(host and SimpleNamespace(number=host))
-    path = write(folder / "a.pcap", [each for each in captured if each[0] >= begin])
-    return [each for each in analyze_captures(path).problems if each.severity != "note"]
+    path = write(folder / "a.pcap", [packet for packet in captured if packet[0] >= begin])
+    return [problem for problem in analyze_captures(path).problems if problem.severity != "note"]
 
 
 def taken_back_at(simulation, after):
@@ -84,9 +84,9 @@ def test_the_problem_ends_when_the_peers_take_the_node_back(tmp_path, host, begi
 def test_an_ignored_node_that_stops_is_gone(tmp_path, host):
     found = problems(simulate([*restart(110), kill(160)], 200), tmp_path, host, 130)
     assert found
-    assert not any("keeps sending" in each.text for each in found)
+    assert not any("keeps sending" in problem.text for problem in found)
     if host != VICTIM:  # its own capture ends with it
-        assert any("gone" in each.text and each.until is None for each in found)
+        assert any("gone" in problem.text and problem.until is None for problem in found)
 
 
 @VIEWS
@@ -97,7 +97,7 @@ def test_a_node_that_returns_from_a_long_partition_is_not_ignored(tmp_path, host
     links = [{**cut, "sources": victim, "destinations": others}, {**cut, "sources": others, "destinations": victim}]
     simulation = simulate([], 200, grace=grace, links=links)
     assert taken_back_at(simulation, 130) < 140
-    assert not any("ignored" in each.text for each in problems(simulation, tmp_path, host))
+    assert not any("ignored" in problem.text for problem in problems(simulation, tmp_path, host))
 
 
 def test_the_downtime_before_a_node_is_ignored_is_reported_too(tmp_path):
@@ -107,7 +107,7 @@ def test_the_downtime_before_a_node_is_ignored_is_reported_too(tmp_path):
 
 def test_a_peers_restart_does_not_end_the_problem(tmp_path):
     steps = [*restart(110), {**kill(150), "host": address(PEER)}, {**start(PEER, 152), "generation": 1}]
-    (problem,) = [each for each in problems(simulate(steps, 200), tmp_path, PEER, 130) if each.nodes == ["n3"]]
+    (problem,) = [problem for problem in problems(simulate(steps, 200), tmp_path, PEER, 130) if problem.nodes == ["n3"]]
     assert problem.until is None
     assert "times" not in problem.text
 
@@ -116,5 +116,5 @@ def test_late_messages_from_a_dead_node_do_not_make_it_look_ignored(tmp_path):
     slow = {"since": 60, "until": 200, "loss": 0, "delay": 15, "mtu": 0}
     links = [{**slow, "sources": [address(VICTIM)], "destinations": [address(PEER)]}]
     found = problems(simulate([kill(100)], 114, links=links), tmp_path, PEER, 90)
-    assert any("gone" in each.text for each in found)
-    assert not any("ignored" in each.text for each in found)
+    assert any("gone" in problem.text for problem in found)
+    assert not any("ignored" in problem.text for problem in found)
