@@ -97,11 +97,11 @@ def export(
     kind: str = "parquet",
     settings: Settings | None = None,
 ) -> int:
-    """Write the tables of messages below a folder, and return the number of messages.
+    """Export messages as tables in ``folder``, and return how many messages there were.
 
     ``tables``: the names of the tables to write. ``kind``: parquet, jsonl, csv or exact.csv (docs/export.md).
-    ``settings``: what the search for events assumes about the nodes, such as their gossip interval. Raises OSError if a
-    file cannot be written.
+    ``settings``: what to assume about the nodes when looking for events, such as their gossip interval. Raises OSError
+    if a file cannot be written.
 
         export(read_messages("capture.pcap"), "tables")
     """

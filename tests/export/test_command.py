@@ -192,7 +192,7 @@ def test_ctrl_c_leaves_whole_files(tmp_path: Path) -> None:
     code, error = interrupt("export", "-", "-o", tmp_path)
     assert code == 130
     messages = rows_of(tmp_path, "messages")
-    assert error == f"scapy-chitchat: interrupted: the tables have the first {len(messages)} messages\n"
+    assert error == f"scapy-chitchat: interrupted: the tables contain the first {len(messages)} messages\n"
     assert len(messages) > 500
     assert {path.split("/")[0] for path in files(tmp_path) if path.endswith(".parquet")} == set(TABLES)
     assert len(files(tmp_path)) == len(TABLES)

@@ -17,7 +17,7 @@ from tests.support.commands import run
 
 THREE = PCAPS / "v0-three-nodes.pcap"
 OLD = "messages/cluster=old/hour=2020-01-01T00/part-000007.parquet"
-GONE = "the tables of the earlier export are gone"
+GONE = "some or all of the earlier export's tables have been deleted"
 
 both_ways = pytest.mark.parametrize("scheme", ["", "file://"], ids=["path", "URL"])
 

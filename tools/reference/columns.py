@@ -10,7 +10,7 @@ from scapy_chitchat.export.schema import TABLES, Column, Kind
 from tools.reference.markdown import check_keys, code, paragraph, table
 
 TYPES = {
-    "u64": "unsigned integer of 64 bits",
+    "u64": "unsigned 64-bit integer",
     "f64": "double",
     "time": "timestamp in nanoseconds, UTC",
     "flag": "boolean that is either true or null",
@@ -21,12 +21,13 @@ TYPES = {
 """How Parquet stores each type."""
 
 ROWS = {
-    "messages": "Each row is one message.",
-    "digest_entries": "Each row is one entry of a digest.",
-    "operations": "Each row is one operation of a delta.",
-    "findings": "Each row is one [finding](findings.md) of the decoder.",
-    "events": """Each row is one [event](json.md#kinds-of-events). If a meaning begins with kinds of events, only these
-        events have a value in the column.""",
+    "messages": "This table has one row per message.",
+    "digest_entries": "This table has one row per digest entry.",
+    "operations": """This table has one row per delta operation. If a description starts with the name of an operation,
+        the column is null for the other operations.""",
+    "findings": "This table has one row per [decoder finding](findings.md).",
+    "events": """This table has one row per [event](json.md#kinds-of-events). If a description starts with a list of
+        event kinds, the column is null for the other kinds.""",
 }
 """What a row of each table is."""
 
@@ -36,13 +37,15 @@ def page() -> Iterator[str]:
     check_keys("columns.py, ROWS", ROWS, TABLES)
     yield "# Columns of the exported tables"
     yield paragraph(
-        """`scapy-chitchat export` writes these tables, with the same columns in Parquet, JSON Lines and CSV. The
-        columns are named like the [JSON keys](json.md) of `read` and `timeline`."""
+        """This page lists the columns of the tables that [`scapy-chitchat export`](../export.md) writes. They are the
+        same in Parquet, JSON Lines and CSV, and have the same names as the [JSON keys](json.md) of `read` and
+        `timeline`. Each column has one of these types:"""
     )
     yield table(("type", "in Parquet"), TYPES.items())
     about_messages = [own for name, own in TABLES.items() if name != "events"]
     shared = [column for column in about_messages[0] if all(column in own for own in about_messages)]
     yield "## All tables except events"
+    yield "These columns identify the message that a row came from. Frame numbers restart at 1 in each capture file."
     yield _table(shared)
     for name, own in TABLES.items():
         yield f"## {name}"

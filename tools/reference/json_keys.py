@@ -31,17 +31,17 @@ Keys = dict[str, str]
 """The meaning of each key, by its path."""
 
 SHARED = {
-    "cluster_id": "The name of the cluster; null if it is unknown.",
-    "node_id": "The name of the node.",
-    "generation_id": "The generation of the node: a number that identifies one start of it.",
-    "gossip_advertise_addr": "The IP address and UDP port of the node.",
-    "heartbeat": "The node's heartbeat: a counter that rises while the node is alive.",
-    "last_gc_version": "The node's deleted keys up to this version have been garbage-collected.",
+    "cluster_id": "The cluster's name, or null if it is unknown.",
+    "node_id": "The node's name.",
+    "generation_id": "The node's generation, a number that tells its restarts apart.",
+    "gossip_advertise_addr": "The IP address and UDP port that the node advertises.",
+    "heartbeat": "The node's heartbeat, a counter that keeps increasing while the node is alive.",
+    "last_gc_version": "The node's deleted keys have been garbage-collected up to this version.",
     "max_version": "The highest version of the node's keys.",
-    "key": "The name of the key.",
-    "value": "The value of the key.",
+    "key": "The key's name.",
+    "value": "The key's value.",
     "version": "The version of the key's last change.",
-    "status": f"The status of the key: {code(*(each.name for each in DeletionStatus))}.",
+    "status": f"The key's status: {code(*(each.name for each in DeletionStatus))}.",
 }
 """The meanings of keys that many objects have, for classes without a docstring for them."""
 
@@ -75,31 +75,31 @@ _IDENTITY = ("node_id", "generation_id", "gossip_advertise_addr")
 def read() -> Keys:
     finding = described(
         Finding,
-        code="The [code](findings.md) of the finding.",
-        severity="`error` if a node drops the message, otherwise `warning` or `note`.",
-        offset="The byte that the finding is about. It counts in the message, or in `stream` if that key is present.",
-        text="What the finding means for a node. All findings with one code have the same text.",
-        stream="The digest or delta in whose decompressed bytes `offset` counts; otherwise absent.",
-        detail="The values, names and numbers of this finding; absent if there are none.",
+        code="The finding's [code](findings.md).",
+        severity="`error` if a node would drop the message, otherwise `warning` or `note`.",
+        offset="The finding's byte offset within the message, or within `stream` if that key is present.",
+        text="What the finding means for a node. A given code always has the same text.",
+        stream="The decompressed digest or delta that `offset` refers to. Absent if it refers to the message.",
+        detail="The specific values and names involved. Absent if there are none.",
     )
     keys = {
-        "frame": "The number of the frame, as in Wireshark. For IP fragments, the last fragment's frame counts.",
+        "frame": "The frame number, as in Wireshark. A fragmented message has the number of its last fragment.",
         "time": "When the message was captured.",
-        "source": "The address and port of the sender.",
-        "destination": "The address and port of the receiver.",
-        "length": "The number of captured bytes of the datagram.",
-        "wire_length": "The size of the datagram on the wire; in JSON, only if the capture has cut it.",
-        "tunnel": "The list of tunnels around the message, outermost first; absent if there are none.",
+        "source": "The sender's address and port.",
+        "destination": "The receiver's address and port.",
+        "length": "How many bytes of the datagram were captured.",
+        "wire_length": "The datagram's size on the wire. JSON only includes it if the capture truncated the datagram.",
+        "tunnel": "The tunnels that carried the message, outermost first. Absent if there were none.",
         "version": "The protocol version: 0, or 1 with compressed digests.",
         "type": "`Syn`, `SynAck`, `Ack` or `BadCluster`.",
-        "cluster_id": "The cluster of the sender. Only a Syn has it.",
-        "digest": "The entries of the digest, one for each node that the sender knows. A Syn and a SynAck have it.",
+        "cluster_id": "The sender's cluster. Only in a Syn.",
+        "digest": "The digest, with one entry per node that the sender knows. Only in a Syn or SynAck.",
         **described(NodeDigest, "digest[]."),
-        "delta": "The operations of the delta: the changes that the receiver lacks. A SynAck and an Ack have it.",
+        "delta": "The changes that the receiver is missing, as a list of operations. Only in a SynAck or Ack.",
         "delta[].op": "`Node`, `KeyValue` or `SetMaxVersion`. A Node operation starts the section about one node.",
         **_operations(),
-        "error": "Why a node drops the message; absent if it does not. The other keys hold what precedes the error.",
-        **{f"error.{name}": f"As `findings[].{name}`." for name in finding if name != "severity"},
+        "error": "Why a node would drop the message, if it would. The other keys hold what came before the error.",
+        **{f"error.{name}": f"The same as `findings[].{name}`." for name in finding if name != "severity"},
         "findings": "The errors, warnings and notes about the message.",
         **{f"findings[].{name}": text for name, text in finding.items()},
     }
@@ -111,8 +111,8 @@ def read() -> Keys:
 def _operations() -> Keys:
     """Return the keys of all operations. A meaning names the operations that have the key."""
     keys = {
-        "delta[].node_id": "The name of the node that the section is about. All operations have it.",
-        "delta[].generation_id": "The generation of that node. All operations have it.",
+        "delta[].node_id": "The node that the section is about. Present in every operation.",
+        "delta[].generation_id": "That node's generation. Present in every operation.",
     }
     own = {record.__struct_config__.tag: described(record, "delta[].") for record in get_args(DeltaItem)}
     for texts in own.values():
@@ -125,41 +125,41 @@ def probe() -> Keys:
     return {
         "format": f"The name and version of this format: `{FORMAT}`.",
         "address": "The address and port of the probed node.",
-        "version": "The protocol version of the node's first answer.",
-        "seconds": "The time between the first answered request and its answer.",
-        "answers": "The number of answers.",
-        "size": "The size of all answers in bytes.",
-        "watched": "The seconds between the first and the last digest of the node.",
+        "version": "The protocol version of the node's first response.",
+        "seconds": "The round-trip time of the first request that got a response.",
+        "answers": "The number of responses.",
+        "size": "The total size of the responses, in bytes.",
+        "watched": "The time between the node's first and last digests, in seconds.",
         "complete": "True if the node sent all its members and keys.",
         "trouble": "Why the node did not send everything. Empty if it did, or if a `stuck` member is the reason.",
-        "cluster_id": "The name of the cluster.",
+        "cluster_id": "The cluster's name.",
         "members": "The nodes that the probed node knows, including itself.",
         **described(
             ToldMember,
             "members[].",
-            key_values="The list of the member's keys.",
-            told_up_to="The probed node has sent all changes of the member up to this version.",
-            complete="True if it has sent all changes: `told_up_to` equals `max_version`.",
-            state="""`alive` if the heartbeat rose. If it did not rise: `ghost` if another generation of the node is
-                newer or alive, and otherwise `silent`. Null if the probed node sent only one digest.""",
+            key_values="The member's keys, as a list.",
+            told_up_to="The probed node has sent all of the member's changes up to this version.",
+            complete="True if it has sent every change, so that `told_up_to` equals `max_version`.",
+            state="""`alive` if the heartbeat increased. If it didn't, the state is `ghost` when another generation of
+                the node is newer or alive, and `silent` otherwise. Null if the probed node sent only one digest.""",
         ),
         **described(KeyValue, "members[].key_values[]."),
-        "untold": "Deprecated: use `told_up_to`. The node_ids of members that have keys, of which none was sent.",
+        "untold": "Deprecated, so use `told_up_to` instead. The members that have keys, none of which were sent.",
     }
 
 
 def state() -> Keys:
     key_values = {
-        "since": "When the key-value was first seen in the capture; null if that is unknown.",
-        "certain": "True if the value is current. False if a change that was not captured may have replaced it.",
+        "since": "When the value first appeared in the capture, or null if that is unknown.",
+        "certain": "True if the value is current, and false if a change missing from the capture may have replaced it.",
     }
     return {
         **described(
             ClusterState,
-            time="The time of this state.",
+            time="The moment that this state describes.",
             messages="The number of messages from which the state was inferred.",
-            nodes="""Each generation of each node, as the node knows itself. For a node that sent no message, the
-                values are those of the best informed observer.""",
+            nodes="""Each generation of each node, with its own view of its state. If a node sent no messages, the
+                values come from the best-informed observer.""",
             observers="Each generation of a node that sent messages, with what it knows about all nodes.",
         ),
         **described(
@@ -167,12 +167,12 @@ def state() -> Keys:
             "nodes[].",
             run="""`current`, or `earlier` if a newer generation has the same node_id. Two live nodes with one node_id
                 are both `current`.""",
-            key_values="An object that holds the node's keys by name.",
-            first_seen="When a message first named the node.",
-            last_seen="When a message last named the node or came from it.",
-            last_spoke="When the node last sent a message; null if it never did.",
-            rules="""The oldest chitchat version that behaves as the node did: `0.9`, `0.10.0`, `0.10.1` or `0.11.2`. It
-                is null if the node did nothing in which the versions differ.""",
+            key_values="The node's keys, as an object indexed by name.",
+            first_seen="When a message first mentioned the node.",
+            last_seen="When a message last mentioned the node or came from it.",
+            last_spoke="When the node last sent a message, or null if it never did.",
+            rules="""The oldest chitchat release that matches the node's behaviour: `0.9`, `0.10.0`, `0.10.1` or
+                `0.11.2`. Null if nothing that the node did tells the releases apart.""",
         ),
         **described(KeyValueState, "nodes[].key_values.*.", **key_values),
         **described(
@@ -181,14 +181,14 @@ def state() -> Keys:
         **described(
             ReplicaState,
             "observers[].replicas[].",
-            alive="Whether the observer last considered the node alive; null if that cannot be known.",
-            phi="The failure detector's suspicion of the node at `time`; null if it cannot be known.",
-            in_digest="Whether the observer still names the node in its digests.",
-            key_values="An object that holds the keys of this copy by name.",
+            alive="Whether the observer last considered the node alive, or null if the capture doesn't show.",
+            phi="The failure detector's suspicion level for the node at `time`, or null if it is unknown.",
+            in_digest="Whether the observer still lists the node in its digests.",
+            key_values="The keys in this copy, as an object indexed by name.",
             unknown_versions="""Ranges of versions that the copy may hold, but that were not sent during the capture. A
                 range `[a, b]` means after a, up to and including b.""",
             presumed="""True if the values come from a message that the observer may not have read, or if the observer
-                may have forgotten the node. Otherwise the key is absent.""",
+                may have forgotten the node. Absent otherwise.""",
         ),
         **described(KeyValueState, "observers[].replicas[].key_values.*.", **key_values),
     }
@@ -199,39 +199,39 @@ def timeline() -> Keys:
         Event,
         time="When the event happened.",
         event="The [kind of event](#kinds-of-events).",
-        observer="The node_id of the node that decided or noticed the event; null for an event of the node itself.",
+        observer="The name of the node that decided or noticed the event, or null if the event has no observer.",
         node_id="The node that the event is about.",
-        earlier_generation_id="The generation that had the node_id before.",
-        earlier_node_id="The node that had the address before.",
-        addresses="The addresses of the nodes concerned.",
-        phi="The failure detector's suspicion of the node when the observer decided; null if it is unknown.",
-        earlier="The previous value of the key; null if it is unknown, or if there was none.",
+        earlier_generation_id="The previous generation with this node_id.",
+        earlier_node_id="The node that previously had the address.",
+        addresses="The addresses of the nodes involved.",
+        phi="The failure detector's suspicion level when the observer decided, or null if it is unknown.",
+        earlier="The key's previous value, or null if it is unknown or there wasn't one.",
         version="The version of the change that the event is about.",
-        seconds="""How long the change took to reach all nodes, or how long the node was silent. For `restarted`, it is
-            the time from the last sign of the earlier generation to this event, which waits until that generation has
-            surely ended. So it is longer than the downtime, which `diagnose` prints.""",
-        first="The first observer that had the version.",
-        last="The last observer that had the version.",
-        from_version_excluded="The section of the delta has the changes after this version.",
+        seconds="""How long the change took to reach every node, or how long the node sent nothing. For `restarted`, it
+            is the time since the earlier generation was last seen. That is longer than the downtime that `diagnose`
+            prints, because the event isn't reported until the earlier generation has definitely stopped.""",
+        first="The first observer to receive the version.",
+        last="The last observer to receive the version.",
+        from_version_excluded="The delta section contains the changes made after this version.",
         max_version="The highest version in that section.",
         last_gc_version="The last_gc_version in that section.",
-        behind="The number of versions that other nodes lack.",
-        to="The receiver of the message.",
-        source="The sender of the message.",
-        type="The type of the message.",
+        behind="How many versions the other nodes are missing.",
+        to="The message's receiver.",
+        source="The message's sender.",
+        type="The message type.",
         count="The number of messages.",
-        other_cluster="The cluster of the node that answered; null if it is unknown.",
-        bytes="The size of the digest.",
+        other_cluster="The responding node's cluster, or null if it is unknown.",
+        bytes="The digest's size in bytes.",
         entries="The number of entries in the digest.",
-        why="What is wrong with the address. `bad-cluster` has it only if a member had the answering address.",
-        what="What cannot be true.",
-        silent="Who was silent: `subject`, which is the node that was considered dead, or `observer`.",
-        sides="A list of node_ids for each side of the partition, the largest side first.",
-        since="When the sides last heard each other.",
-        until="When the sides heard each other again. Only the event for the end of the partition has it.",
-        from_start="True if the partition began before the capture. Then `since` is the start of the capture.",
+        why="What is wrong with the address. In `bad-cluster`, only if the responder has a member's address.",
+        what="What the messages disagree about.",
+        silent="Which node stopped sending: `subject` (the node that was considered dead) or `observer`.",
+        sides="A list of node_ids for each side of the partition, largest side first.",
+        since="When the sides last heard from each other.",
+        until="When the sides heard from each other again. Only in the event that marks the end of the partition.",
+        from_start="True if the partition began before the capture, in which case `since` is when the capture began.",
     )
-    return {**keys, "observer_generation_id": "The generation of the observer; absent if `observer` is null."}
+    return {**keys, "observer_generation_id": "The observer's generation. Absent if `observer` is null."}
 
 
 class EventKind(NamedTuple):
@@ -246,51 +246,49 @@ _SECTION = "from_version_excluded max_version last_gc_version"
 EVENTS = {
     "joined": EventKind("A generation of a node is seen for the first time."),
     "restarted": EventKind(
-        """A new generation of a node replaces the earlier one, or the node's heartbeat starts again. The new
-        generation_id need not be higher.""",
+        """A new generation of a node replaces the earlier one, or the node's heartbeat is reset. The new
+        generation_id isn't necessarily higher.""",
         "earlier_generation_id seconds",
     ),
     "same-name": EventKind(
-        "Two live nodes have the same node_id: both heartbeats rise for more than five gossip rounds.",
+        "Two live nodes share a node_id, and both heartbeats keep increasing for more than five gossip rounds.",
         "earlier_generation_id addresses",
     ),
     "address-taken": EventKind(
-        "A node has the address of an earlier node with another node_id.", "earlier_node_id addresses"
+        "A node is using an address that previously belonged to a different node_id.", "earlier_node_id addresses"
     ),
-    "alive": EventKind("An observer starts to consider the node alive.", "phi"),
-    "dead": EventKind("An observer starts to consider the node dead.", "phi"),
-    "dropped": EventKind("An observer no longer names a dead node in its digests."),
+    "alive": EventKind("An observer marks the node as alive.", "phi"),
+    "dead": EventKind("An observer marks the node as dead.", "phi"),
+    "dropped": EventKind("An observer stops listing a dead node in its digests."),
     "forgotten": EventKind("An observer has forgotten a dead node."),
-    "changed": EventKind(
-        "A value of a key is seen for the first time. That includes the first value of a new key.", _CHANGE
-    ),
+    "changed": EventKind("A new value is seen for a key. This includes a new key's first value.", _CHANGE),
     "deleted": EventKind("The deletion of a key is seen for the first time.", _CHANGE),
     "collected": EventKind("A node garbage-collects one of its deleted or expired keys.", "key value version status"),
     "propagated": EventKind("The last live observer has received a version.", "version seconds first last"),
     "reset": EventKind("An observer discards its copy of the node's state and starts again.", _SECTION),
-    "gap": EventKind("An observer ignores a section of a delta, because it lacks earlier versions.", _SECTION),
-    "inapplicable": EventKind("An observer ignores a section of a delta that has nothing new.", _SECTION),
+    "gap": EventKind("An observer ignores a delta section because it is missing earlier versions.", _SECTION),
+    "inapplicable": EventKind("An observer ignores a delta section that contains nothing new.", _SECTION),
     "stuck": EventKind(
-        "Three sections in a row have no key-values, although the receiver lacks versions.",
+        "Three delta sections in a row contain no key-values, even though the receiver is behind.",
         "from_version_excluded behind",
     ),
     "unanswered": EventKind(
-        "A Syn or SynAck got no answer within three gossip rounds, and at least one second.", "to type"
+        "A Syn or SynAck got no response within three gossip rounds, or one second if that is longer.", "to type"
     ),
     "not-read": EventKind(
-        "The receiver did not read a message within a second, as its heartbeat proves.", "source type"
+        "The receiver's heartbeat proves that it didn't read a message within a second.", "source type"
     ),
     "not-captured": EventKind("A node read messages that are not in the capture.", "count"),
     "oversized-answer": EventKind(
-        "A node read a Syn, but no answer was seen. It may be too large for a datagram, or the network lost it.", "to"
+        "A node read a Syn, but no response was seen. It may have been too large for a datagram, or been lost.", "to"
     ),
     "silent": EventKind(
-        """A node sent nothing for more than five gossip rounds. Others then considered it dead, or it considered others
-        dead.""",
+        """A node sent nothing for more than five gossip rounds. As a result, either it was marked as dead or it marked
+        other nodes as dead.""",
         "seconds silent",
     ),
     "bad-cluster": EventKind("A Syn was answered with BadCluster.", "to other_cluster why"),
-    "digest-near-limit": EventKind("A digest fills more than 90 % of a datagram.", "bytes entries"),
+    "digest-near-limit": EventKind("A digest fills more than 90% of a datagram.", "bytes entries"),
     "odd-address": EventKind(
         """A node advertises an address at which it cannot be reached: port 0, an unspecified or loopback address, or
         the address of another live node.""",
@@ -300,11 +298,11 @@ EVENTS = {
         "One version has two values, because a node restarted with the same generation_id.", "version key"
     ),
     "contradiction": EventKind(
-        "Two messages of a node cannot both be true. The event has `version` and `key` only if it is about a key.",
+        "Two messages from one node contradict each other. `version` and `key` only appear if a key is involved.",
         "what version key",
     ),
     "split": EventKind(
-        "The network is partitioned: groups of live nodes do not hear each other. A second event reports the end.",
+        "The network is partitioned: groups of live nodes can't reach each other. A second event marks the end.",
         "sides since until from_start",
     ),
 }
@@ -312,10 +310,10 @@ EVENTS = {
 
 WHY = {
     "no-round": "no node has sent it there yet",
-    "gap": "the observer lacks earlier versions, so it ignored the change",
+    "gap": "the observer is missing earlier versions, so it ignored the change",
     "stuck": "the next key-value is too large for a datagram",
     "not-read": "it was sent, but not read",
-    "silent": "the observer no longer sends anything",
+    "silent": "the observer has stopped sending",
 }
 """The reasons why an observer lacks a version."""
 
@@ -326,13 +324,13 @@ def follow() -> Keys:
     return {
         **_shared("", "cluster_id", *_IDENTITY, "key", "value", "status"),
         "version": "The version of this change.",
-        "time": "When the node that owns the key first stated this version or a later one.",
+        "time": "When the node that owns the key first announced this version or a later one.",
         "since": "When the value was first sent.",
-        "observers": "All other nodes, in the order in which they had the version.",
+        "observers": "All other nodes, in the order in which they received the version.",
         **_shared("observers[].", *_IDENTITY),
-        "observers[].time": "When the observer had the version; null if it lacks the version.",
-        "observers[].seconds": "How long after the owner the observer had the version; null if it lacks the version.",
-        "observers[].why": f"Why the observer still lacks the version at the end; null if it has it. {reasons}",
+        "observers[].time": "When the observer received the version, or null if it hasn't.",
+        "observers[].seconds": "How long the version took to reach the observer, or null if it hasn't.",
+        "observers[].why": f"Why the version never reached the observer, or null if it did. {reasons}",
     }
 
 
@@ -340,10 +338,10 @@ def diagnose() -> Keys:
     return described(
         Problem,
         kind=f"The kind of problem: {code(*KINDS)}.",
-        severity="`problem`: you have to act. `warning`: it may be intended, or over. `note`: it is good to know.",
+        severity="`problem` if you need to act, `warning` if it may be intentional or already over, otherwise `note`.",
         since="When the problem began.",
-        evidence="A list of texts with the frames and figures that prove the problem.",
-        sides="A list of node_ids for each side. Only the kinds `split` and `apart` have it.",
+        evidence="A list of strings that give the frames and figures behind the diagnosis.",
+        sides="A list of node_ids for each side. Only in `split` and `apart`.",
     )
 
 
@@ -351,17 +349,17 @@ def fuzz_run() -> Keys:
     return {
         **described(
             Report,
-            to="The address of the tested node.",
-            spawn="The command that starts the node; empty without `--spawn`.",
+            to="The address of the node under test.",
+            spawn="The command that starts the node. Empty without `--spawn`.",
             seed="The seed of the run.",
             cases="The number of cases that were sent. A case is a sequence of messages.",
             messages="The number of messages that were sent.",
             seconds="The duration of the run.",
             narrowing="The part of `seconds` that was spent on starting nodes and minimizing cases.",
             findings="The ways in which the node failed.",
-            suspicions="For each group, how often a failure was seen that did not occur again on a fresh node.",
-            unmet="The entries of `--known` that did not occur.",
-            trouble="Why the node could not be tested, or not until the end; otherwise empty.",
+            suspicions="For each group, how many failures were seen that couldn't be reproduced on a fresh node.",
+            unmet="The `--known` entries that didn't match any finding.",
+            trouble="Why the node could not be tested, or why the run ended early. Empty otherwise.",
         ),
         **described(
             ReportedFinding,
@@ -371,21 +369,21 @@ def fuzz_run() -> Keys:
             strategy="The strategy that generated the case.",
             seed="The seed from which the case was generated.",
             messages="The number of messages in the minimized case.",
-            bytes="The size of these messages in bytes.",
-            reproduced="How often the case made a fresh node fail.",
-            tries="How often the case was tried on a fresh node.",
-            seen="How often the fuzzer saw this failure.",
-            after_seconds="When the fuzzer first saw the failure, in seconds after its start.",
+            bytes="The total size of those messages, in bytes.",
+            reproduced="How many times the case made a fresh node fail.",
+            tries="How many times the case was tried on a fresh node.",
+            seen="How many times the fuzzer saw this failure.",
+            after_seconds="When the fuzzer first saw the failure, in seconds from the start of the run.",
             folder="The folder in which the finding is saved.",
-            known="True if `--known` lists the finding; otherwise absent.",
-            by_design="True if the protocol, which has no authentication, allows this to anybody; otherwise absent.",
-            crate="The Rust crate in which the node panicked. Only a panic has this key and the next three.",
-            crate_version="The version of the crate; absent if the crate was built from a checkout.",
+            known="True if `--known` lists the finding. Absent otherwise.",
+            by_design="True if anyone can do this, because the protocol has no authentication. Absent otherwise.",
+            crate="The Rust crate in which the node panicked. This key and the next three only appear for panics.",
+            crate_version="The crate's version. Absent if the crate was built from a checkout.",
             file="The source file of the panic, within the crate.",
             line="The line of the panic.",
-            stderr=f"The last {MOST_STDERR:,} characters of the node's standard error; absent if there are none.",
-            unfinished="True if the time for minimizing the case ran out; otherwise absent.",
-            unconfirmed="True if the case was not tried on a fresh node; otherwise absent.",
+            stderr=f"The last {MOST_STDERR:,} characters of the node's standard error. Absent if it was empty.",
+            unfinished="True if time ran out while the case was being minimized. Absent otherwise.",
+            unconfirmed="True if the case was not tried on a fresh node. Absent otherwise.",
         ),
     }
 
@@ -395,8 +393,8 @@ def fuzz_generate() -> Keys:
         "strategy": "The strategy that generated the case.",
         "seed": "The seed from which the case was generated.",
         "case": "The number of the case.",
-        "messages": "The list of the case's messages, each in hexadecimal.",
-        "seconds": "When each message is sent, from the start of the case. Only cases with pauses have it.",
+        "messages": "The case's messages, as a list of hexadecimal strings.",
+        "seconds": "When each message is sent, relative to the start of the case. Only in cases with pauses.",
     }
 
 
@@ -404,8 +402,8 @@ COMMANDS = {
     "read": (
         read,
         """`read --json` and `sniff --json` print one object per message. `replay --json` prints the same object for
-        each answer of the node. `--fields` takes these keys without the brackets, as in `time,delta.key`;
-        there, `error` is the code of the error, and has no keys below it.""",
+        each response from the node. `--fields` takes these keys without the brackets, as in `time,delta.key`. The one
+        difference is that its `error` is just the error code.""",
     ),
     "probe": (probe, "`probe --json` prints one object."),
     "fuzz run": (fuzz_run, "`fuzz run --json` prints one object at the end of the run."),
@@ -416,10 +414,10 @@ COMMANDS = {
         """`state --json` prints one object per cluster. An observer is a node that keeps copies of the other nodes'
         states.""",
     ),
-    "follow": (follow, "`follow --json` prints one object per version of the key. Its node is the owner of the key."),
+    "follow": (follow, "`follow --json` prints one object per version of the key. `node_id` is the key's owner."),
     "timeline": (
         timeline,
-        """`timeline --json` prints one object per event. All events have the keys up to `generation_id`; the other keys
+        """`timeline --json` prints one object per event. Every event has the keys up to `generation_id`, and the rest
         depend on the kind of event.""",
     ),
 }
@@ -430,13 +428,17 @@ def page() -> Iterator[str]:
     check_keys("json_keys.py, EVENTS", EVENTS, get_args(Kind))
     yield "# JSON output"
     yield paragraph(
-        """With `--json`, commands print one JSON object per line, in which times are seconds since 1970. In the tables,
-        `a[].b` is the key `b` of each item of the list `a`, and `*` stands for any name."""
+        """This page lists the keys that each command prints when you pass `--json`. The output has one JSON object per
+        line, and times are in seconds since 1970. In the tables, `a[].b` means the `b` key of each item in the list
+        `a`, and `*` stands for any name."""
     )
-    yield "Later versions may add keys and kinds. jq before 1.7 rounds numbers of 64 bits, such as a generation_id."
     yield paragraph(
-        """The samples are shortened: a list has only one item of each shape, long texts are cut, and fractions are
-        rounded. A real object is on one line."""
+        """Later releases may add keys and kinds, so ignore any that you don't recognize. If you use jq, note that
+        versions before 1.7 round 64-bit numbers such as a generation_id."""
+    )
+    yield paragraph(
+        """The samples have been reformatted for readability. Lists only show one item of each shape, long strings are
+        truncated, and fractions are rounded."""
     )
     for name, (keys, introduction) in COMMANDS.items():
         yield f"## {name}"
@@ -444,6 +446,6 @@ def page() -> Iterator[str]:
         yield from sample(name)
         yield table(("key", "meaning"), ((code(key), text) for key, text in keys().items()))
     yield "### Kinds of events"
-    yield "An event that says that something did not happen is reported only if the capture proves it."
+    yield "Events about something that didn't happen, such as `unanswered`, are only reported if the capture proves it."
     rows = ((code(name), kind.meaning, code(*kind.keys.split())) for name, kind in EVENTS.items())
     yield table(("event", "meaning", "additional keys"), rows)

@@ -39,13 +39,16 @@ class ExportOptions(FileOptions, DetectorOptions):
 
     PANEL: ClassVar[str] = OUTPUT
     output: Annotated[
-        str, Option("-o, --output DIR", "A new or empty folder for the tables, or its URL.", role="folder")
+        str,
+        Option(
+            "-o, --output DIR", "Write the tables to this folder or URL, which must be new or empty.", role="folder"
+        ),
     ]
     tables: Annotated[
         list[str],
         Option(
             "--tables TABLE,...",
-            f"Only these tables: {', '.join(TABLES)}.",
+            f"Write only these tables. The choices are {', '.join(TABLES)}.",
             callback=check_names("table", TABLES),
             autocompletion=list(TABLES).copy,
         ),
@@ -56,8 +59,8 @@ class ExportOptions(FileOptions, DetectorOptions):
         bool,
         Option(
             "--exact",
-            "With --csv: write text exactly as it was sent. By default, an apostrophe is put before text that a "
-            "spreadsheet would run as a formula.",
+            "With --csv, write strings exactly as they were sent. By default, any string that a spreadsheet would "
+            "run as a formula gets an apostrophe in front of it.",
         ),
     ] = False
     jobs: Jobs = DEFAULT_JOBS
@@ -65,11 +68,11 @@ class ExportOptions(FileOptions, DetectorOptions):
         str,
         Option(
             "--scheduler ADDRESS",
-            "Use this Dask cluster, such as tcp://10.0.0.1:8786; local for --jobs processes on this machine. If "
-            "it is interrupted, run the same command again to continue.",
+            "Run the export on the Dask cluster at this address, such as tcp://10.0.0.1:8786, or pass 'local' to "
+            "use --jobs processes on this machine. To resume an interrupted export, run the same command again.",
         ),
     ] = ""
-    force: Annotated[bool, Option("--force", "Replace the tables of an earlier export in the folder.")] = False
+    force: Annotated[bool, Option("--force", "Replace any tables that an earlier export left in the folder.")] = False
 
     def __post_init__(self) -> None:
         if self.jsonl and self.csv:
@@ -99,7 +102,7 @@ def export(files: Files, options: ExportOptions) -> int:
         code = (export_in_steps if is_in_steps else _export_here)(files, options, on_deleting)
     finally:
         if has_deleted and code != 0:
-            complain(f"{one_line(options.output)}: the tables of the earlier export are gone, or a part of them")
+            complain(f"{one_line(options.output)}: some or all of the earlier export's tables have been deleted")
     return code
 
 
@@ -109,7 +112,7 @@ def _export_here(files: Sequence[str], options: ExportOptions, on_deleting: Call
     os.makedirs(options.output, exist_ok=True)
     if not options.force and os.listdir(options.output):
         shown = one_line(options.output)
-        raise WrongUsage(f"{shown} is not empty: choose another folder, or --force to replace its tables")
+        raise WrongUsage(f"{shown} is not empty: choose another folder, or use --force to replace its tables")
     from scapy_chitchat.export.writer import Writer
 
     with worker_errors(), ExitStack() as opened, Writer(options.output, options.file_format) as writer:
@@ -127,7 +130,7 @@ def _export_here(files: Sequence[str], options: ExportOptions, on_deleting: Call
         if source.interrupted:
             exporter.stop()
     if source.interrupted:
-        complain(f"interrupted: the tables have the first {counted(exporter.messages, 'message')}")
+        complain(f"interrupted: the tables contain the first {counted(exporter.messages, 'message')}")
     show_tables(writer.files, writer.rows, options.output)
     code = exit_code(interrupted=source.interrupted, failed=source.captures.failed)
     if code == 0 and not exporter.messages:
@@ -156,14 +159,14 @@ def _exporter(writer: Writer, files: Sequence[str], options: ExportOptions, exit
 COMMAND = Command(
     export,
     more="""
-Each table is a folder, divided by cluster and hour, which DuckDB, Polars and Spark read as one table.
+Each table is a folder, partitioned by cluster and hour, that DuckDB, Polars and Spark can read directly.
 
-The tables are: messages (one row per message), digest_entries (per node in a digest), operations (per key-value or
-other part of a delta), findings (per refused or unusual message part), and events (as 'scapy-chitchat timeline' prints
-them).
+The messages table has one row per message, digest_entries has one per node in a digest, and operations has one per
+key-value or other part of a delta. The findings table lists anything invalid or unusual in a message, and events holds
+the same events as 'scapy-chitchat timeline'.
 
-Large captures are read by two processes, unless --jobs is given. After Ctrl-C, the tables have what was read so far.
-The command needs the extra 'export'.
+Large captures are read by two processes unless you pass --jobs. If you press Ctrl-C, the tables keep everything that
+has been read so far. This command needs the 'export' extra.
 """,
     examples=(
         "scapy-chitchat export capture.pcap -o tables",

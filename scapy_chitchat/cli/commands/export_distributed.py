@@ -65,13 +65,13 @@ def _work(files: Sequence[str], options: ExportOptions) -> Work:
 
     if pipe := next(filter(is_pipe, files), None):
         raise CommandFailed(
-            f"this export reads each capture several times, so it cannot read {name_of(pipe)}: name files"
+            f"this export reads each capture several times, so it cannot read {name_of(pipe)}: save it to a file first"
         )
     paths = tuple(map(_full_path, files))
     with ThreadPoolExecutor(OPENED_AT_ONCE) as threads:
         begins = () if options.as_given else tuple(threads.map(first_time, paths))
     if options.force and all(first_time(path) == inf for path in paths):
-        raise CommandFailed(f"none of the captures has a frame that can be read: {options.output} is unchanged")
+        raise CommandFailed(f"none of the captures contains a readable frame, so {options.output} was left unchanged")
     captures = Captures(
         paths,
         begins,
@@ -106,21 +106,21 @@ def _run(work: Work, options: ExportOptions, on_deleting: Callable[[], None]) ->
         )
         with workers as (executor, room):  # first, so that nothing is deleted if the scheduler cannot be reached
             plan = ExportPlan(work, anew=options.force, on_deleting=on_deleting)
-            earlier = f"{shown}: an earlier version of scapy-chitchat began this export"
+            earlier = f"{shown}: this export was started by an earlier version of scapy-chitchat"
             if plan.is_started_over:
-                complain(f"{earlier}; it is started over")
+                complain(f"{earlier}, so it will start over")
             if plan.is_carried_over:
-                complain(f"{earlier}; the events are calculated again")
+                complain(f"{earlier}, so the events will be recalculated")
             return plan.run(executor, room)
     except NotOurs as error:
-        raise CommandFailed(f"{shown}: {error}: choose another folder, or --force to replace what is there") from None
+        raise CommandFailed(f"{shown}: {error}: choose another folder, or use --force to overwrite it") from None
     except NewerFormat as error:
-        raise CommandFailed(f"{shown}: {error}, choose another folder, or --force to replace what is there") from None
+        raise CommandFailed(f"{shown}: {error}, choose another folder, or use --force to overwrite it") from None
     except (NoCluster, ReadOtherwise) as error:
         raise CommandFailed(str(error)) from None
     except ImportError as error:
         raise CommandFailed(
-            f"install scapy-chitchat {__version__} with its extra 'distributed' on the workers, too: {error}"
+            f"install scapy-chitchat {__version__} with the 'distributed' extra on the workers as well: {error}"
         ) from None
     except KilledWorker:
         raise CommandFailed(

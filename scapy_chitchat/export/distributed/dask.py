@@ -54,7 +54,7 @@ def dask(address: str, workers: int) -> Iterator[tuple[Executor, Callable[[], in
             opened.enter_context(client)
         except (OSError, ValueError) as error:
             reason = str(error) or type(error).__name__
-            raise NoCluster(f"{address}: no scheduler of Dask answers there: {reason}") from None
+            raise NoCluster(f"{address}: could not reach a Dask scheduler: {reason}") from None
 
         last_worker_at = time.monotonic()
 
@@ -65,13 +65,13 @@ def dask(address: str, workers: int) -> Iterator[tuple[Executor, Callable[[], in
             if threads:
                 last_worker_at = now
             elif now - last_worker_at > PATIENCE:
-                raise NoCluster(f"{address}: no worker for {PATIENCE} seconds: {CONTINUE}")
+                raise NoCluster(f"{address}: the cluster has had no workers for {PATIENCE} seconds: {CONTINUE}")
             return int(threads) + SPARE
 
         executor = client.get_executor(pure=False)
         try:
             yield executor, capacity
         except (CancelledError, CommClosedError):
-            raise NoCluster(f"{address}: the scheduler is gone: {CONTINUE}") from None
+            raise NoCluster(f"{address}: lost contact with the scheduler: {CONTINUE}") from None
         finally:
             executor.shutdown(wait=False)

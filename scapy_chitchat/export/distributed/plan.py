@@ -125,7 +125,7 @@ class ExportPlan:
             self._store.clear(["events"])
             self._remove_notes(keep_rows=True)
         elif noted and noted != own:
-            raise NotOurs("an export of other captures, or with other options, is unfinished there")
+            raise NotOurs("the folder holds an unfinished export with different captures or options")
         elif not noted and self._store.names(""):
             raise NotOurs("the folder is not empty")
         self._store.write(f"{NOTES}/work", own.encode())

@@ -44,7 +44,7 @@ def test_a_scheduler_that_is_gone_is_told_and_another_one_goes_on(tmp_path: Path
         _, told = export.communicate(timeout=240)
     assert export.returncode == 1
     assert told.decode() == (
-        f"scapy-chitchat: {dask.address}: the scheduler is gone: run the same command again to continue\n"
+        f"scapy-chitchat: {dask.address}: lost contact with the scheduler: run the same command again to continue\n"
     )
     subprocess.run([*command, "local", "--jobs", "2"], check=True, capture_output=True)
     plain = tmp_path / "plain"
@@ -57,5 +57,5 @@ def test_without_workers_or_scheduler_it_says_so(tmp_path: Path) -> None:
     command = [*EXPORT, "--scheduler", "tcp://127.0.0.1:9", PCAPS / "story.pcap.gz", "-o", tmp_path / "tables"]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 1
-    assert done.stderr.startswith("scapy-chitchat: tcp://127.0.0.1:9: no scheduler of Dask answers there")
+    assert done.stderr.startswith("scapy-chitchat: tcp://127.0.0.1:9: could not reach a Dask scheduler")
     assert done.stderr.count("\n") == 1

@@ -106,7 +106,7 @@ def test_other_work_in_a_folder_is_left_alone(tmp_path: Path) -> None:
     folder = tmp_path / "tables"
     with pytest.raises(KeyboardInterrupt):
         run_plan(work_of([MIXED], folder), Here(1))
-    with pytest.raises(NotOurs, match="of other captures, or with other options"):
+    with pytest.raises(NotOurs, match="with different captures or options"):
         ExportPlan(work_of([MIXED], folder, "messages"))
     (tmp_path / "full").mkdir()
     (tmp_path / "full" / "mine").write_text("")
