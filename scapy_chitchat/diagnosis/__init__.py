@@ -46,7 +46,7 @@ _WATCHED_KEYS = ("readiness", "ingester.status")
 
 
 class Diagnosis(ProblemsInFigures):
-    """The problems of all clusters that an engine knows, also those that are over. Ask for them at any time:
+    """Finds the problems in the gossip that a ``Cluster`` follows, including past ones. You can ask at any time:
 
         cluster = Cluster()
         diagnosis = Diagnosis(cluster)
@@ -55,13 +55,13 @@ class Diagnosis(ProblemsInFigures):
         for problem in diagnosis.problems():
             print(problem.severity, problem.text)
 
-    Create it before the engine gets messages, and pass on each event at once: it looks at the engine meanwhile.
-    An empty list is no all-clear, because the messages may be too few or have no times. For captures, use
-    ``analyze_captures``, which tells the difference.
+    Create it before you feed the ``Cluster`` any messages, and pass it each event right away, because it inspects the
+    cluster's state as the events arrive. An empty list doesn't prove that the cluster is healthy: there may be too
+    few messages, or they may have no timestamps. For capture files, use ``analyze_captures``, which checks for both.
     """
 
     def __init__(self, cluster: Cluster, capture: str = "FILE") -> None:
-        """``cluster``: the engine. ``capture``: the name of the capture in the commands that problems suggest."""
+        """``cluster`` is the ``Cluster`` to diagnose. ``capture`` is the file name to use in suggested commands."""
         self._cluster = cluster
         self._capture = capture
         self._events: defaultdict[str | None, KeptEvents] = defaultdict(KeptEvents)
@@ -95,11 +95,14 @@ class Diagnosis(ProblemsInFigures):
         dates: bool = False,
         with_dropped: bool = True,
     ) -> list[Problem]:
-        """Return the problems of all clusters up to ``now`` (None: the last message), the worst first.
+        """Return the problems in all clusters, most serious first.
 
-        ``period``: return only those that overlap the time between this start and end. ``origin``: when the capture
-        begins, if the engine has got only a later part of it. The times in suggested commands count from there, unless
-        ``dates`` makes them dates. ``with_dropped``: include the nodes that are gone and have left the digests.
+        ``now``: the time of the diagnosis. The default is the time of the last message.
+        ``origin``: when the capture starts, if the ``Cluster`` has only seen a later part of it. Times in suggested
+        commands are relative to this.
+        ``period``: a start and an end time. Only problems that overlap this period are returned.
+        ``dates``: use dates instead of relative times in suggested commands.
+        ``with_dropped``: include nodes that are gone and are no longer listed in the digests.
 
         All times are in nanoseconds since 1970.
         """
@@ -129,7 +132,7 @@ class Diagnosis(ProblemsInFigures):
         return sorted(problems, key=order)
 
     def forget(self, before: int) -> None:
-        """Forget problems that ended before this time (in nanoseconds), and those of forgotten generations.
+        """Forget problems that ended before this time (in nanoseconds), and those about forgotten generations.
 
         In a long-running process, call this after ``Cluster.forget``.
         """

@@ -30,10 +30,11 @@ def proof(clusters: Sequence[Reach], start: float = -inf) -> str:
         at_first = max(start, reach.began) + longest_pause(reach.interval)
         is_steady &= all(each.first <= at_first and not each.is_gone for each in members)
     is_ready = all(reach.is_quickwit and not (reach.unknown_readiness or reach.not_ready) for reach in clusters)
-    heard = "heard and ready" if is_ready else "heard"
+    state = "live and ready" if is_ready else "live"
     if is_steady:
-        return f"{'its only member was' if gossiped == 1 else f'all {gossiped:,} members were'} {heard} throughout"
-    return f"{counted(gossiped, 'member')} gossiped, and {live:,} {'was' if live == 1 else 'were'} {heard} at the end"
+        return f"{'its only member was' if gossiped == 1 else f'all {gossiped:,} members were'} {state} throughout"
+    seen = f"{counted(gossiped, 'member')} {'was' if gossiped == 1 else 'were'} seen"
+    return f"{seen}, and {live:,} {'was' if live == 1 else 'were'} {state} at the end"
 
 
 def doubts(reach: Reach, messages: int, start: float = -inf, end: float = inf) -> Iterator[str]:
@@ -56,11 +57,11 @@ def doubts(reach: Reach, messages: int, start: float = -inf, end: float = inf) -
         for since, until in each.silences
         if since < end and start < until
     }:
-        yield f"For {extent(silences.values(), duration)}, the capture has no sign of {names(sorted(silences))}."
+        yield f"There was no sign of {names(sorted(silences))} for {extent(silences.values(), duration)}."
     if starting := sorted(node_id for node_id in reach.starting if reach.not_ready[node_id] <= end):
-        yield f"At the end, {names(starting)} had started and {'was' if len(starting) == 1 else 'were'} not READY yet."
+        yield f"At the end, {names(starting)} had started but {'was' if len(starting) == 1 else 'were'} not READY yet."
     if gaps := [until - since for since, until in reach.gaps if since < end and start < until]:
-        yield f"The capture has no message for {duration(sum(gaps))}: either it has a gap, or all gossip stopped."
+        yield f"There were no messages for {duration(sum(gaps))}: either the capture has a gap or all gossip stopped."
     losses = Counter((source, destination) for time, source, destination in reach.past.losses if start <= time <= end)
     if losses:
         (((source, destination), most),) = losses.most_common(1)
@@ -77,9 +78,10 @@ def unknown_readiness(clusters: Sequence[Reach]) -> str:
     unknown = [reach for reach in clusters if reach.unknown_readiness and reach.is_quickwit is not False]
     if not unknown:
         return ""
-    nodes = counted(sum(len(reach.unknown_readiness) for reach in unknown), "node")
-    what = "their readiness" if any(reach.is_quickwit for reach in unknown) else "if they run Quickwit, their readiness"
+    count = sum(len(reach.unknown_readiness) for reach in unknown)
+    they, their = ("it runs", "its") if count == 1 else ("they run", "their")
+    condition = "" if any(reach.is_quickwit for reach in unknown) else f"if {they} Quickwit, "
     return (
-        f"The messages lack older keys of {nodes}, so {what} is unknown. "
-        "To find out, use diagnose -i or watch -i with --probe HOST:PORT."
+        f"The capture is missing older keys for {counted(count, 'node')}, so {condition}{their} readiness is unknown. "
+        "To find out, run diagnose -i or watch -i with --probe HOST:PORT."
     )

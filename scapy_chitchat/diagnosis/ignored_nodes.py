@@ -46,7 +46,7 @@ def _describe(node: IgnoredNode, episode: Episode) -> Words:
     else:
         text = f"{name} keeps sending, but its peers have ignored it for {length}."
     if not run.stale_heartbeat:
-        evidence = "the answers to its Syns leave it out of their digests"
+        evidence = "it is missing from the digests in the answers to its Syns"
     else:
         evidence = f"its heartbeat is {run.first_heartbeat:,}, but the answer to its Syn has {run.stale_heartbeat:,}"
         if not is_over:

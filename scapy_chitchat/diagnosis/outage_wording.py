@@ -12,11 +12,18 @@ from scapy_chitchat.diagnosis.episode import Episode, Span, Words, length_of, un
 from scapy_chitchat.diagnosis.history import Outage, OutageHistory
 from scapy_chitchat.diagnosis.problem import duration, extent, how_often, names, short
 from scapy_chitchat.diagnosis.roles import Role
-from scapy_chitchat.diagnosis.wording import EITHER_SIDE, STALLED_OR_CUT_OFF, only, read_from, timeline, verb
+from scapy_chitchat.diagnosis.wording import (
+    CRASHES_OR_ROLLOUTS,
+    EITHER_SIDE,
+    STALLED_OR_CUT_OFF,
+    only,
+    read_from,
+    timeline,
+    verb,
+)
 from scapy_chitchat.util.text import counted
 
-_BOTH_READINGS = "crashes, or rollouts"
-_IF_NO_ROLLOUT = "If you did not roll out, check the logs of the processes that ended."
+_IF_NO_ROLLOUT = "If this wasn't a rollout, check the logs of the processes that exited."
 
 
 def _length(outages: Sequence[Outage]) -> str:
@@ -54,7 +61,7 @@ def _vacancy(history: OutageHistory, outages: Sequence[Outage]) -> str:
             by_service[service] += vacant
         vacancies += [(vacant, service, _total(vacant, group)) for service, vacant in by_service.items()]
     vacant, service, length = max(vacancies)
-    return f" For {length}, no {short(service)} was seen in service." if vacant >= SECOND else ""
+    return f" For {length}, no {short(service)} node was seen running." if vacant >= SECOND else ""
 
 
 def _spans(outages: Sequence[Outage]) -> list[Span]:
@@ -75,19 +82,20 @@ def _role_counts(history: OutageHistory, outages: Sequence[Outage]) -> str:
     for group in by_role.values():
         role, ended, started, fewest = history.turnover.count([each.member for each in group])
         who = counted(ended, f"{short('+'.join(sorted(role)))} node") if role else counted(ended, "node")
-        text += f" {who}{'' if role else ' of unknown role'} ended and {started:,} started"
+        text += f" {who}{'' if role else ' of unknown role'} left and {started:,} joined"
         is_over = all(each.outcome == "replaced" for each in group)
         if is_over and (fewest or not role) and (short_for := length_of(_spans(group))) >= SECOND:
-            lacked = f"up to {most:,} nodes" if (most := _most_at_once(group)) > 1 else "1 node"
-            text += f". For {_total(short_for, _timed(group))}, the {'role' if role else 'cluster'} lacked {lacked}"
+            missing = f"up to {most:,} nodes" if (most := _most_at_once(group)) > 1 else "1 node"
+            length = _total(short_for, _timed(group))
+            text += f". For {length}, {'this role' if role else 'the cluster'} was {missing} short"
         if fewest:
-            text += f", with never fewer than {fewest:,} in service"
+            text += f", with at least {fewest:,} running throughout"
         text += "."
     return text
 
 
 def _silent(node_ids: Sequence[str]) -> str:
-    return f"the heartbeat of {names(node_ids, len(node_ids))} did not rise in any digest"
+    return f"no digest showed a new heartbeat for {names(node_ids, len(node_ids))}"
 
 
 def gone(command: str, history: OutageHistory, group: Sequence[Outage], episode: Episode) -> Words:
@@ -96,21 +104,24 @@ def gone(command: str, history: OutageHistory, group: Sequence[Outage], episode:
     who = names(sorted({f"{each.member.node_id} ({each.member.address})" for each in group}))
     text = f"{who} {verb(episode, 'has/have/had')} been gone for {_length(group)}"
     if episode.until is not None:
-        text = f"{names(episode.nodes)} {verb(episode, 'is/are/was/were')} gone for {_length(group)}, and came back."
+        text = (
+            f"{names(episode.nodes)} {verb(episode, 'is/are/was/were')} gone for {_length(group)} and then came back."
+        )
         check = STALLED_OR_CUT_OFF
     elif fatal:
-        text += f", since a message that makes nodes panic ({fatal})."
-        check = "Check the log for a panic: the process may still run, and needs a restart."
+        text += f", following a message that makes nodes panic ({fatal})."
+        check = "Check the log for a panic. Even if the process is still running, it needs a restart."
     elif all(each.member.announced for each in group):
         text += f", after an announced shutdown.{_vacancy(history, group)}"
         check = "Check why no new pod has started."
     else:
-        text += ", and left the digests." if episode.is_dropped else "."
+        is_listed = "is" if len(episode.nodes) == 1 else "are"
+        text += f" and {is_listed} no longer listed in the digests." if episode.is_dropped else "."
         subject = "it has crashed, is cut off or was" if len(group) == 1 else "they have crashed, are cut off or were"
         check = f"Check whether {subject} {'' if group[0].member.lived else 'replaced or '}scaled down."
     if any(each.start for each in group):
         text += _role_counts(history, group)
-    evidence = [f"{_silent(episode.nodes)}, but those of other nodes did", fatal]
+    evidence = [f"{_silent(episode.nodes)}, while other nodes' heartbeats kept increasing", fatal]
     return Words(text, list(filter(None, evidence)), command + only(episode.nodes), check)
 
 
@@ -127,17 +138,17 @@ def gone_or_replaced(_: OutageHistory, __: Sequence[Outage], episode: Episode) -
     if len(episode.nodes) > 1:
         they = f"some are missing, or {len(episode.nodes):,} younger nodes have replaced them"
     return Words(
-        f"{names(episode.nodes)} left before the capture: either {they}.",
+        f"{names(episode.nodes)} left before the capture. Either {they}.",
         [_silent(episode.nodes)],
         "state --wide",
-        "Check whether that was a rollout, or else a crash, a network fault or a scale-down.",
+        "Check whether this was a rollout. If not, look for a crash, a network fault or a scale-down.",
     )
 
 
 def not_heard(command: str, group: Sequence[Outage], episode: Episode) -> Words:
     """Describe capturing nodes that miss so many others that they may be cut off themselves."""
     heard = verb(episode, "has not heard/have not heard/did not hear")
-    text = f"{names(episode.nodes)} {heard} {names(episode.others)} for {_length(group)}."
+    text = f"{names(episode.nodes)} {heard} from {names(episode.others)} for {_length(group)}."
     return Words(text, [_silent(episode.others)], command, EITHER_SIDE)
 
 
@@ -149,8 +160,8 @@ def not_heard_or_replaced(command: str, group: Sequence[Outage], episode: Episod
 
 def stalled(_: OutageHistory, group: Sequence[Outage], episode: Episode) -> Words:
     """Describe nodes that did nothing for some time."""
-    text = f"{names(episode.nodes)} stalled for {_length(group)}, and went on without a restart."
-    return Words(text, ["the heartbeat rose by less than half of the rounds"], read_from(episode.nodes[0]))
+    text = f"{names(episode.nodes)} stalled for {_length(group)}, then resumed without restarting."
+    return Words(text, ["the heartbeat increased at less than half its normal rate"], read_from(episode.nodes[0]))
 
 
 def _restart_words(text: str, restarts: Sequence[Outage], episode: Episode) -> Words:
@@ -158,13 +169,13 @@ def _restart_words(text: str, restarts: Sequence[Outage], episode: Episode) -> W
     check = _IF_NO_ROLLOUT
     if kept := sorted({each.member.node_id for each in restarts if each.start is each.member}):
         text += f" The generation_id of {names(kept)} stayed the same."
-        check = "Give each start a higher generation_id: otherwise others ignore the node at first."
+        check = "Use a higher generation_id on every start, or the node's peers will ignore it at first."
     if lower := sorted({each.member.node_id for each in restarts if each.has_bad_id}.difference(kept)):
         text += f" {names(lower)} came back without a higher generation_id."
-        check = "Check the clock: Quickwit ignores a node with a lower generation_id."
+        check = "Check the clock: Quickwit ignores a node that restarts with a lower generation_id."
     counts = Counter(each.member.node_id for each in restarts)
     evidence = [f"the digests show {counted(count, 'restart')} of {short(name)}" for name, count in counts.items()]
-    evidence += [f"{short(each.member.node_id)} was not heard for {_length([each])}" for each in _timed(restarts)]
+    evidence += [f"{short(each.member.node_id)} was silent for {_length([each])}" for each in _timed(restarts)]
     return Words(text, evidence, timeline("joined,restarted", episode), check)
 
 
@@ -175,7 +186,7 @@ def restarted(history: OutageHistory, restarts: Sequence[Outage], episode: Episo
     if max(counts.values()) > 1:
         text += f" {how_often(counts.values())}"
     if len(_timed(restarts)) == len(restarts):
-        text += f", after {_length(restarts)} of silence"
+        text += f" after {_length(restarts)} of silence"
     return _restart_words(f"{text}.{_vacancy(history, restarts)}", restarts, episode)
 
 
@@ -188,13 +199,13 @@ def restarted_often(history: OutageHistory, outages: Sequence[Outage], episode: 
         silences[restart.member.node_id] += restart.length
     text = f"{names(episode.nodes)} restarted {how_often(counts.values())}"
     if episode.from_start:
-        text += ", also counting generations from before the capture"
+        text += ", including restarts before the capture"
     elif min(silences.values()) >= SECOND:
         total = extent(silences.values(), duration)
         if _is_partly_unseen(restarts):
             total = f"at least {duration(min(silences.values()))}"
-        text += f", with {total} of silence in all"
-    text += f": {_BOTH_READINGS}."
+        text += f", with {total} of silence in total"
+    text += f". {CRASHES_OR_ROLLOUTS}"
     if down := [each for each in outages if each.outcome == "gone"]:
         who = names([each.member.node_id for each in down])
         text += f" {who} {verb(episode, 'has/have/had', len(down))} been gone again for {_length(down)}."
@@ -204,21 +215,21 @@ def restarted_often(history: OutageHistory, outages: Sequence[Outage], episode: 
 def replaced(history: OutageHistory, ends: Sequence[Outage], episode: Episode, remark: str = "") -> Words:
     """Describe nodes that ended while others started in their roles."""
     when = "" if any(each.member.lived for each in ends) else " before the capture"
-    text = f"{names(episode.nodes)} left{when}{remark}.{_role_counts(history, ends)}{_vacancy(history, ends)}"
-    check = "If you did not roll out or scale, check whether the old nodes have crashed or are cut off."
+    text = f"{names(episode.nodes)} left{when}.{remark}{_role_counts(history, ends)}{_vacancy(history, ends)}"
+    check = "If this wasn't a rollout or a scale-down, check whether the old nodes have crashed or are cut off."
     return Words(text, [_silent(episode.nodes)], "state --wide", check)
 
 
 def replaced_often(history: OutageHistory, ends: Sequence[Outage], episode: Episode) -> Words:
     """Describe roles in which also the new nodes ended."""
-    words = replaced(history, ends, episode, f", new nodes as well as old ones: {_BOTH_READINGS}")
+    words = replaced(history, ends, episode, f" They included new nodes as well as old ones. {CRASHES_OR_ROLLOUTS}")
     return words._replace(check=_IF_NO_ROLLOUT)
 
 
 def shut_down(_: OutageHistory, __: Sequence[Outage], episode: Episode) -> Words:
     """Describe nodes that announced their end. That proves SIGTERM, and not why it was sent."""
     text = f"{names(episode.nodes)} left after an announced shutdown."
-    return Words(text, ["the key ingester.status announced it"], f"state --wide{only(episode.nodes)}")
+    return Words(text, ["the ingester.status key announced the shutdown"], f"state --wide{only(episode.nodes)}")
 
 
 def draining(history: OutageHistory, drains: Sequence[Outage], episode: Episode) -> Words:
@@ -226,7 +237,7 @@ def draining(history: OutageHistory, drains: Sequence[Outage], episode: Episode)
     was = verb(episode, "has been/have been/was")
     return Words(
         f"{names(episode.nodes)} {was} shutting down for {_length(drains)}.{_vacancy(history, drains)}",
-        ["the key ingester.status announced the shutdown, and the heartbeat went on rising"],
+        ["the ingester.status key announced the shutdown, but the heartbeat kept increasing"],
         f"timeline --key ingester.status{only(episode.nodes)}",
         "Check its log, and whether it can upload and publish its splits.",
     )
@@ -234,10 +245,9 @@ def draining(history: OutageHistory, drains: Sequence[Outage], episode: Episode)
 
 def moved(old: str, new: str, _: OutageHistory, __: Sequence[Outage], episode: Episode) -> Words:
     """Describe nodes that have left the cluster ``old`` for the cluster ``new``."""
-    has = verb(episode, "has/have/had")
     return Words(
-        f"{names(episode.nodes)} {has} the cluster_id {short(new)}, no longer {short(old)}.",
-        [f"the heartbeats of {counted(len(episode.nodes), 'node')} rose in cluster {short(new)}"],
+        f"{names(episode.nodes)} changed cluster_id from {short(old)} to {short(new)}.",
+        [f"cluster {short(new)} has new heartbeats from {counted(len(episode.nodes), 'node')}"],
         timeline("joined,bad-cluster", episode),
-        "Check the cluster_id: nodes refuse the Syns of another cluster.",
+        "Check the cluster_id: nodes reject Syns from another cluster.",
     )

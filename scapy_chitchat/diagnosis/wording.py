@@ -17,27 +17,37 @@ from scapy_chitchat.cluster.results.reachability import Isolated, Misaddressed
 from scapy_chitchat.cluster.traffic.requests import LATE_AFTER
 from scapy_chitchat.diagnosis.entries import OUTAGES, Incident
 from scapy_chitchat.diagnosis.episode import Episode, Words, length_of
-from scapy_chitchat.diagnosis.problem import ProblemKind, duration, extent, listed, milliseconds, names, short, side
+from scapy_chitchat.diagnosis.problem import (
+    ProblemKind,
+    duration,
+    extent,
+    how_often,
+    listed,
+    milliseconds,
+    names,
+    short,
+    side,
+)
 from scapy_chitchat.util import shell
 from scapy_chitchat.util.text import counted
 from scapy_chitchat.wire.protocol import DIGEST_PANICS_ABOVE
 
 CHECKS: dict[ProblemKind, str] = {
-    "split": "the network and the firewalls between the sides",
-    "not-ready": "the log, and that the metastore is READY and can be reached",
-    "same-name": "the node_id in their configurations",
-    "stuck": "its largest value on the node itself (Quickwit: /api/v1/cluster)",
-    "digest-limit": "how many dead nodes the digests still name",
+    "split": "the network and any firewalls between these nodes",
+    "not-ready": "the logs, and make sure the metastore is READY and reachable",
+    "same-name": "the node_id in each node's configuration",
+    "stuck": "the node itself for its largest value (in Quickwit, see /api/v1/cluster)",
+    "digest-limit": "how many dead nodes are still listed in the digests",
     "bad-address": "its advertise address",
-    "paused": "CPU limits, memory and disk of the host",
+    "paused": "the host's CPU limits, memory and disk",
     "lossy": "firewalls, MTU and receive buffers",
-    "alone": "the seeds, and the way to them",
+    "alone": "that the seeds are correct and reachable",
     "apart": "the seeds and the cluster_id",
-    "behind": "which keys change so often",
-    "ignored": "the chitchat versions of the nodes",
+    "behind": "which keys are changing so often",
+    "ignored": "which version of chitchat each node is running",
     "other-cluster": "the seeds and the cluster_id",
     "slow": "CPU limits and load, then the network",
-    "restarted": "the log of the previous start",
+    "restarted": "the log from the previous run",
 }
 """What to check first after a problem or a warning, by its kind."""
 
@@ -45,8 +55,10 @@ STALLED_OR_CUT_OFF = "Check whether the process stalled or was cut off."
 """The advice for a node that was not heard for a while."""
 EITHER_SIDE = "Check whether one side stopped or was cut off."
 """The advice for a capturing node that misses many others."""
-_MTU = "Check whether IP fragments are dropped, or the MTU is too small."
-_ENDINGS = {"restarted": " It ended with a restart.", "gone": " Then the node was gone."}
+CRASHES_OR_ROLLOUTS = "This could be due to crashes or rollouts."
+"""The two explanations for repeated restarts, which look the same in the gossip."""
+_MTU = "Check whether IP fragments are being dropped or the MTU is too small."
+_ENDINGS = {"restarted": " It ended with a restart.", "gone": " The node then disappeared."}
 
 
 def describe(entry: Incident) -> Words:
@@ -61,8 +73,8 @@ def describe(entry: Incident) -> Words:
         text += f" {'Then' if number else opening} {words.text}"
         evidence = [*evidence, *words.evidence]
     if main.not_ready:
-        text += f" Meanwhile, {counted(len(main.not_ready), 'node')} turned NOT_READY."
-        evidence = [*evidence, f"the key readiness of {names(main.not_ready)} turned NOT_READY"]
+        text += f" Meanwhile, {counted(len(main.not_ready), 'node')} became NOT_READY."
+        evidence = [*evidence, f"the readiness key changed to NOT_READY on {names(main.not_ready)}"]
     if len(times) > len(main.times):
         text += _repeats(entry)
     elif entry.until and main.kind not in (*OUTAGES, "address-taken", "apart"):
@@ -95,12 +107,12 @@ def _told_alongside(entry: Incident) -> list[Episode]:
 def _repeats(entry: Incident) -> str:
     """Return a sentence that counts the times of an entry, and says if they were not all of the same nodes."""
     main, count = entry.main, len(entry.times)
-    in_all = f"for {_total_length(entry)} in all"
+    in_all = f"for a total of {_total_length(entry)}"
     if any(not {*main.nodes} <= {*each.nodes} or each.sides != main.sides for each in entry.episodes):
-        return f" It was one of {count:,} episodes among these nodes, {in_all}."
+        return f" These nodes had {count:,} such episodes, {in_all}."
     if any(each.kind != main.kind for each in entry.episodes):
-        return f" It was one of {count:,} outages, {in_all}."
-    return f" That happened {count:,} times, {in_all}."
+        return f" This was one of {count:,} outages, which lasted {_total_length(entry)} in total."
+    return f" This happened {how_often([count])}, {in_all}."
 
 
 def _ending(entry: Incident) -> str:
@@ -108,9 +120,9 @@ def _ending(entry: Incident) -> str:
     last, length = max(entry.episodes, key=lambda each: each.end), length_of(entry.times)
     has_length = entry.main.kind == "not-ready" and entry.main.words is not ingester_failed
     lasted = _total_length(entry)
-    text = f" That lasted {lasted}{' in all' * (len(entry.times) > 1)}." if length and not has_length else ""
+    text = f" This lasted {lasted}{' in total' * (len(entry.times) > 1)}." if length and not has_length else ""
     if last.ending == "unknown":
-        return f"{text} The capture does not show its end."
+        return f"{text} The capture doesn't show when this stopped."
     return text + (_ENDINGS.get(last.ending, "") if len({*last.nodes, *entry.main.nodes}) == 1 else "")
 
 
@@ -186,26 +198,29 @@ def split(found: Split, episode: Episode) -> Words:
     between = f"between {listed(map(side, found.sides[::-1]))}"
     if found.lost_from is not None:
         between = f"from {side(found.sides[found.lost_from])} to {side(found.sides[1 - found.lost_from])}"
-    text = f"The cluster is partitioned: messages {between} are lost."
+    text = f"The cluster is partitioned: messages {between} are being lost."
     if episode.until is not None:
         length = duration((found.until or episode.until) - found.since)
         if episode.from_start:
             length = f"at least {length}"
-        end = "and healed" if found.has_healed else "until one side fell silent"
-        text = f"The cluster was partitioned for {length}, {end}: messages {between} were lost."
-    evidence = f"frame {found.frame}: the heartbeats of each side rise, but not in the digests of the other"
+        end = "and then healed" if found.has_healed else "until one side went silent"
+        text = f"The cluster was partitioned for {length} {end}: messages {between} were lost."
+    evidence = f"frame {found.frame}: each side's heartbeats are increasing, but not in the other side's digests"
     return Words(text, [evidence], "timeline --kind split")
 
 
 def strangers(found: Split, cluster_id: str, episode: Episode) -> Words:
     """Describe groups with the same cluster_id that do not know each other, or did not until they met."""
-    groups, evidence = listed(map(side, found.sides)), [f"frame {found.frame}: no digest named nodes of both"]
+    groups, evidence = (
+        listed(map(side, found.sides)),
+        [f"frame {found.frame}: no digest listed nodes from more than one group"],
+    )
     if not found.has_healed:
         do, have = verb(episode, "do/do/did"), verb(episode, "have/have/had")
-        text = f"{groups} {do} not know each other, although all {have} the cluster_id {short(cluster_id)}."
+        text = f"{groups} {do} not know about each other, although they all {have} cluster_id {short(cluster_id)}."
         return Words(text, evidence, "state")
     why = f" when {names(found.joined_by)} joined" if found.joined_by else ""
-    text = f"Clusters became one{why}: {groups} did not know each other before."
+    text = f"Separate clusters merged{why}: until then, {groups} did not know about each other."
     return Words(text, evidence, f"timeline --kind alive{only(found.joined_by)}")
 
 
@@ -215,17 +230,15 @@ def alone(isolated: Sequence[Isolated], episode: Episode) -> Words:
     seeds = sorted(first.seeds)
     if not seeds:
         whom, whose = ("itself", "its seed") if len(isolated) == 1 else ("themselves", "their seeds")
-        talks, leads = verb(episode, "talks/talk/talked"), verb(episode, "leads/lead/led")
-        text = f"{who} {talks} only to {whom}: {whose} {leads} back."
-        return Words(text, ["all that it sends comes back"], command)
+        talks, points = verb(episode, "talks/talk/talked"), verb(episode, "points/point/pointed")
+        text = f"{who} only {talks} to {whom}: {whose} {points} back to {'it' if len(isolated) == 1 else 'them'}."
+        return Words(text, ["every message it sends comes back to it"], command)
     if first.knows_others:
-        state, asked = f"{verb(episode, 'knows/know/knew')} only each other", sum(first.seeds.values())
+        state, asked = f"only {verb(episode, 'knows/know/knew')} about each other", sum(first.seeds.values())
     else:
         state, asked = f"{verb(episode, 'is/are/was/were')} alone", sum(sum(each.seeds.values()) for each in isolated)
     answers = verb(episode, "never answers/never answer/did not answer", len(seeds))
-    return Words(
-        f"{who} {state}: {names(seeds)} {answers}.", [f"{counted(asked, 'message')} without an answer"], command
-    )
+    return Words(f"{who} {state}: {names(seeds)} {answers}.", [f"{counted(asked, 'message')} went unanswered"], command)
 
 
 # --- readiness ---
@@ -233,12 +246,12 @@ def alone(isolated: Sequence[Isolated], episode: Episode) -> Words:
 
 def not_ready(episode: Episode, lengths: Sequence[int] = ()) -> Words:
     """Describe nodes that gossip, but are NOT_READY. ``lengths``: for how long each one is, if they are several."""
-    text = f"{names(episode.nodes)} {verb(episode, 'gossips/gossip/gossiped')}, but "
+    text = f"{names(episode.nodes)} {verb(episode, 'is/are/was/were')} gossiping but "
     length = extent(lengths or [episode.length], duration if episode.until is None else _about)
     if episode.is_partly_unseen:
         length = f"at least {duration(min(lengths or [episode.length]))}"
     text += f"{verb(episode, 'has been/have been/was/were')} NOT_READY for {length.replace('to about', 'to')}."
-    evidence = f"the key readiness {verb(episode, 'is/is/was')} NOT_READY"
+    evidence = f"the readiness key {verb(episode, 'is/is/was')} NOT_READY"
     return Words(text, [evidence], f"timeline --key readiness{only(episode.nodes)}", _readiness_advice(episode))
 
 
@@ -247,7 +260,7 @@ def _readiness_advice(episode: Episode) -> str:
     waits = "a starting indexer, janitor or compactor stays NOT_READY until it reaches the control plane"
     if absent := episode.absent_control_planes:
         was = "was" if len(absent) == 1 else "were"
-        return f"Check the control plane first: {names(absent)} {was} gone during this time, and {waits}."
+        return f"Check the control plane first: {names(absent)} {was} gone at the time, and {waits}."
     if episode.needs_control_plane:
         return f"Check {CHECKS['not-ready']}. Also, {waits}."
     return ""
@@ -257,10 +270,10 @@ def ingester_failed(episode: Episode) -> Words:
     """Describe indexers whose ingester has failed."""
     has, was = verb(episode, "has/has/had"), verb(episode, "is/is/was")
     return Words(
-        f"The ingester of {names(episode.nodes)} {has} failed: ingester.status {was} failed.",
-        [f"the newest version of the key ingester.status {was} failed"],
+        f'The ingester on {names(episode.nodes)} {has} failed: ingester.status {was} "failed".',
+        [f'the latest value of the ingester.status key {was} "failed"'],
         f"timeline --key ingester.status --key readiness{only(episode.nodes)}",
-        "Check the log, and the disk of the write-ahead log.",
+        "Check the node's log, and the disk that holds its write-ahead log.",
     )
 
 
@@ -270,26 +283,25 @@ def ingester_failed(episode: Episode) -> Words:
 def stuck(event: Event, lacking: int, episode: Episode) -> Words:
     """Describe a node with a key-value that fits no datagram. Other nodes lack so many of its versions."""
     sent, who = _number(event.from_version_excluded), names(episode.nodes)
-    versions = f"version {sent + 1:,} reaches" if lacking == 1 else f"versions {sent + 1:,} to {sent + lacking:,} reach"
-    text = f"{who} has a key-value that fits no datagram: its {versions} no other node."
+    versions = f"version {sent + 1:,}" if lacking == 1 else f"versions {sent + 1:,} to {sent + lacking:,}"
+    text = f"{who} has a value that is too large for a datagram, so its peers can't get {versions}."
     if episode.until is not None:
-        text = f"{who} had a key-value that fit no datagram: its changes reached no other node."
-    evidence = f"{_frame(event)}: others send nothing above version {sent:,}, although there is more"
+        text = f"{who} had a value that was too large for a datagram, so its peers couldn't get its changes."
+    evidence = f"{_frame(event)}: its peers send nothing after version {sent:,}, although later versions exist"
     if episode.until and episode.ending == "recovered":
-        return Words(
-            text, [evidence], timeline("stuck,changed,deleted", episode), "Check which key it changed at the end."
-        )
+        advice = "Check which key it changed just before it recovered."
+        return Words(text, [evidence], timeline("stuck,changed,deleted", episode), advice)
     return Words(text, [evidence], timeline("stuck", episode))
 
 
 def lagging(versions: int, episode: Episode) -> Words:
     """Describe a node whose changes reach no other node in time."""
-    changes, spreads = verb(episode, "changes/change/changed"), verb(episode, "spreads/spreads/spread")
+    changes, can = verb(episode, "changes/change/changed"), verb(episode, "can/can/could")
     are = verb(episode, "are/are/were")
     return Words(
-        f"{names(episode.nodes)} {changes} its keys faster than gossip {spreads} them: all others {are} at least "
+        f"{names(episode.nodes)} {changes} its keys faster than gossip {can} spread them: all its peers {are} at least "
         f"{counted(versions, 'version')} behind.",
-        ["no digest has the version that it had itself five rounds before"],
+        ["no peer's digest has reached the version that the node was at five rounds earlier"],
         f"state --wide{only(episode.nodes)}",
     )
 
@@ -298,8 +310,8 @@ def many_changes(changes: int, episode: Episode) -> Words:
     """Describe a node that changes its keys so many times a second."""
     did = verb(episode, "changes/change/changed")
     return Words(
-        f"{names(episode.nodes)} {did} its keys {changes:,} times a second: each change goes to every node.",
-        [f"its max_version rises by {changes:,} a second"],
+        f"{names(episode.nodes)} {did} its keys {changes:,} times a second, and each change has to reach every node.",
+        [f"its max_version increases by {changes:,} per second"],
         timeline("changed", episode),
     )
 
@@ -308,9 +320,9 @@ def large_digest(events: Sequence[Event], episode: Episode) -> Words:
     """Describe digests that nearly fill a datagram."""
     largest = max(events, key=lambda event: _number(event.bytes))
     return Words(
-        f"The digest {verb(episode, 'has/has/had')} {_number(largest.bytes):,} bytes: above {DIGEST_PANICS_ABOVE:,} "
-        "nodes can panic and fall silent. Shorten their node_ids, or set all nodes to protocol V1 if they can read it "
-        "(chitchat 0.12).",
+        f"The digest {verb(episode, 'is/is/was')} {_number(largest.bytes):,} bytes long. Above "
+        f"{DIGEST_PANICS_ABOVE:,} bytes, nodes can panic and stop gossiping. Use shorter node_ids, or switch to "
+        "protocol V1 if all nodes support it (chitchat 0.12 or later).",
         [f"{_frame(largest)}: a digest with {_number(largest.entries):,} entries"],
         "timeline --kind digest-near-limit",
     )
@@ -319,10 +331,10 @@ def large_digest(events: Sequence[Event], episode: Episode) -> Words:
 def unsent_answers(first: Event, times: int, episode: Episode) -> Words:
     """Describe missing answers that fill a datagram. The capture may be from the other end of their way."""
     return Words(
-        f"Large answers of {names(episode.nodes)} are missing.",
-        [f"{_frame(first)}: the first of {times:,}"],
+        f"Large answers from {names(episode.nodes)} are missing.",
+        [f"{_frame(first)}: the first of {times:,} missing answers"],
         "timeline --kind oversized-answer",
-        "Check whether they did not fit a datagram, or the network lost them.",
+        "Check whether they were too large for a datagram or were lost in the network.",
     )
 
 
@@ -331,23 +343,25 @@ def unsent_answers(first: Event, times: int, episode: Episode) -> Words:
 
 def same_name(event: Event, has_come_back: bool, episode: Episode) -> Words:
     """Describe two live nodes with one node_id. ``has_come_back``: the first was gone when the second started."""
-    have, are = verb(episode, "have/have/had"), verb(episode, "are/are/were")
-    text = f"Two live nodes {have} the node_id {names(episode.nodes)}: they {are} at {_addresses(event)}."
+    share = verb(episode, "share/share/shared")
+    text = f"Two live nodes, at {_addresses(event)}, {share} the node_id {names(episode.nodes)}."
     check = ""
     if has_come_back:
         text += " The first was silent when the second started, but has come back."
-        check = "Check whether the first one should still run."
-    return Words(text, [f"{_frame(event)}: the heartbeats of both rise"], timeline("same-name", episode), check)
+        check = "Check whether the first one should still be running."
+    return Words(
+        text, [f"{_frame(event)}: both nodes' heartbeats are increasing"], timeline("same-name", episode), check
+    )
 
 
 def shared_address(event: Event, episode: Episode) -> Words:
     """Describe two live nodes that advertise one address."""
     advertise, reaches = verb(episode, "advertises/advertise/advertised"), verb(episode, "reaches/reaches/reached")
     return Words(
-        f"{names(episode.nodes)} both {advertise} {_addresses(event)}: a message to it {reaches} only one of them.",
-        [f"{_frame(event)}: the heartbeats of both rise"],
+        f"{names(episode.nodes)} both {advertise} {_addresses(event)}, so each message only {reaches} one of them.",
+        [f"{_frame(event)}: both nodes' heartbeats are increasing"],
         "timeline --kind odd-address",
-        "Check who assigned the address twice.",
+        "Check how both nodes got the same address.",
     )
 
 
@@ -355,20 +369,21 @@ def odd_address(event: Event, episode: Episode) -> Words:
     """Describe a node that advertises an address at which no other node can reach it."""
     advertises, cannot = verb(episode, "advertises/advertise/advertised"), verb(episode, "cannot/cannot/could not")
     return Words(
-        f"{names(episode.nodes)} {advertises} {_addresses(event)}, where others {cannot} reach it: {short(event.why)}.",
-        [f"{_frame(event)}: a digest with this address"],
+        f"{names(episode.nodes)} {advertises} {_addresses(event)}, where its peers {cannot} reach it "
+        f"({short(event.why)}).",
+        [f"{_frame(event)}: a digest lists this address"],
         timeline("odd-address", episode),
     )
 
 
 def misaddressed(found: Misaddressed, episode: Episode) -> Words:
     """Describe a node that nobody reaches, because it advertises another address than the one from which it sends."""
-    sends, reaches = verb(episode, "sends/send/sent"), verb(episode, "reaches/reaches/reached")
+    sends, gets = verb(episode, "sends/send/sent"), verb(episode, "gets/gets/got")
     advertises = verb(episode, "advertises/advertise/advertised")
     return Words(
-        f"{short(found.node_id)} {sends} from {found.address}, but {advertises} {found.advertised}: "
-        f"nobody {reaches} it there.",
-        ["it gets answers, and answers no request itself"],
+        f"{short(found.node_id)} {sends} from {found.address} but {advertises} {found.advertised}, "
+        f"and nothing sent to that address {gets} through.",
+        ["its own requests are answered, but it never answers any"],
         read_from(found.address),
     )
 
@@ -376,9 +391,10 @@ def misaddressed(found: Misaddressed, episode: Episode) -> Words:
 def addresses_taken(events: Sequence[Event], _: Episode) -> Words:
     """Describe nodes that have the addresses of nodes that are gone."""
     nodes, before = [each.node_id or "" for each in events], [str(each.earlier_node_id) for each in events]
-    text = f"{names(nodes)} have addresses now that {names(before)} had."
+    text = f"{names(nodes)} now have addresses that used to belong to {names(before)}."
     if len(events) == 1:
-        text = f"{short(nodes[0])} has the address {_addresses(events[0])} now, which {short(before[0])} had."
+        address = _addresses(events[0])
+        text = f"{short(nodes[0])} now has the address {address}, which used to belong to {short(before[0])}."
     evidence = [f"{_frame(each)}: {short(each.node_id)} sends from {_addresses(each)}" for each in events]
     return Words(text, evidence, "timeline --kind address-taken")
 
@@ -386,10 +402,11 @@ def addresses_taken(events: Sequence[Event], _: Episode) -> Words:
 def refused(first: Event, times: int, other: str | None, is_alone: bool, episode: Episode) -> Words:
     """Describe nodes whose Syns were refused by nodes of the cluster ``other``, which is None if it is unknown."""
     cluster = "another cluster" if other is None else f"cluster {short(other)}"
-    knows = f", and {verb(episode, 'knows/know/knew')} no other node" if is_alone else ""
+    rejected = "a Syn was rejected" if times == 1 else f"the first of {times:,} rejected Syns"
+    knows = f" and {verb(episode, 'has/have/had')} no peers" if is_alone else ""
     return Words(
-        f"{names(episode.nodes)} of cluster {short(first.cluster_id)} sent Syns to nodes of {cluster}{knows}.",
-        [f"{_frame(first)}: the first of {times:,} refusals"],
+        f"{names(episode.nodes)} (cluster {short(first.cluster_id)}) sent Syns to nodes in {cluster}{knows}.",
+        [f"{_frame(first)}: {rejected}"],
         timeline("bad-cluster", episode),
     )
 
@@ -411,9 +428,9 @@ def _link_words(text: str, ways: Sequence[Way], failure: str = "got no answer") 
 
 def ignored(ways: Sequence[Way], episode: Episode) -> Words:
     """Describe nodes that cannot read protocol V1."""
-    senders, answers = names(sorted({source for source, *_ in ways})), verb(episode, "answers/answer/answered")
-    why = "these Syns use protocol V1, which nodes before chitchat 0.12 cannot read"
-    return _link_words(f"{names(episode.nodes)} {answers} no Syn of {senders}: {why}.", ways)
+    senders, does = names(sorted({source for source, *_ in ways})), verb(episode, "does/do/did")
+    why = "These Syns use protocol V1, which nodes older than chitchat 0.12 can't read"
+    return _link_words(f"{names(episode.nodes)} {does} not answer Syns from {senders}. {why}.", ways)
 
 
 Fate = Literal["lost", "unanswered", "large-lost", "unread"]
@@ -432,21 +449,24 @@ def _between(ends: Ends) -> str:
 
 def lost(share: float, fate: Fate, ends: Ends, ways: Sequence[Way], episode: Episode) -> Words:
     """Describe this ``share`` of requests without an answer."""
-    way, are = _between(ends), verb(episode, "are/are/were")
+    way, are = _between(ends), verb(episode, "are being/are being/were")
+    arrive, do = verb(episode, "arrive/arrive/arrived"), verb(episode, "do/do/did")
     texts = {
         "lost": f"Messages {way} {are} lost: {share:.0%} of the requests {verb(episode, 'get/get/got')} no answer.",
         "unanswered": f"{share:.0%} of the requests {way} {verb(episode, 'get/get/got')} no answer.",
-        "large-lost": f"Large messages {way} {are} lost (heartbeats arrive, keys do not).",
-        "unread": f"{share:.0%} of the requests {way} {verb(episode, 'arrive/arrive/arrived')}, but {are} not read.",
+        "large-lost": f"Large messages {way} {are} lost (heartbeats {arrive}, but keys {do} not).",
+        "unread": f"{share:.0%} of the requests {way} {arrive} but {verb(episode, 'are/are/were')} not read.",
     }
     return _link_words(texts[fate], ways)._replace(check=_MTU if fate == "large-lost" else "")
 
 
 def too_large(is_late: bool, ends: Ends, ways: Sequence[Way], episode: Episode) -> Words:
     """Describe links on which only small messages pass promptly."""
-    are, passes = verb(episode, "are/are/were"), verb(episode, "pass/pass/passed")
-    fate = f"late, while small ones {are} not" if is_late else f"lost, while small ones {passes}"
-    words = _link_words(f"Large messages {_between(ends)} {are} {fate}.", ways, "were large, and got no prompt answer")
+    are, get = verb(episode, "are being/are being/were"), verb(episode, "get/get/got")
+    fate = f"delayed, while small ones {get} through on time" if is_late else f"lost, while small ones {get} through"
+    words = _link_words(
+        f"Large messages {_between(ends)} {are} {fate}.", ways, "were large and weren't answered promptly"
+    )
     return words._replace(check="" if is_late else _MTU)
 
 
@@ -455,13 +475,13 @@ def slow(response_time: int, usual: int, answers: Ends, ways: Sequence[Way], epi
     what = f"Answers {_between(answers)} {verb(episode, 'are/are/were')} slow"
     if len(episode.nodes) == 1:
         what = f"{names(episode.nodes)} {verb(episode, 'answers/answer/answered')} slowly"
-    others = f"where other nodes {verb(episode, 'take/take/took')} {milliseconds(usual)}"
+    others = f"compared with {milliseconds(usual)} for other nodes"
     words = _link_words(f"{what}: a median of {milliseconds(response_time)}, {others}.", ways, "were slow")
-    return words._replace(check=f"If the distance does not explain that, check {CHECKS['slow']}.")
+    return words._replace(check=f"If distance doesn't explain this, check {CHECKS['slow']}.")
 
 
 def late_in_bursts(share: float, ways: Sequence[Way], episode: Episode) -> Words:
     """Describe bursts of late answers."""
     who, late = names(episode.nodes), f"{share:.0%} of the answers took over {LATE_AFTER // MILLISECOND} ms"
-    place = f"{who} or its network" if len(episode.nodes) == 1 else f"The traffic of {who}"
-    return _link_words(f"{place} {verb(episode, 'is/is/was')} slow in bursts: {late}.", ways, "were answered late")
+    place = f"{who} or its network" if len(episode.nodes) == 1 else f"Traffic to or from {who}"
+    return _link_words(f"{place} {verb(episode, 'is/is/was')} intermittently slow: {late}.", ways, "were answered late")

@@ -74,7 +74,7 @@ def test_without_a_problem_the_exit_code_is_0() -> None:
     done = run("diagnose", THREE)
     assert (done.returncode, done.stderr) == (0, "")
     assert done.stdout.startswith(
-        "No problem found in 564 messages of 6.0 s (+0.000 to +6.000): all 3 members were heard"
+        "No problem found in 564 messages of 6.0 s (+0.000 to +6.000): all 3 members were live"
     )
     assert run("diagnose", PCAPS / "v1-emptied-nodes.pcap.gz").returncode == 0, "a note is no problem"
 
@@ -101,7 +101,7 @@ def test_what_cannot_be_judged_is_no_healthy_cluster(arguments: list[object], co
 def test_ctrl_c_prints_the_answer_so_far() -> None:
     code, said = interrupt("diagnose", "-")
     assert code == 130
-    assert "interrupted: this is the result for what was read so far" in said
+    assert "interrupted: the result only covers what was read so far" in said
 
 
 def test_the_command_reads_as_this_one_did() -> None:

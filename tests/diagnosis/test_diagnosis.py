@@ -123,7 +123,7 @@ def test_an_old_node_that_cannot_read_the_others_is_named() -> None:
     """Real nodes: two of 0.13 send protocol V1, and one of 0.11 answers only what they answer to its own Syns."""
     _, (problem,) = diagnosed(KNOWN_FAULTS / "old-node-asked-in-v1.pcap.gz")
     assert (problem.severity, problem.kind, problem.nodes) == ("warning", "ignored", ["old-1"])
-    assert problem.text.startswith("old-1 answers no Syn of new-1 and new-2")
+    assert problem.text.startswith("old-1 does not answer Syns from new-1 and new-2")
 
 
 def test_who_has_answered_before_is_not_said_to_answer_nothing() -> None:

@@ -32,15 +32,15 @@ from tests.support.scripted_messages import A, B, C
 EPISODES = KNOWN_FAULTS / "episodes"
 
 OVER = {
-    "quickwit-metastore-away": ("restarted", "quickwit-metastore-0", 29, 154, "Meanwhile, 3 nodes turned NOT_READY"),
+    "quickwit-metastore-away": ("restarted", "quickwit-metastore-0", 29, 154, "Meanwhile, 3 nodes became NOT_READY"),
     "hung-until-liveness-kill-node": ("restarted", "quickwit-indexer-1", 36, 77, "after 41.1 s of silence"),
     "own-vm-unplugged-node": ("unreachable", "qw-search-a", 35, 85, "qw-search-a did not hear"),
     "switch-reboot-node": ("unreachable", "qw-search-a", 35, 75, "qw-search-a did not hear"),
-    "switch-reboot": ("split", "qw-meta", 35, 75, "and healed"),
+    "switch-reboot": ("split", "qw-meta", 35, 75, "and then healed"),
     "postgres-failover-node": ("not-ready", "quickwit-searcher-0", 35, 104, "for about 60 s to 61 s"),
-    "readiness-flaps": ("not-ready", "quickwit-searcher-1", 35, 105, "That happened 4 times"),
+    "readiness-flaps": ("not-ready", "quickwit-searcher-1", 35, 105, "This happened 4 times"),
     "duplicate-ip": ("bad-address", "quickwit-searcher-2", 41, 85, "both advertised"),
-    "shard-list-too-large": ("stuck", "quickwit-indexer-0", 35, 88, "That lasted about 54 s"),
+    "shard-list-too-large": ("stuck", "quickwit-indexer-0", 35, 88, "This lasted about 54 s"),
     "policy-late-for-new-pod": ("alone", "quickwit-searcher-2", 35, 85, "was alone"),
 }
 """The only warning of each capture: its kind, one of its nodes, its start and end in seconds, and some words."""

@@ -20,28 +20,30 @@ SAID = {
     "after-a-rollout": {},
     "probed": {},
     "decommissioned": {"note removed": "indexer-2 left after an announced shutdown"},
-    "rollout-of-a-deployment": {"note removed": "3 searcher nodes ended and 3 started, with never fewer than 3"},
+    "rollout-of-a-deployment": {"note removed": "3 searcher nodes left and 3 joined, with at least 3 running"},
     # a node that others do not hear, or that hears none
     "gone-before-the-capture": {"warning unreachable": "searcher-1 (10.77.0.15:7280) has been gone for at least"},
     "three-end-one-starts": {"warning unreachable": "w7ndk (10.77.0.14:7280) and searcher-5d8f9c7b6-x2mfp"},
     "rounds-of-five-seconds": {"warning paused": "indexer-0 stalled for 74.7 s"},
     "alone": {"warning alone": "searcher-9 is alone: [fd00:77::99]:7280 never answers"},
-    "seed-leads-back": {"warning alone": "searcher-1 talks only to itself"},
-    "two-clusters-of-one-name": {"warning apart": "do not know each other, although all have the cluster_id prod"},
+    "seed-leads-back": {"warning alone": "searcher-1 only talks to itself"},
+    "two-clusters-of-one-name": {
+        "warning apart": "do not know about each other, although they all have cluster_id prod"
+    },
     "other-cluster-id": {
-        "warning other-cluster": "searcher-1 have the cluster_id prod-eu, no longer prod",
+        "warning other-cluster": "searcher-1 changed cluster_id from prod to prod-eu",
     },
     "same-generation": {"problem unreachable": "The generation_id of searcher-1 stayed the same"},
     # messages between living nodes
     "cut-off-from-two": {"warning lossy": "Messages from 2 nodes (indexer-2 and searcher-0) to indexer-1"},
     "firewall-admits-one": {"warning lossy": "100% of the requests from 4 nodes (indexer-0, "},
     "loss-between-sites": {"warning lossy": "% of the requests from metastore-0 to 3 nodes"},
-    "large-answers-lost": {"warning lossy": "to searcher-1 are lost (heartbeats arrive, keys do not)"},
+    "large-answers-lost": {"warning lossy": "to searcher-1 are being lost (heartbeats arrive, but keys do not)"},
     "large-messages-of-one-lost": {"warning lossy": "Large messages from indexer-2 to control-plane-0"},
-    "stands-still-again": {"warning slow": "searcher-1 or its network is slow in bursts: 2"},
+    "stands-still-again": {"warning slow": "searcher-1 or its network is intermittently slow: 2"},
     "one-way-and-a-death": {
         "problem unreachable": "janitor-0 (10.77.0.11:7280) has been gone for 55.8 s",
-        "warning lossy": "Messages from indexer-2 to searcher-1 are lost",
+        "warning lossy": "Messages from indexer-2 to searcher-1 are being lost",
     },
 }
 """Of each capture the problems, by severity and kind, and what the sentence has."""

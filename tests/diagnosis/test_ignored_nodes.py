@@ -102,14 +102,14 @@ def test_a_node_that_returns_from_a_long_partition_is_not_ignored(tmp_path, host
 
 def test_the_downtime_before_a_node_is_ignored_is_reported_too(tmp_path):
     (problem,) = problems(simulate([kill(100), start(VICTIM, 160)], 200), tmp_path, None)
-    assert re.search(r"^n3 keeps sending.* Before that, n3 restarted, after 6\d\.\d s of silence", problem.text)
+    assert re.search(r"^n3 keeps sending.* Before that, n3 restarted after 6\d\.\d s of silence", problem.text)
 
 
 def test_a_peers_restart_does_not_end_the_problem(tmp_path):
     steps = [*restart(110), {**kill(150), "host": address(PEER)}, {**start(PEER, 152), "generation": 1}]
     (problem,) = [problem for problem in problems(simulate(steps, 200), tmp_path, PEER, 130) if problem.nodes == ["n3"]]
     assert problem.until is None
-    assert "times" not in problem.text
+    assert not re.search("times|twice", problem.text)
 
 
 def test_late_messages_from_a_dead_node_do_not_make_it_look_ignored(tmp_path):

@@ -31,9 +31,13 @@ def problems_in(path: Path) -> list[Problem]:
 @pytest.mark.parametrize(
     ("name", "node", "words"),
     [
-        ("throttled-in-bursts", "quickwit-searcher-1", "is slow in bursts: 2"),
-        ("receive-buffer-full", "ip-10-0-3-17", "to ip-10-0-3-17 arrive, but are not read."),
-        ("fragments-dropped-at-receiver", "searcher-1", "to searcher-1 are lost (heartbeats arrive, keys do not)"),
+        ("throttled-in-bursts", "quickwit-searcher-1", "is intermittently slow: 2"),
+        ("receive-buffer-full", "ip-10-0-3-17", "to ip-10-0-3-17 arrive but are not read."),
+        (
+            "fragments-dropped-at-receiver",
+            "searcher-1",
+            "to searcher-1 are being lost (heartbeats arrive, but keys do not)",
+        ),
     ],
 )
 def test_one_host_shows_the_fault(name: str, node: str, words: str) -> None:
@@ -119,7 +123,7 @@ def test_large_messages_are_not_said_to_come_from_a_node_that_sent_none(are_larg
     for outcome in losing.outcomes[:8] + losing.outcomes[12:]:
         outcome.is_large = are_large
     (episode,) = failing_links(facts(links=[losing], starved=frozenset("a")))
-    assert f"Large messages {way} are lost (heartbeats" in episode.words(episode).text
+    assert f"Large messages {way} are being lost (heartbeats" in episode.words(episode).text
 
 
 @pytest.mark.parametrize(("later", "ending"), [([], "unknown"), ([None], "unknown"), ([0.4], "recovered")])

@@ -9,15 +9,15 @@ from tests.support.captures import KNOWN_FAULTS
 from tests.support.commands import run
 
 SAID = {
-    "clusters-merge": (3, "Clusters became one"),
+    "clusters-merge": (3, "Separate clusters merged"),
     "one-way-partition-shrinks": (3, "berlin-3 and berlin-4) to 3 nodes"),
-    "own-slow-uplink": (3, "Answers from or to quickwit-indexer-0 take a median of"),
+    "own-slow-uplink": (3, "Answers to or from quickwit-indexer-0 take a median of"),
     "qw-crash-loops-excuse-each-other": (3, "quickwit-searcher-0 and quickwit-searcher-1 restarted 6 times each"),
     "qw-healed-mtu-turns-its-direction": (3, "100% of the requests from quickwit-searcher-1"),
-    "qw-link-blips": (3, "cskll got no answer in bursts of 39 to 44, 6 times"),
-    "qw-nat-copies-counted-as-losses": (0, "4 members gossiped"),
-    "seven-tasks-counted-as-one": (3, "and 2 more gossiped, but were NOT_READY for about 27 s to 28 s"),
-    "tunnel-fails-both-ways": (3, "and healed: messages between 2 nodes"),
+    "qw-link-blips": (3, "cskll went unanswered in bursts of 39 to 44. This happened 6 times"),
+    "qw-nat-copies-counted-as-losses": (0, "4 members were seen"),
+    "seven-tasks-counted-as-one": (3, "and 2 more were gossiping but were NOT_READY for about 27 s to 28 s"),
+    "tunnel-fails-both-ways": (3, "and then healed: messages between 2 nodes"),
 }
 
 

@@ -55,7 +55,8 @@ def test_three_restarts_are_one_warning_for_all_such_nodes_whatever_the_others_d
     twice = restarting("c", (140, 142), (200, 202))
     assert found(*often, *by_turns, *twice) == ["warning restarted a,b", "note restarted c"]
     assert problems(*often, *by_turns)[0].text == (
-        "a and b restarted 3 to 4 times each, with 6.0 s to 8.0 s of silence in all: crashes, or rollouts."
+        "a and b restarted 3 to 4 times each, with 6.0 s to 8.0 s of silence in total. "
+        "This could be due to crashes or rollouts."
     )
 
 
@@ -100,7 +101,7 @@ def test_a_start_counts_from_two_minutes_before_an_end(started, entry):
 def test_if_fewer_start_than_end_any_of_them_may_be_missing(started):
     (entry,) = problems(node(OLD, until=50), node(OTHER, until=51), node(NEW, started))
     assert (entry.severity, entry.nodes, entry.until) == ("warning", [OLD, OTHER], None)
-    assert "2 web nodes ended and 1 started" in entry.text
+    assert "2 web nodes left and 1 joined" in entry.text
 
 
 def test_a_name_that_ends_during_the_outage_of_another_node_has_not_come_back():
@@ -134,7 +135,7 @@ def test_in_random_histories_each_end_is_named_and_a_smaller_role_gets_no_all_cl
             assert entries[0].severity != "note"
         searchers = [each for each in members if each.services]
         for entry in entries:
-            for fewest in re.findall(r"never fewer than (\d+)", entry.text):
+            for fewest in re.findall(r"with at least (\d+) running", entry.text):
                 for end in (each.last for each in searchers if each.node_id in entry.nodes):
                     assert sum(each.first <= end < each.last for each in searchers) >= int(fewest)
 
@@ -206,7 +207,7 @@ def test_a_slow_renewal_says_how_many_nodes_were_missing_at_once():
         "g": (0, None),
     }
     (entry,) = problems(*(node(name, *life, services="searcher") for name, life in lives.items()))
-    assert "For 49.0 s, the role lacked up to 2 nodes, with never fewer than 2 in service." in entry.text
+    assert "For 49.0 s, this role was up to 2 nodes short, with at least 2 running throughout." in entry.text
 
 
 @pytest.mark.parametrize("start", [0, 40])

@@ -65,7 +65,7 @@ def test_nodes_that_turn_not_ready_without_the_metastore_belong_to_its_problem()
     gossip.run(65)
     (problem,) = gossip.problems()
     assert (problem.severity, problem.nodes) == ("problem", ["metastore-0"])
-    assert problem.text.endswith("Meanwhile, 2 nodes turned NOT_READY.")
+    assert problem.text.endswith("Meanwhile, 2 nodes became NOT_READY.")
 
 
 @pytest.mark.parametrize(
@@ -122,16 +122,20 @@ def test_real_quickwit_gets_a_short_answer(name: str, code: int) -> None:
     done = run("diagnose", PCAPS / f"quickwit-{name}.pcap.gz")
     assert done.returncode == code
     assert len((done.stdout + done.stderr).splitlines()) <= 20
-    assert ("turned NOT_READY" in " ".join(done.stdout.split())) == (name == "metastore-killed")
+    assert ("became NOT_READY" in " ".join(done.stdout.split())) == (name == "metastore-killed")
 
 
 @pytest.mark.parametrize(
     ("capture", "node", "words"),
     [
-        ("quickwit-ingester-failed", "quickwit-indexer-1", "ingester.status is failed"),
-        ("quickwit-advertises-loopback-pod", "quickwit-searcher-1", "advertises 127.0.0.1:7282, where others cannot"),
+        ("quickwit-ingester-failed", "quickwit-indexer-1", 'ingester.status is "failed"'),
+        (
+            "quickwit-advertises-loopback-pod",
+            "quickwit-searcher-1",
+            "advertises 127.0.0.1:7282, where its peers cannot",
+        ),
         ("quickwit-old-pod-comes-back", "quickwit-indexer-1", "the second started, but has come back"),
-        ("quickwit-cluster-id-unset", "quickwit-searcher-1", "and knows no other node"),
+        ("quickwit-cluster-id-unset", "quickwit-searcher-1", "and has no peers"),
         ("nine-restarts", "indexer-2", "restarted 9 times, with 15.8 s"),
     ],
 )

@@ -29,7 +29,7 @@ def test_a_rollout_in_progress_only_casts_doubt_on_the_nodes_that_ended_before_t
     assert (doubt.severity, doubt.nodes) == ("warning", ["a", "b"])
     assert "or 2 younger nodes have replaced them" in doubt.text
     assert (replaced.severity, replaced.nodes) == ("note", ["c", "d"])
-    assert "2 searcher nodes ended and 2 started" in replaced.text
+    assert "2 searcher nodes left and 2 joined" in replaced.text
 
 
 def test_an_earlier_death_does_not_take_the_successor_of_a_later_end():
@@ -65,7 +65,7 @@ def test_a_capturing_node_that_receives_nothing_is_named(peers, started):
     engine.past = engine.past._replace(members=[*map(long_gone, peers), searcher("own", started, is_captured=True)])
     (entry,) = Diagnosis(engine).problems()
     assert (entry.severity, entry.nodes) == ("problem", ["own"])
-    assert entry.text.startswith("own has not heard a")
+    assert entry.text.startswith("own has not heard from a")
 
 
 def test_a_gap_that_began_before_the_capture_has_no_exact_length():

@@ -33,9 +33,9 @@ def test_restarts_count_even_if_the_rules_excuse_everything(monkeypatch):
 
 def test_two_short_silences_are_a_warning_and_one_is_a_doubt():
     (entry,) = problems(HOST, silent("a", 100, 500))
-    assert (entry.severity, entry.text) == ("warning", "a was not heard for 7.0 s, 2 times.")
+    assert (entry.severity, entry.text) == ("warning", "a went silent twice, for 7.0 s at a time.")
     assert found(HOST, silent("a", 100)) == []
-    assert list(doubts(Engine([silent("a", 100)]).facts(True)["c"], 1)) == ["For 7.0 s, the capture has no sign of a."]
+    assert list(doubts(Engine([silent("a", 100)]).facts(True)["c"], 1)) == ["There was no sign of a for 7.0 s."]
 
 
 def test_the_fault_of_another_node_hides_no_count():
@@ -79,9 +79,9 @@ def test_a_median_answer_of_a_quarter_round_is_slow_even_if_all_are(ends, taken,
 @pytest.mark.parametrize(
     ("member", "said"),
     [
-        (node("a"), "all 4 members were heard throughout"),
-        (node("a", until=50, announced=45), "4 members gossiped, and 3 were heard at the end"),
-        (node("a", 50), "4 members gossiped, and 4 were heard at the end"),
+        (node("a"), "all 4 members were live throughout"),
+        (node("a", until=50, announced=45), "4 members were seen, and 3 were live at the end"),
+        (node("a", 50), "4 members were seen, and 4 were live at the end"),
     ],
 )
 def test_the_all_clear_counts_all_that_gossiped(member, said):

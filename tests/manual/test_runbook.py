@@ -30,7 +30,7 @@ CAPTURED = [
         8,
         r"partitioned .*indexer-0",
     ),
-    ("A new node does not join.", STORY, 45, r"staging-searcher-0 of cluster staging sent Syns to nodes of"),
+    ("A new node does not join.", STORY, 45, r"staging-searcher-0 \(cluster staging\) sent Syns to nodes in"),
     ("A new node does not join.", RECORDED / "faults" / "alone.pcap.xz", 10, r"searcher-9 is alone: .* never answers"),
     ("A change does not arrive.", STORY, 45, r"(?s)janitor-0 .* indexer-0 .* janitor-0 fits no datagram"),
     ("A node keeps restarting.", RECORDED / "nine-restarts.pcap.xz", 71, r"(?s)(indexer-2 \(earlier\).*){9}"),

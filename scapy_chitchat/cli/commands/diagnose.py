@@ -37,7 +37,7 @@ _FOUND_PROBLEMS = 3  # an exit code
 _MOST_LINES = 20
 _MOST_REMARKS = 5
 """The most lines about what the captures lack, and the most about what was corrected."""
-_INTERRUPTED = "interrupted: this is the result for what was read so far"
+_INTERRUPTED = "interrupted: the result only covers what was read so far"
 
 
 @dataclass(frozen=True)
@@ -68,7 +68,7 @@ def diagnose(
     live.check_arguments(files, takes_files=True, reads_pipe="diagnose")
     options.check_order()
     if live.interface and (options.since or options.until):
-        raise WrongUsage("--since and --until select a part of files; with -i, use --seconds")
+        raise WrongUsage("--since and --until only work with files; with -i, use --seconds")
     outcome = _read_live(live, options, probing) if live.interface else _read_files(files, options, probing)
     if outcome.part.reader.messages and not options.json:
         outcome = outcome._replace(remarks=outcome.remarks[:_MOST_REMARKS])
@@ -112,7 +112,7 @@ def _read_live(live: LiveOptions, options: DiagnoseOptions, probing: ProbeOption
     saved = _saved_files(live)
     with live.open(options) as source:
         limit = f" for {live.seconds:g} s" if live.seconds else ""
-        complain(f"{source.listening()}{limit}; Ctrl-C prints the result at once")
+        complain(f"{source.listening()}{limit}; press Ctrl-C to stop early and see the result")
         part = Part(
             LiveInput(source, reading),
             cluster,
@@ -205,20 +205,21 @@ def _finish(verdict: PartVerdict, outcome: _ReadOutcome) -> int:
 COMMAND = Command(
     diagnose,
     more="""
-Prints at most 20 lines, the worst problem first, and also those that are over. Below each problem is a command that
-shows more. If parts of the traffic are missing, the first line says so.
+Problems are listed most serious first, including those that are already over. Under each one is a command that you can
+run to see the details. If traffic is missing from the capture, the first line says so. The output is limited to 20
+lines, so use --json if you need every entry.
 
-If you have captures of several hosts, give them all to one command: together they show more.
+If you have captures from several hosts, pass them all at once for a more complete picture.
 
-With --since and --until, it prints the problems that overlap that part. The messages before and after it show how they
-began and ended. Rotated files that are more than two minutes away are not read.
+With --since and --until, you get the problems that overlap that period. Earlier and later messages are still used to
+find out when each problem began and ended, but rotated files more than two minutes outside the period are skipped.
 
-Exit codes: 0 no problem found (notes do not count), 1 the input could not be read completely or is too short to judge,
-2 wrong usage, 3 problems or warnings found.
+With -i, diagnose first captures traffic in the same way as sniff. The default of 60 s may be too short to see a brief
+fault happen twice, so add --seconds 130 if you can. Nodes only send keys that have changed, so add --probe to find out
+which Quickwit nodes were already NOT_READY when the capture started.
 
-With -i it first captures, in the same way as sniff. Add --seconds 130: the default of 60 s may be too short to show
-that a brief fault repeats. Nodes do not repeat their keys, so add --probe to learn which Quickwit nodes were
-NOT_READY before.
+The exit code is 0 if no problems were found (notes don't count), 1 if the input couldn't be read completely or is too
+short to judge, 2 for a usage error, and 3 if there are problems or warnings.
 """,
     bare=True,
     examples=(
@@ -226,7 +227,7 @@ NOT_READY before.
         "scapy-chitchat diagnose host-a.pcap host-b.pcap",
         "scapy-chitchat diagnose --since -10m ring/",
         "scapy-chitchat diagnose --json capture.pcap | jq -r .text",
-        "sudo scapy-chitchat diagnose -i any --probe 127.0.0.1:7280 --seconds 130 -w gossip.pcapng",
+        "sudo scapy-chitchat diagnose -i any --probe 127.0.0.1:7280 \\\n    --seconds 130 -w gossip.pcapng",
         "sudo scapy-chitchat diagnose -i eth0 --probe searcher-0:7280 --allow-remote",
     ),
 )

@@ -81,7 +81,7 @@ def problem_lines(
         rest = problems[number:]
         height = sum(-(-len(line.text) // width) if wraps else 1 for line in lines)
         if height > left - (len(rest) > 1):
-            yield StyledLine(f"and {count_by_severity(rest)} more: --json prints all", "dim")
+            yield StyledLine(f"Not shown: {count_by_severity(rest)}. Use --json to see everything.", "dim")
             return
         left -= height
         yield from lines
