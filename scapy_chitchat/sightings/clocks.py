@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import msgspec
 
 from scapy_chitchat.capture.files.rotated import series_of
-from scapy_chitchat.util.text import one_line
+from scapy_chitchat.util.text import counted, one_line
 
 if TYPE_CHECKING:
     from scapy_chitchat.sightings.endpoints import Direction
@@ -169,13 +169,14 @@ class Clocks:
         """
         self.ahead[capture] = self.ahead.get(capture, 0) + by
         if len(self._steps) < 100:
-            self._steps.append(f"{self._name(capture)}: clock set {_difference_text(by)} at frame {frame}, corrected")
+            jump = f"{'back' if by < 0 else 'forward'} {_size_text(by)}"
+            self._steps.append(f"{self._name(capture)}: the clock jumped {jump} at frame {frame} (corrected)")
 
     def out_of_order(self, capture: int, by: int, frame: int) -> None:
         """Report that frame ``frame`` is ``by`` nanoseconds older than those before it, as after ``mergecap -a``."""
         if len(self._steps) < 100:
-            older = f"frame {frame} is {by / SECOND:,.1f} s older than those before it"
-            self._steps.append(f"{self._name(capture)}: {older}: put the file in order with reordercap")
+            older = f"frame {frame} is {by / SECOND:,.1f} s older than the frames before it"
+            self._steps.append(f"{self._name(capture)}: {older}; sort the file with reordercap")
 
     def corrections(self) -> Iterator[str]:
         """Yield a line of text for each clock that was corrected, and for each frame that was out of order."""
@@ -186,19 +187,25 @@ class Clocks:
                 continue
             shown = _difference_text(most)
             if most - least >= REPORTED and _difference_text(least) != shown:
-                shown = f"{_difference_text(least)} to {shown}"
-            late = f"; its first {self.too_late[capture]:,} messages came too late: shift it with editcap -t"
-            yield f"{self._name(capture)}: clock {shown}, corrected{late if capture in self.too_late else ''}"
+                shown = f"between {_difference_text(least)} and {shown}"
+            line = f"{self._name(capture)}: the clock is {shown} (corrected)"
+            if capture in self.too_late:
+                skipped = counted(self.too_late[capture], "message")
+                line += f"; {skipped} at the start had to be skipped, so shift its timestamps with editcap -t"
+            yield line
         yield from self._steps
 
     def _name(self, capture: int) -> str:
         return one_line(self._captures[capture]) if capture < len(self._captures) else f"capture {capture + 1}"
 
 
-def _difference_text(nanoseconds: int) -> str:
+def _size_text(nanoseconds: int) -> str:
     size = abs(nanoseconds)
-    text = f"{size / SECOND:,.1f} s" if size >= SECOND else f"{size / MILLISECOND:.1f} ms"
-    return f"{text} {'behind' if nanoseconds < 0 else 'ahead'}"
+    return f"{size / SECOND:,.1f} s" if size >= SECOND else f"{size / MILLISECOND:.1f} ms"
+
+
+def _difference_text(nanoseconds: int) -> str:
+    return f"{_size_text(nanoseconds)} {'behind' if nanoseconds < 0 else 'ahead'}"
 
 
 def _difference(pair: tuple[int, int], in_both: list[_SeenTwice], known: int | None) -> Difference | None:

@@ -14,6 +14,7 @@ from scapy_chitchat.records.outlines import heartbeat_of, outline
 from scapy_chitchat.sightings.clocks import MILLISECOND, SECOND, ClockChange, Clocks, Statement
 from scapy_chitchat.sightings.copies import Copies
 from scapy_chitchat.sightings.endpoints import Direction, Endpoint, NodeEndpoints, Sighting, ends_of
+from scapy_chitchat.util.text import counted
 from scapy_chitchat.wire.headers import stated_type
 from scapy_chitchat.wire.protocol import MessageType
 
@@ -55,10 +56,11 @@ _BY_HEARTBEAT = attrgetter("heartbeat", "number")
 
 
 class Sightings:
-    """Turns captured messages into the messages that nodes have sent: each once, in order, with corrected times.
+    """Cleans up a stream of captured messages: removes duplicates, restores the order and corrects the timestamps.
 
-    ``captures``: their names, for ``corrections``. ``live``: hold messages only for some milliseconds. Otherwise the
-    first ones are held for seconds, until it is known how many captures there are, and how far their clocks differ.
+    ``captures``: the names of the captures, which ``corrections`` uses in its output. ``live``: only hold messages
+    back for a few milliseconds. Otherwise the first messages are held for several seconds, to find out how many
+    captures there are and how far apart their clocks are.
 
         sightings = Sightings(["eth0"], live=True)
         for captured in live:
@@ -310,7 +312,7 @@ class Sightings:
         """Return one line for each capture error that has been corrected so far, such as a wrong clock."""
         lines = [*self._clocks.corrections(), *self._endpoints.corrections()]
         if self._copies.count:
-            lines.append(f"{self._copies.count:,} copies of messages skipped")
+            lines.append(f"skipped {counted(self._copies.count, 'duplicate message')}")
         return lines
 
     # --- release ---
@@ -320,7 +322,7 @@ class Sightings:
         return self._release(now - self._hold)
 
     def finish(self) -> list[CapturedMessage]:
-        """Return all messages that are still held, at the end of the captures."""
+        """Return all the messages that are still being held back. Call this at the end of the captures."""
         moved = self._clocks.compare()
         if moved or self._learnt:
             self._arrange_again(moved)
@@ -460,12 +462,12 @@ def _still_held(direction: Direction, kind: int, heartbeat: int) -> Sighting | N
 
 
 def sent_messages(sightings: Iterable[CapturedMessage]) -> Iterator[CapturedMessage]:
-    """Turn captured messages into the messages that were sent: each once, in order of sending, with corrected times.
+    """Yield captured messages in the order they were sent, without duplicates and with corrected timestamps.
 
     for message in sent_messages(read_messages(["host-a.pcap", "host-b.pcap"])):
         ...
 
-    If a capture is cut off, its CaptureError is raised after the last message.
+    If a capture is truncated, the CaptureError is raised after the last message has been yielded.
     """
     stage, broken = Sightings(), None
     try:

@@ -33,7 +33,7 @@ def two_hosts(request, tmp_path):
     """The captures of two hosts, and what is said of their clocks."""
     captures = at_hosts(Gossip().rounds(12), {A.address}, lambda _: request.param)
     files = [write(each, tmp_path / f"{name}.pcapng") for name, each in zip("ab", captures, strict=True)]
-    return files, f"scapy-chitchat: {files[1]}: clock {AHEAD[request.param]} ahead, corrected"
+    return files, f"scapy-chitchat: {files[1]}: the clock is {AHEAD[request.param]} ahead (corrected)"
 
 
 @pytest.mark.parametrize("options", [[], ["--dedup"]])
@@ -69,4 +69,4 @@ def test_an_export_in_parts_goes_on_with_what_was_found_out(two_hosts, tmp_path)
     run("export", "--jobs", 1, *ring, "-o", tmp_path / "one")
     outcome = run_in_parts(work_of(ring, tmp_path / "parts"), Here())
     assert tables_in(tmp_path / "parts") == tables_in(tmp_path / "one")
-    assert any("ahead, corrected" in line for line in outcome.corrections)
+    assert any("ahead (corrected)" in line for line in outcome.corrections)

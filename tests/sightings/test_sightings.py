@@ -11,7 +11,7 @@ import pytest
 from scapy_chitchat import Cluster, read_messages, sent_messages
 from scapy_chitchat.sightings import Sightings
 from scapy_chitchat.sightings.copies import Copies
-from scapy_chitchat.sightings.endpoints import NodeEndpoints, Sighting
+from scapy_chitchat.sightings.endpoints import NetworkPlace, NodeEndpoints, Sighting
 from tests.support import PCAPS
 from tests.support.scripted_gossip import (
     TROUBLES,
@@ -124,7 +124,7 @@ def test_copies_are_one_message(number):
     sent = Gossip().rounds(4)
     found, corrections = through(doubled(sent, number))
     assert contents(found) == contents(sent)
-    assert corrections == [f"{(number - 1) * len(sent)} copies of messages skipped"]
+    assert corrections == [f"skipped {(number - 1) * len(sent)} duplicate messages"]
 
 
 def test_each_direction_has_its_own_number_of_copies():
@@ -225,7 +225,7 @@ def test_two_captures_are_put_on_one_clock(ahead):
     shown = {2: "2.0 ms ahead", 40: "40.0 ms ahead", 1500: "1.5 s ahead", 8000: "8.0 s ahead", -700: "700.0 ms behind"}[
         ahead
     ]
-    assert corrections[0] == f"b.pcap: clock {shown}, corrected"
+    assert corrections[0] == f"b.pcap: the clock is {shown} (corrected)"
     assert not troubles(found)
 
 
@@ -235,8 +235,8 @@ def test_a_clock_that_is_far_off_accuses_nobody_and_is_named(ahead):
     found, corrections = through(in_time([*captures[0], *captures[1]]), ("a.pcap", "b.pcap"))
     assert "restarted" not in troubles(found)
     assert troubles(found).count("unanswered") < 5
-    assert f"clock {abs(ahead) / 1000:,.1f} s ahead" in corrections[0]
-    assert "too late" in corrections[0]
+    assert f"clock is {abs(ahead) / 1000:,.1f} s ahead" in corrections[0]
+    assert "had to be skipped" in corrections[0]
 
 
 def test_a_clock_that_runs_faster_is_followed():
@@ -246,7 +246,9 @@ def test_a_clock_that_runs_faster_is_followed():
     found, corrections = through(in_time([*captures[0], *captures[1]]), ("a.pcap", "b.pcap"))
     assert sorted(contents(found)) == sorted(contents(sent))
     assert not troubles(found)
-    assert corrections[0].startswith(("b.pcap: clock 10.1 ms ahead to 12.9", "b.pcap: clock 10.1 ms ahead to 13.0"))
+    assert corrections[0].startswith(
+        ("b.pcap: the clock is between 10.1 ms ahead and 12.9", "b.pcap: the clock is between 10.1 ms ahead and 13.0")
+    )
 
 
 def test_a_clock_that_is_set_while_two_captures_run_is_followed():
@@ -255,7 +257,7 @@ def test_a_clock_that_is_set_while_two_captures_run_is_followed():
     captures = at_hosts(sent, {A.address}, lambda each: 500 * (each.datagram.time > turn))
     found, corrections = through(in_time([*captures[0], *captures[1]]), ("a.pcap", "b.pcap"))
     assert contents(found) == contents(sent)
-    assert corrections[0].startswith("b.pcap: clock 500.")
+    assert corrections[0].startswith("b.pcap: the clock is 500.")
 
 
 def test_questions_and_answers_tell_where_no_datagram_is_in_both_captures():
@@ -265,7 +267,7 @@ def test_questions_and_answers_tell_where_no_datagram_is_in_both_captures():
     ]
     found, corrections = through(in_time(captures), ("a.pcap", "b.pcap"))
     assert contents(found) == contents(sent)
-    assert corrections[0] == "b.pcap: clock 80.0 ms ahead, corrected"
+    assert corrections[0] == "b.pcap: the clock is 80.0 ms ahead (corrected)"
 
 
 def test_without_names_several_captures_are_found_out():
@@ -275,14 +277,14 @@ def test_without_names_several_captures_are_found_out():
     assert contents(found) == contents(sent)
 
 
-@pytest.mark.parametrize(("by", "shown"), [(3600_000, "3,600.0 s ahead"), (-3600_000, "3,600.0 s behind")])
+@pytest.mark.parametrize(("by", "shown"), [(3600_000, "forward 3,600.0 s"), (-3600_000, "back 3,600.0 s")])
 def test_a_clock_that_is_set_during_the_capture_goes_on(by, shown):
     sent = Gossip().rounds(12)
     turn = len(sent) // 2
     found, corrections = through([seen(each, later=by * (place >= turn)) for place, each in enumerate(sent)])
     assert contents(found) == contents(sent)
     assert found[-1].datagram.time - found[0].datagram.time < 12_000 * MS
-    assert corrections == [f"a.pcap: clock set {shown} at frame {turn + 1}, corrected"]
+    assert corrections == [f"a.pcap: the clock jumped {shown} at frame {turn + 1} (corrected)"]
 
 
 def test_a_capture_that_stood_still_keeps_its_times():
@@ -333,7 +335,7 @@ def test_a_file_whose_second_half_is_older_is_named():
     _, corrections = through([*sent[half:], *sent[:half]])
     (said,) = corrections
     assert said.startswith(f"a.pcap: frame {sent[0].frame} is ")
-    assert said.endswith(" s older than those before it: put the file in order with reordercap")
+    assert said.endswith(" s older than the frames before it; sort the file with reordercap")
 
 
 def through_a_service(sent):
@@ -357,7 +359,14 @@ def test_an_address_that_leads_to_a_node_is_that_node(at_one_host):
     assert contents(translated) != contents(sent)
     found, corrections = through(translated)
     assert contents(found) == contents(sent)
-    assert corrections == [f"10.96.0.10:7280: translated, {B.address} answers there"]
+    assert corrections == [f"10.96.0.10:7280 is a translated address (NAT) for {B.address}"]
+
+
+def test_a_translated_address_is_reported_once_however_many_clients_use_it():
+    endpoints = NodeEndpoints()
+    service, node = NetworkPlace("10.96.0.10", 7280, ""), NetworkPlace("10.0.0.9", 7280, "")
+    endpoints.translated = {(NetworkPlace(f"10.0.0.{number}", 7280, ""), service): node for number in (1, 2, 3)}
+    assert list(endpoints.corrections()) == ["10.96.0.10:7280 is a translated address (NAT) for 10.0.0.9:7280"]
 
 
 def test_one_answer_tells_who_answers_if_it_knows_more_of_one_node_than_it_was_told():
