@@ -22,7 +22,7 @@ def bind(*ports: int) -> None:
 
     for port in ports:
         if port not in range(1, 65536):
-            raise ValueError(f"{port!r} is no UDP port")
+            raise ValueError(f"{port!r} is not a valid UDP port")
         _bind_port(UDP, port)
 
 

@@ -73,7 +73,9 @@ def _decompress_legacy(data: bytes) -> bytes:
     try:
         import cramjam
     except ImportError:
-        raise UnpackerMissing(f"a frame of zstd before 0.8: {install_command('cramjam')} to read it") from None
+        raise UnpackerMissing(
+            f"this is a legacy zstd frame (before 0.8): run {install_command('cramjam')} to read it"
+        ) from None
 
     output = bytearray(MAX_BLOCK_OUTPUT)
     try:

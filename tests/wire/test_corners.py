@@ -157,11 +157,11 @@ def test_a_cut_is_told_from_a_fragment_and_needs_a_udp_header():
 @pytest.mark.parametrize(
     ("make", "reason"),
     [
-        (lambda: bind(0), "no UDP port"),
+        (lambda: bind(0), "not a valid UDP port"),
         (lambda: NodeOp(gossip_advertise_addr="127.0.0.1"), "is not IP:PORT"),
         (lambda: bytes(ChitchatAck() / NodeOp()), "after the end of the message"),
         (lambda: bytes(ChitchatAck() / Block()), "after the end of the message"),
-        (lambda: bytes(ChitchatAck(delta=[5])), "5 is no packet$"),
+        (lambda: bytes(ChitchatAck(delta=[5])), "5 is not a packet$"),
         (lambda: bytes(KeyValueOp(key_len=70_000)), "key_len: 70000 does not fit"),
         (lambda: bytes(KeyValueOp(key="k" * 70_000, key_len=70_000)), "key: 70,000 bytes"),
         (lambda: KeyValueOp(status="Gone"), "KeyValueOp.status: 'Gone'"),

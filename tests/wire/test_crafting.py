@@ -137,7 +137,7 @@ def test_records_and_packets_mix():
     record, packet = decode(REAL), Chitchat(REAL)
     assert bytes(Chitchat(version=1) / ChitchatSynAck(digest=record.digest, delta=list(record.delta))) == REAL
     assert encode(SynAck(1, digest=packet.digest, delta=[*packet.delta[:2], *record.delta[2:]])) == REAL
-    with pytest.raises(ValueError, match="a NodeDigest is no item of a delta"):
+    with pytest.raises(ValueError, match="NodeDigest is not a valid item in a delta"):
         ChitchatAck(delta=record.digest)
 
 

@@ -165,7 +165,7 @@ def test_blocks_from_before_an_edit_refuse_edits_and_keep_their_class() -> None:
     kind = type(blocks)
     message[KeyValueOp].value = "new"
     assert message.delta_blocks is not blocks
-    with pytest.raises(UnbuildableError, match="from before an edit"):
+    with pytest.raises(UnbuildableError, match="out of date because the items were edited"):
         blocks.append(Block())
     assert type(blocks) is kind
 

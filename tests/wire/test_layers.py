@@ -318,10 +318,10 @@ def test_the_rest_of_broken_blocks_is_their_last_item() -> None:
     whole, cut_off, rest = message.payload.delta_blocks
     assert (whole.data, cut_off.type, cut_off.len) == (b"\x02\x05", 2, ABSENT)
     assert (rest.code, rest.load) == ("field-short", b"\x07")
-    assert rest.reason == "field-short at byte 10: len needs 2 bytes, 1 are left"
+    assert rest.reason == "field-short at byte 10: len needs 2 bytes, found 1"
     operation, rest = message.payload.delta
     assert (operation.max_version, rest.load) == (ABSENT, b"\x05")
-    assert rest.reason == "field-short at byte 10: len needs 2 bytes, 1 are left"  # the first error
+    assert rest.reason == "field-short at byte 10: len needs 2 bytes, found 1"  # the first error
     assert not message.payload.payload
 
 

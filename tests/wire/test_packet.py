@@ -191,35 +191,38 @@ def test_what_is_set_goes_out_however_wrong(packet: Packet, data: str) -> None:
 @pytest.mark.parametrize(
     ("packet", "why"),
     [
-        (ChitchatSyn(cluster_id="x" * 65536), "ChitchatSyn.cluster_id: 65,536 bytes, at most 65,535"),
-        (ChitchatSyn(cluster_id=5), "ChitchatSyn.cluster_id: 5 is no text"),
+        (
+            ChitchatSyn(cluster_id="x" * 65536),
+            "ChitchatSyn.cluster_id: 65,536 bytes, but cluster_id_len can be at most 65,535",
+        ),
+        (ChitchatSyn(cluster_id=5), "ChitchatSyn.cluster_id: 5 is not a string"),
         (ChitchatSyn(cluster_id="\ud800"), "ChitchatSyn.cluster_id: 'utf-8' codec"),
-        (ChitchatSyn(cluster_id_len=-1), "ChitchatSyn.cluster_id_len: -1 does not fit 16 bits"),
+        (ChitchatSyn(cluster_id_len=-1), "ChitchatSyn.cluster_id_len: -1 does not fit in 16 bits"),
         pytest.param(
             ChitchatSyn(digest=[NodeDigest()] * 65536),
-            "ChitchatSyn.digest: 65,536 entries, at most 65,535",
+            "ChitchatSyn.digest: 65,536 entries, but digest_count can be at most 65,535",
             marks=pytest.mark.long,
         ),
-        (ChitchatSyn(digest=[5]), "ChitchatSyn.digest: 5 is no packet"),
-        (ChitchatSyn(digest=[NodeDigest]), "ChitchatSyn.digest: .*is no packet"),
-        (ChitchatSyn(digest="text"), "ChitchatSyn.digest: 'text' is no packet"),
+        (ChitchatSyn(digest=[5]), "ChitchatSyn.digest: 5 is not a packet"),
+        (ChitchatSyn(digest=[NodeDigest]), "ChitchatSyn.digest: .*is not a packet"),
+        (ChitchatSyn(digest="text"), "ChitchatSyn.digest: 'text' is not a packet"),
         (ChitchatSyn(digest=[NodeDigest(node_id="é" * 32768)]), "NodeDigest.node_id: 65,536 bytes"),
-        (ChitchatSyn(digest=[NodeDigest(node_id=1.5)]), "NodeDigest.node_id: 1.5 is no text"),
+        (ChitchatSyn(digest=[NodeDigest(node_id=1.5)]), "NodeDigest.node_id: 1.5 is not a string"),
         (ChitchatSyn(digest=[NodeDigest(ip="localhost")]), "NodeDigest.ip: 'localhost'"),
         (ChitchatSyn(digest=[NodeDigest(ip="")]), "NodeDigest.ip: ''"),
         (ChitchatSyn(digest=[NodeDigest(ip="fe80::1%eth0")]), "NodeDigest.ip: 'fe80::1%eth0'"),
         (ChitchatSyn(digest=[NodeDigest(ip=167772161)]), "NodeDigest.ip: 167772161"),
         (
             ChitchatSyn(digest=[NodeDigest(heartbeat=2**64)]),
-            "NodeDigest.heartbeat: 18446744073709551616 does not fit 64",
+            "NodeDigest.heartbeat: 18446744073709551616 does not fit in 64",
         ),
-        (ChitchatSyn(digest=[NodeDigest(port=-1)]), "NodeDigest.port: -1 does not fit 16 bits"),
-        (ChitchatSyn(digest=[NodeDigest(port="80")]), "NodeDigest.port: '80' is no whole number"),
-        (ChitchatAck(delta=[KeyValueOp(status=256)]), "KeyValueOp.status: 256 does not fit 8 bits"),
-        (ChitchatAck(delta=[None]), "ChitchatAck.delta: None is no packet"),
-        (ChitchatAck(delta_blocks=[5]), "ChitchatAck.delta_blocks: 5 is no packet"),
+        (ChitchatSyn(digest=[NodeDigest(port=-1)]), "NodeDigest.port: -1 does not fit in 16 bits"),
+        (ChitchatSyn(digest=[NodeDigest(port="80")]), "NodeDigest.port: '80' is not an integer"),
+        (ChitchatAck(delta=[KeyValueOp(status=256)]), "KeyValueOp.status: 256 does not fit in 8 bits"),
+        (ChitchatAck(delta=[None]), "ChitchatAck.delta: None is not a packet"),
+        (ChitchatAck(delta_blocks=[5]), "ChitchatAck.delta_blocks: 5 is not a packet"),
         (ChitchatAck(delta_blocks=[Block(data=bytes(65536))]), "Block.data: 65,536 bytes"),
-        (ChitchatAck(delta_blocks=[Block(data=7)]), "Block.data: 7 is no bytes"),
+        (ChitchatAck(delta_blocks=[Block(data=7)]), "Block.data: 7 is not a bytes object"),
     ],
 )
 @VERSIONS
@@ -234,12 +237,12 @@ def test_what_no_wire_can_hold_is_refused_with_layer_and_field(packet: Packet, w
 def test_what_was_dissected_and_grew_too_long_is_refused_by_its_own_name() -> None:
     message = Chitchat(bytes(Chitchat() / ChitchatAck(delta=[NodeOp(node_id="n"), KeyValueOp(key="k", version=1)])))
     message.payload.delta[1].value = "x" * 70_000
-    with pytest.raises(UnbuildableError, match=r"KeyValueOp\.value: 70,000 bytes, at most 65,535 can be announced"):
+    with pytest.raises(UnbuildableError, match=r"KeyValueOp\.value: 70,000 bytes, but value_len can be at most 65,535"):
         bytes(message)
 
 
 def test_a_name_that_an_enum_does_not_have_is_refused_at_once() -> None:
-    with pytest.raises(ValueError, match=r"KeyValueOp.status: 'Sat' is none of Set, Delete, DeleteAfterTtl"):
+    with pytest.raises(ValueError, match=r"KeyValueOp.status: 'Sat' is not one of Set, Delete, DeleteAfterTtl"):
         KeyValueOp(status="Sat")
 
 

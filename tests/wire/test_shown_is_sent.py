@@ -142,7 +142,7 @@ def test_a_stack_in_a_list_is_sent_like_its_items(version):
 @pytest.mark.parametrize("item", [NodeOp() / KeyValueOp(), NodeDigest(), Block()], ids=range(3))
 def test_an_item_on_top_of_a_whole_body_raises(item):
     for body, build in product((ChitchatAck(), ChitchatSyn(), ChitchatAck(b"\0")), BUILDS):
-        with pytest.raises(UnbuildableError, match="into its list"):
+        with pytest.raises(UnbuildableError, match="put it in its list"):
             build(Chitchat() / body / item)
     assert bytes(ChitchatAck() / bytes(item)) == b"\0" + bytes(item)
     assert bytes(ChitchatAck(delta_blocks=ABSENT) / item) == bytes(item)
