@@ -23,7 +23,7 @@ def address_text(raw: bytes) -> str:
 def address_bytes(text: str) -> bytes:
     """Return the 4 or 16 bytes of an IP address. Raises ValueError for other text, and for a zone such as ``%eth0``."""
     if not isinstance(text, str) or "%" in text:
-        raise ValueError(f"{text!r} is no IPv4 or IPv6 address")
+        raise ValueError(f"{text!r} is not an IPv4 or IPv6 address")
     return ipaddress.ip_address(text).packed
 
 
@@ -37,7 +37,7 @@ def split_address(text: str) -> tuple[str, int | None]:
     if not colon or (":" in ip and not bracketed):
         return text.removeprefix("[").removesuffix("]"), None
     if not (port.isascii() and port.isdecimal()) or int(port) > 65535:
-        raise ValueError(f"{text!r}: the port is not a number up to 65535")
+        raise ValueError(f"{text!r}: the port must be a number no greater than 65535")
     return ip.removeprefix("[").removesuffix("]"), int(port)
 
 

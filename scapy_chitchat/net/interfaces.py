@@ -77,9 +77,9 @@ class LinkWatch:
             except OSError:
                 del self._running[index]
                 if self._running:
-                    yield f"{name} was removed; the capture goes on with the other interfaces"
+                    yield f"{name} was removed; the capture continues on the other interfaces"
                 continue
             if was_running and (went_down or not now):
-                yield f"{name} is down; the capture goes on when it is up again"
+                yield f"{name} is down; the capture will resume when it comes back up"
             if now and (went_down or not was_running):
                 yield f"{name} is up again"

@@ -27,7 +27,7 @@ def split_target(target: str, default_port: int) -> tuple[str, int]:
     except ValueError as error:
         raise TargetError(str(error)) from None
     if not host or port == 0:
-        raise TargetError(f"{target!r} is not HOST:PORT")
+        raise TargetError(f"{target!r} is not of the form HOST:PORT")
     return host, port or default_port
 
 

@@ -114,7 +114,7 @@ class ChitchatNode_am(AnsweringMachine[Packet]):  # noqa: N801 (as Scapy names t
         self.cluster = as_membership(cluster)
         away = [each.node_id for each in self.cluster.members if not stays_here(each.gossip_advertise_addr)]
         if away and not allow_remote:
-            raise ValueError(f"{away[0]!r} has an address beyond this machine's loopback, to which nodes would gossip")
+            raise ValueError(f"{away[0]!r} has a non-loopback address, which nodes would gossip with: see allow_remote")
         self.allow_remote = allow_remote
         self._last: Packet | None = None
 

@@ -49,9 +49,9 @@ class KeyValue(msgspec.Struct):
 
 
 class Member(msgspec.Struct, MemberIdentity):
-    """A node of a cluster, with its keys. ``max_version`` is at least the version of its newest key.
+    """A cluster member and its keys. If ``max_version`` is lower than its newest key's version, it is raised to match.
 
-    Raises ValueError if a value does not fit into a message, or if two keys have the same version.
+    Raises ValueError if a value cannot be encoded in a message, or if two keys have the same version.
     """
 
     node_id: str
@@ -78,7 +78,7 @@ class Member(msgspec.Struct, MemberIdentity):
 
     @property
     def keys(self) -> list[KeyValue]:
-        """The key-values of the member as a list, even if they were given as a dict."""
+        """The member's key-values as a list, even if they were given as a dict."""
         return cast("list[KeyValue]", self.key_values)
 
     @property
@@ -92,7 +92,7 @@ class Member(msgspec.Struct, MemberIdentity):
 
 
 class Membership(msgspec.Struct):
-    """A cluster as one node knows it: its cluster_id and its members."""
+    """One node's view of a cluster: the cluster ID and the members."""
 
     cluster_id: str
     members: list[Member] = msgspec.field(default_factory=list)

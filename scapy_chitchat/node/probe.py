@@ -28,6 +28,7 @@ from scapy_chitchat.node.requests import VERSIONS, ask, syn, telling_nothing
 from scapy_chitchat.records.classes import Ack, BadCluster, SynAck
 from scapy_chitchat.records.codec import DecodeError, decode
 from scapy_chitchat.util.arguments import check_type
+from scapy_chitchat.util.text import counted
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, UDP_PORTS, ProtocolVersion
 
 MOST_ANSWERS = 4096
@@ -112,7 +113,7 @@ def probe(
 
     Raises ProbeError if the node doesn't answer as expected, and TargetError if the address is invalid or not allowed.
     """
-    check_type("target", target, str, 'a text such as "127.0.0.1:7280"')
+    check_type("target", target, str, 'a string such as "127.0.0.1:7280"')
     versions = VERSIONS[::-1] if version is None else (ProtocolVersion(version),)
     try:
         addresses = addresses_of(target, UDP_PORTS[0], allow_remote=allow_remote)
@@ -124,7 +125,7 @@ def probe(
             return _Probe(address, cluster_id, versions, timeout, tries).tell(watch)
         except NoAnswerError as error:  # of the addresses of a name, perhaps another is listened at
             trouble = trouble or error
-    raise trouble or NoAnswerError(f"{target}: no address")
+    raise trouble or NoAnswerError(f"{target}: no address found")
 
 
 _Told: TypeAlias = SynAck | Ack
@@ -164,7 +165,7 @@ class _Probe:
         except ConnectionRefusedError:
             if not self.answers:
                 raise NoAnswerError(
-                    f"no program listens at {self.name} (UDP): is the node up, and is this its gossip port?"
+                    f"nothing is listening at {self.name} (UDP): is the node up, and is this its gossip port?"
                 ) from None
             trouble = _STOPPED
         except OSError as error:
@@ -184,9 +185,9 @@ class _Probe:
             for version in set(VERSIONS) - set(self.versions):
                 if any(self._ask(version, by_syn=True) for _ in range(2)):
                     raise NoAnswerError(
-                        f"no answer from {self.name} to {self.tries} Syn of V{self.versions[0]}, but to one of "
-                        f"V{version}: nodes before 0.12 know only V0, and a node set to V1 with a large digest does "
-                        "not answer V0"
+                        f"no answer from {self.name} to {counted(self.tries, 'Syn')} in V{self.versions[0]}, but it "
+                        f"does answer V{version}: nodes older than 0.12 only support V0, and a node that is set to V1 "
+                        "doesn't answer V0 if its digest is large"
                     )
             self.syn_is_silent = True
             message = self._exchange(by_syn=False, tries=min(self.tries, 2))
@@ -208,11 +209,11 @@ class _Probe:
             if self.is_news:
                 fruitless = 0
                 if self.answers > MOST_ANSWERS:
-                    return "it does not stop sending new members and keys"
+                    return "it kept sending new members and keys without end"
                 continue
             fruitless += 1
             if fruitless > MOST_FRUITLESS:
-                return "it sends nothing new"
+                return "its answers stopped containing anything new"
             # what a SynAck has no room for, an Ack may have; what not even an Ack has, nobody gets
             by_syn = not by_syn and (not self.collected.finds_stuck_member(message) or not self.syn_is_silent)
         return ""
@@ -230,16 +231,16 @@ class _Probe:
         """Return the error that explains why there is no answer."""
         if self.stranger:
             return NoAnswerError(
-                f"no answer from {self.name}, but one from {self.stranger}: a node that listens at all addresses of "
-                "its machine can answer from another one; use that address"
+                f"no answer from {self.name}, but {self.stranger} answered instead: a node that listens on all "
+                "addresses may answer from a different one, so probe that address"
             )
         if self.garbage:
             return NotChitchatError(f"{self.name} answers, but not like a chitchat node: {self.garbage}")
         kind = " or ".join(f"V{version}" for version in sorted(set(islice(cycle(self.versions), self.tries))))
         return NoAnswerError(
-            f"no answer from {self.name} to {self.tries} Syn of {kind}: check address, port and firewalls; nodes "
-            "before 0.8 have another protocol, those before 0.12 only V0, and a node that has panicked does not "
-            f"answer; {MACOS_HINT}"
+            f"no answer from {self.name} to {counted(self.tries, 'Syn')} in {kind}: check the address, the port and "
+            "any firewalls; nodes older than 0.8 use a different protocol, those older than 0.12 only support V0, and "
+            f"a node that has panicked doesn't answer at all; {MACOS_HINT}"
         )
 
     # --- one question ---
@@ -276,8 +277,8 @@ class _Probe:
             return None
         if isinstance(message, BadCluster):
             raise BadClusterError(
-                f"{self.name} is not in cluster {self.cluster_id!r}: use the cluster_id of its "
-                "configuration, which the answer does not contain"
+                f"{self.name} is not in cluster {self.cluster_id!r}, and its answer doesn't say which one it is in: "
+                "use the cluster_id from its configuration"
             )
         if not isinstance(message, (SynAck, Ack) if self.wants_acks else SynAck):
             self.garbage = f"it sent {message.type}"

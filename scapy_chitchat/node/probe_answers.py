@@ -27,15 +27,16 @@ class ToldMember(Member):
     """A cluster member as reported by the probed node, including how complete its state is and whether it is alive."""
 
     told_up_to: int = 0
-    """The node has told all changes up to this version."""
+    """The probe has received all of the member's changes up to this version."""
     complete: bool = True
-    """True if the node has told all changes: ``told_up_to`` is ``max_version``."""
+    """True if the probe has received all of its changes, so that ``told_up_to`` has reached ``max_version``."""
     stuck: bool = False
-    """True if the next key-value is too large for a datagram. Then no node receives it, or any later change."""
+    """True if the next key-value is too large to fit in a datagram. No node will receive it, or any later change."""
     heartbeat_rise: int | None = None
-    """How much its heartbeat rose between the first digest and the last; None if there was only one."""
+    """How much the member's heartbeat increased between the first and last digests, or None without ``watch``."""
     state: Literal["alive", "silent", "ghost"] | None = None
-    """``alive`` if the heartbeat rose. ``ghost``: it did not, and another run of the node_id is younger or alive."""
+    """Whether the member is running. It is "alive" if its heartbeat increased. If not, it is a "ghost" if another
+    generation with the same node ID is newer or alive, and "silent" otherwise. None without ``watch``."""
 
 
 @dataclass

@@ -111,7 +111,7 @@ def replay_captures(
     )
     plan.captures.check_each()
     if plan.reads_pipe_again and not plan.captures.has_only_repeatable_pipes:
-        raise ValueError("loop: with this rewriting, each pass reads the captures again, so they cannot be pipes")
+        raise ValueError("loop: this rewriting reads the captures again on every pass, so they cannot be pipes")
 
     replay = NodeReplay(plan, address, verify=verify)
     if plan.captures.has_generators:  # waiting for their first items has used up some of the time
@@ -120,7 +120,7 @@ def replay_captures(
         replay.play(time_limit, pauses=lambda pause: warn(_pause_warning(pause)))
     result = replay.result()
     if plan.captures.failed and not unread:
-        unread.append("a capture has no frame that can be read")
+        unread.append("one of the captures has no readable frames")
     return replace(result, failures=[*unread, *filter(None, result.failures)], warnings=[*warned, *result.warnings])
 
 
@@ -130,7 +130,7 @@ def _pause_warning(seconds: float) -> str:
 
 
 def _address(to: str, *, allow_remote: bool) -> Address:
-    check_type("to", to, str, 'a text such as "127.0.0.1:7280"')
+    check_type("to", to, str, 'a string such as "127.0.0.1:7280"')
     try:
         return address_of(to, UDP_PORTS[0], allow_remote=allow_remote)
     except (TargetError, NoSuchHostError) as error:
@@ -142,7 +142,7 @@ def _checked_rewriting(rewriting: Rewriting, cluster_id: str | None, *, fill_gap
     check_type("rewriting", rewriting, Rewriting, "a Rewriting")
     cluster_id = rewriting.cluster_id if cluster_id is None else cluster_id
     if cluster_id is not None:
-        check_type("cluster_id", cluster_id, str, "a text")
+        check_type("cluster_id", cluster_id, str, "a string")
         encode(Syn(cluster_id=cluster_id))  # its error names the field
     if rewriting.version is not None:
         check_number("rewriting.version", rewriting.version, 0, max(ProtocolVersion).value, whole=True)
@@ -150,7 +150,7 @@ def _checked_rewriting(rewriting: Rewriting, cluster_id: str | None, *, fill_gap
     for name, mapping in (("rewriting.nodes", rewriting.nodes), ("rewriting.addresses", rewriting.addresses)):
         check_type(name, mapping, Mapping, "a dict")
         for text in (*mapping, *mapping.values()):
-            check_type(f"each key and value of {name}", text, str, "a text")
+            check_type(f"each key and value of {name}", text, str, "a string")
     try:
         addresses = {canonical_address(old): canonical_address(new) for old, new in rewriting.addresses.items()}
     except ValueError as error:
@@ -167,7 +167,7 @@ def _check_timing(pace: Pace, loop: int, seconds: float | None) -> None:
     if (pace.speed != 1.0) + bool(pace.rate) + bool(pace.asap) > 1:
         raise ValueError("choose one of speed, rate and asap")
     if pace.max_gap is not None and (pace.rate or pace.asap):
-        raise ValueError("max_gap cannot be used with rate or asap, which ignore the pauses of the capture")
+        raise ValueError("max_gap cannot be used with rate or asap, which ignore the capture's timing")
 
 
 def _check_choice(choice: Choice) -> None:

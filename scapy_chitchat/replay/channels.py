@@ -53,10 +53,10 @@ def _socket_address(address: Address | str) -> Address:
 class ToNode:
     """Sends messages to a node from one socket, and counts its answers in ``tally``.
 
-    ``address``: HOST:PORT, or a tuple. It may be on any machine.
-    ``window``: True to send a message only when the node's socket has room for it. The kernel reports the room if the
-    node is on this machine. Otherwise the socket counts as empty when the node has answered all messages, or is silent
-    for a moment.
+    ``address``: HOST:PORT, or a tuple. The node can be on any machine.
+    ``window``: only send a message when there is room for it in the node's receive buffer. For a node on this machine,
+    the kernel reports how full the buffer is. Otherwise, the buffer is assumed to be empty once the node has answered
+    every message or has gone quiet for a moment.
     """
 
     def __init__(
@@ -175,10 +175,10 @@ _READ_ANSWERS_EVERY = 32
 
 
 class ToFile:
-    """Writes messages to a capture file. A ``Rewriting`` says which addresses the packets get."""
+    """Writes messages to a capture file instead of sending them."""
 
     def __init__(self, path: str, wish: Rewriting, target: Address | str | None = None) -> None:
-        """``wish``: how to rewrite the packets' addresses. ``target``: a new destination for all, as HOST:PORT."""
+        """``wish``: how to rewrite the packets' addresses. ``target``: a HOST:PORT to address all the packets to."""
         self._target = _socket_address(target) if target else None
         self._writer = CaptureWriter(path)
         self._rewriting = wish
@@ -214,17 +214,18 @@ MOST_REMEMBERED = 100_000
 
 
 class ToInterface:
-    """Sends whole packets to an interface, with its link layer, and in fragments if they are too large for its MTU.
+    """Injects whole packets into a network interface, fragmenting any that are too large for its MTU.
 
-    On Ethernet, a packet keeps its captured header if that is addressed to a known neighbour of this machine. Any other
-    header may be for nobody, so the packet is broadcast. IPv4 packets on the loopback interface go through a raw IP
-    socket. Otherwise Linux would drop those to 127.0.0.0/8, as if they came from another machine (``route_localnet``).
+    On Ethernet, a packet keeps its captured header if it is addressed to a known neighbour of this machine. Otherwise
+    it is broadcast, since the original recipient may not exist here. On the loopback interface, IPv4 packets are sent
+    through a raw IP socket, because Linux would otherwise treat them as coming from another machine and drop those
+    addressed to 127.0.0.0/8 (see ``route_localnet``).
     """
 
     def __init__(self, interface: str, wish: Rewriting) -> None:
         """``wish``: how to rewrite the packets' addresses. Raises OSError if the interface cannot send packets."""
         if not hasattr(socket, "AF_PACKET"):
-            raise OSError("whole packets can be sent on Linux only")
+            raise OSError("whole packets can only be sent on Linux")
         self._name, self._mtu = interface, interfaces.mtu(interface)
         kind = interfaces.hardware(interface)
         self._neighbours: set[bytes] = set()

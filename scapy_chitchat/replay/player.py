@@ -55,10 +55,10 @@ def play(
 
     ``channel``: a ``ToNode``, ``ToFile`` or ``ToInterface``.
     ``patience``: how many seconds to wait for the last answers. ``watch``: called after every few messages, to update a
-    status line. ``pauses``: called before a long pause, with its length in seconds. ``seconds``: the time after which
-    no more is sent.
+    status line. ``pauses``: called before a long pause, with its length in seconds. ``seconds``: stop sending after
+    this many seconds.
 
-    After an exception, ``messages.tally`` has what was sent before.
+    If an exception is raised, you can still find out from ``messages.tally`` what was sent up to that point.
     """
     tally, is_live = messages.tally, messages.captures.has_pipes
     started = time.perf_counter()

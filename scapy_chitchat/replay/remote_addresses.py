@@ -48,7 +48,7 @@ class HeardNodes(NamedTuple):
 def names_elsewhere(data: bytes, own: str = "") -> bool:
     """Return True if a message contains an address that may be on another machine.
 
-    ``own``: the address of the node that reads the message, which is allowed.
+    ``own``: the address of the receiving node, which doesn't count.
     """
     return heard_nodes(data, own).elsewhere
 
@@ -77,7 +77,7 @@ def tells_elsewhere(error: DecodeError, reader_address: str = "") -> bool:
     """Return True if a message that cannot be decoded may contain an address of another machine.
 
     Nodes of other versions may accept such a message. ``error``: the decoder's error, with the part that was decoded.
-    ``reader_address``: the address of the node that reads the message, which is allowed.
+    ``reader_address``: the address of the receiving node, which doesn't count.
     """
     items = (*error.partial.get("digest", ()), *error.partial.get("delta", ()))
     addresses = [item["gossip_advertise_addr"] for item in items if item.get("gossip_advertise_addr")]

@@ -66,10 +66,10 @@ class LoopbackAddresses:
 
 @dataclass(frozen=True)
 class Rewriting:
-    """The changes to make in messages before they are sent again, such as other node_ids and addresses."""
+    """The changes to make to messages before they are replayed, such as new node IDs and addresses."""
 
     cluster_id: str | None = None
-    """The cluster_id for all Syns."""
+    """The cluster ID to write into every Syn."""
     nodes: Mapping[str, str] = field(default_factory=dict)
     """Maps old node IDs to new ones."""
     addresses: Mapping[str, str] = field(default_factory=dict)
@@ -79,11 +79,11 @@ class Rewriting:
     heartbeat_offset: int = 0
     """A number to add to every heartbeat. It is added again on each pass."""
     version: int | None = None
-    """The protocol version for all messages."""
+    """The protocol version to convert all messages to."""
     fill_gaps: bool = False
     """Whether to adjust deltas that a node would ignore because earlier versions are missing from the capture."""
     loopback: LoopbackAddresses | None = None
-    """Assigns loopback addresses to all addresses that ``addresses`` does not contain."""
+    """If set, replaces every address that isn't listed in ``addresses`` with a loopback address."""
 
     def address(self, old: str) -> str:
         """Return the address that replaces ``old``, or ``old`` if it stays. Both have a port."""
@@ -128,9 +128,11 @@ def parse_mapping(pairs: Iterable[str]) -> dict[str, str]:
     for pair in pairs:
         old, equals, new = pair.partition("=")
         if not (equals and old):
-            raise ValueError(f"{pair!r} is not OLD=NEW")
+            raise ValueError(f"{pair!r} is not of the form OLD=NEW")
         if re.search(r"(?<!\\),.*=", new):
-            raise ValueError(f"is {pair} several mappings or one name? Repeat the option, or write \\, in a name")
+            raise ValueError(
+                f"{pair} is ambiguous: repeat the option for several mappings, or write a comma in a name as \\,"
+            )
         old, new = (name.replace("\\,", ",") for name in (old, new))
         if old in mapping:
             raise ValueError(f"{old!r} is mapped twice")
@@ -152,7 +154,7 @@ def canonical_address(text: str) -> str:
     try:
         ip = address_text(address_bytes(ip))
     except ValueError:
-        raise ValueError(f"{text!r} is not an IP address, or one with a port") from None
+        raise ValueError(f"{text!r} is not an IP address or IP:PORT") from None
     return ip if port is None else join_address(ip, port)
 
 
@@ -250,7 +252,9 @@ class Rewriter:
         renamed = [section.about(self.new_id(id_of(section.node))) for section in sections(delta)]
         for node, times in Counter(id_of(section.node) for section in renamed).items():
             if times > 1:
-                raise RewriteError(f"two nodes of one delta became node {node.node_id!r}: map them to different ones")
+                raise RewriteError(
+                    f"two nodes in the same delta were both mapped to {node.node_id!r}: keep them distinct"
+                )
         return joined(renamed)
 
     def new_id(self, old: ChitchatId) -> ChitchatId:

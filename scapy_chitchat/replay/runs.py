@@ -211,7 +211,7 @@ class NodeReplay(Replay):
     def _explain_empty_verification(self, result: ReplayResult, recording: RecordingChannel) -> None:
         """Add to ``result`` why the node wasn't asked: the messages that were sent don't name any member."""
         if not result.tally.skipped:
-            result.warnings.append("nothing was verified: the sent messages name no member")
+            result.warnings.append("nothing was verified: the messages that were sent don't mention any members")
         elif not has_held_back_everyone(self.messages):  # that is among the failures already
             result.failures.append("nothing was verified: no member was sent, because messages were skipped")
         result.warnings.extend([*undelivered(self.messages), *recording.flawed_messages()])
@@ -247,7 +247,7 @@ class NodeReplay(Replay):
         """Ask the node for all its members and keys. Raises ProbeError."""
         cluster_id = recording.cluster_id if self._guard.cluster_id is None else self._guard.cluster_id
         if cluster_id is None:
-            raise ProbeError("the node's cluster is not known; name it with --cluster-id")
+            raise ProbeError("the node's cluster ID is unknown; specify it with --cluster-id")
         return probe(target_text(self._guard.address), cluster_id, allow_remote=self._allow_remote)
 
 
@@ -256,7 +256,8 @@ def _failures_of_verification(answer: Answer, differences: list[str]) -> list[st
     if differences:
         lines.append("the node does not have everything that was sent")
     if not answer.is_complete:
-        lines.insert(0, f"the node did not send everything: {answer.trouble or 'a key-value fits no datagram'}")
+        reason = answer.trouble or "a key-value is too large to fit in a datagram"
+        lines.insert(0, f"the node did not send everything: {reason}")
     return lines
 
 

@@ -28,6 +28,9 @@ TRUNCATED = "cut by the capture"
 INVALID = "refused by nodes"
 """Why an invalid message is skipped if the user asked for that."""
 
+TOO_LARGE = "too large for a datagram of IPv4"
+"""Why a message is skipped that only fits in an IPv6 datagram."""
+
 _MAX_HEADER_OFFSET = 200
 """How far into a first fragment we look for a message. In a tunnel, it comes after the inner packet's headers."""
 
@@ -102,7 +105,7 @@ class Selector:
         if not self._has_wanted_type(kind, stated):
             return None
         if len(datagram.data) > MAX_DATAGRAM:
-            raise SkipError("too large for a datagram of IPv4")
+            raise SkipError(TOO_LARGE)
         if kind == REFUSED and self._skip_refused:
             raise SkipError(INVALID)
         return Selected(datagram, message, kind)

@@ -16,17 +16,29 @@ from scapy_chitchat.replay.gaps import GapFinder
 from scapy_chitchat.replay.guards import GUARD_REASONS, NAMES_ELSEWHERE, NOT_ITS_CLUSTER, UNREAD_BLOCK
 from scapy_chitchat.replay.messages import Messages
 from scapy_chitchat.replay.restarts import digest_in, has_restarted
-from scapy_chitchat.replay.selection import ECHO, INVALID, TRUNCATED
+from scapy_chitchat.replay.selection import ECHO, INVALID, TOO_LARGE, TRUNCATED
 from scapy_chitchat.replay.tally import REFUSED, Tally
 from scapy_chitchat.util.text import counted, printable
 
 _LONGEST_EXAMPLE = 100
 
 _ADVICE = {
-    NAMES_ELSEWHERE: "the node would send gossip there; change the addresses with --to-loopback, or add --allow-remote",
-    UNREAD_BLOCK: "a node may read them all the same; run it in a network namespace, and add --allow-remote",
+    NAMES_ELSEWHERE: (
+        "the node would gossip with those addresses; use --to-loopback to replace them, or add --allow-remote"
+    ),
+    UNREAD_BLOCK: "a node might still read them; run it in a network namespace and add --allow-remote",
 }
 """What to do about messages that the address guard has skipped."""
+
+_LABELS = {
+    NAMES_ELSEWHERE: "with non-loopback addresses",
+    NOT_ITS_CLUSTER: "not known to belong to the node's cluster",
+    TRUNCATED: "truncated in the capture",
+    TOO_LARGE: "too large for an IPv4 datagram",
+    INVALID: "invalid",
+    REFUSED: "invalid",
+}
+"""How to display those keys of a ``Tally`` that read badly. The keys can't change, because scripts look them up."""
 
 
 def summary(tally: Tally, *, to_file: bool, to_node: bool, is_timed: bool) -> Iterator[str]:
@@ -61,12 +73,12 @@ def verified(messages: Messages, members: int, keys: int, *, is_complete: bool =
 
     ``is_complete``: False if something else that the user selected didn't reach the node.
     """
-    verdict = "verified    the node has all that was sent"
+    verdict = "verified    the node has everything that was sent"
     if not is_complete:
         verdict = "partial     not everything reached the node; it did get"
     line = f"{verdict}: {counted(members, 'member')}, {counted(keys, 'key')}"
     if skipped := held_back_count(messages.tally):
-        line += f"; the guards held back {counted(skipped, 'message')}"
+        line += f"; the safety checks held back {counted(skipped, 'message')}"
     if others := len(messages.guards.held_back):
         line += f" and {counted(others, 'other member')}"
     return line
@@ -90,13 +102,13 @@ def undelivered(messages: Messages) -> Iterator[str]:
     if not messages.wanted_but_truncated:
         del unsent[TRUNCATED]
     for reason, count in unsent.most_common():
-        yield f"the node never got {counted(count, 'selected message')}: {reason}"
+        yield f"the node never got {counted(count, 'selected message')}: {_label(reason)}"
     if lost := messages.wanted_but_lost:
         yield f"the node may have missed messages, because {counted(lost, 'datagram')} could not be reassembled"
     if unreadable := counters.unreadable:
         yield f"the node may have missed messages, because {counted(unreadable, 'frame')} could not be read"
     if rejected := tally.answers["BadCluster"]:
-        yield f"the node rejected {counted(rejected, 'Syn')} from another cluster: --cluster-id rewrites them"
+        yield f"the node rejected {counted(rejected, 'Syn')} from another cluster: use --cluster-id to rewrite them"
 
 
 def has_held_back_everyone(messages: Messages) -> bool:
@@ -106,8 +118,12 @@ def has_held_back_everyone(messages: Messages) -> bool:
     return bool(messages.guards.held_back) and not messages.guards.passed
 
 
+def _label(key: str) -> str:
+    return _LABELS.get(key, key)
+
+
 def _counts(counter: Counter[str]) -> str:
-    words = [f"{count:,} {'that nodes refuse' if name == REFUSED else name}" for name, count in counter.most_common()]
+    words = [f"{count:,} {_label(key)}" for key, count in counter.most_common()]
     return ", ".join(words) or "none"
 
 
@@ -126,15 +142,18 @@ def remarks(messages: Messages) -> Iterator[str]:
         yield line
     for reason, advice in _ADVICE.items():
         if messages.tally.sent and (skipped := messages.tally.skipped[reason]):
-            yield f"skipped {counted(skipped, 'message')} {reason}: {advice}"
+            yield f"skipped {counted(skipped, 'message')} {_label(reason)}: {advice}"
     if messages.filler and (members := messages.filler.renumbered):
-        yield f"late keys of {_first_names(set(members))} got higher versions than captured: {_why_late(messages)}"
+        yield (
+            f"some keys of {_first_names(set(members))} turned up late, and were given higher versions than in the "
+            f"capture: {_why_late(messages)}"
+        )
 
 
 def _why_late(messages: Messages) -> str:
     if messages.captures.has_pipes:
         return "--fill-gaps cannot read ahead in a pipe, so save the capture to a file"
-    return "either the capture has grown meanwhile, or two keys of a member have the same version"
+    return "either the capture grew during the replay, or two keys of a member have the same version"
 
 
 def _shortened(text: str) -> str:
@@ -145,7 +164,7 @@ def remote_value(op: KeyValueOp) -> str:
     """Return the warning about a key-value that has the address of another machine."""
     example = _shortened(printable(f"{op.key}={op.value}"))
     return (
-        f"values still hold what may be addresses of other machines, such as {example}: "
+        f"some values still contain what may be addresses of other machines, such as {example}: "
         "the node's application may connect to them, unless you run it in a network namespace"
     )
 
@@ -156,10 +175,10 @@ def ignored_deltas(gaps: GapFinder, guard: ClusterGuard) -> str:
     if not (members := gaps.ignored(digest)):
         return ""
     names = ", ".join(map(printable, members[:3])) + (" …" if len(members) > 3 else "")
-    what = f"key updates of {counted(len(members), 'member')} ({names}), because earlier versions were not sent"
+    what = f"key updates from {counted(len(members), 'member')} ({names}), because earlier versions were not sent"
     if digest:
         return f"the node ignored {what}: add --fill-gaps"
-    return f"a node ignores {what}, unless it has them already: add --fill-gaps"
+    return f"a node ignores {what}, unless it already has those versions: add --fill-gaps"
 
 
 def second_copies(messages: Messages, guard: ClusterGuard) -> str:
@@ -172,7 +191,7 @@ def second_copies(messages: Messages, guard: ClusterGuard) -> str:
     node_id, generation_id, old = twins[0]
     new = sent[node_id, generation_id].gossip_advertise_addr
     return (
-        f"the node now has second copies of {counted(len({each[:2] for each in twins}), 'member')} at other addresses, "
+        f"the node now has duplicates of {counted(len({each[:2] for each in twins}), 'member')} at other addresses, "
         f"such as {printable(node_id)} at {old} and {new}: use a fresh node, or keep the addresses with --map-addr"
     )
 
@@ -188,19 +207,19 @@ def failures_of(messages: Messages, guard: ClusterGuard | None) -> Iterator[str]
         members = counted(len(messages.guards.held_back), "member")
         yield f"no member was sent, because the address check held back the messages about {members}"
     if messages.filler and (lost := messages.filler.lost):
-        yield f"{counted(lost, 'key')} came after higher versions, too late for a node: {_why_late(messages)}"
+        yield f"{counted(lost, 'key')} came after higher versions, too late for a node to accept: {_why_late(messages)}"
     if skipped := tally.skipped[NOT_ITS_CLUSTER]:
-        why = "the captures do not show that they are of the node's cluster"
+        why = "the captures do not show that they belong to the node's cluster"
         if guard is None:
-            why = "the node that listens at their destination has not confirmed their cluster"
+            why = "the node listening at their destination has not confirmed their cluster"
         elif guard.is_silent:
             why = "the node did not say whether it is in their cluster"
         elif guard.others:
             names = sorted(map(repr, guard.others), key=lambda name: (len(name), name))
             why = f"the node is not in cluster {_shortened(' or '.join(names[:5]))}"
         yield (
-            f"left out {counted(skipped, 'SynAck or Ack message')}: {why}. To send them, name the node's cluster "
-            "with --cluster-id; the node then keeps their members and keys"
+            f"skipped {counted(skipped, 'SynAck or Ack message')}: {why}. To send them anyway, pass the node's cluster "
+            "ID with --cluster-id; the node will then store their members and keys"
         )
 
 
@@ -217,9 +236,9 @@ def _why_nothing_was_sent(messages: Messages) -> str:
         by_name = names_a_node(messages.sender.patterns)
         alike = {name for name in messages.senders if names_a_node(name) == by_name}
         senders = _first_names(alike or messages.senders)
-        return f"{printable(', '.join(messages.sender.patterns))} sent nothing in {names}; there are {senders}"
+        return f"{printable(', '.join(messages.sender.patterns))} sent nothing in {names}; choose from {senders}"
     if captures.counters.datagrams > captures.counters.other:
-        return f"nothing to send: no message in {names} passes the filters"
+        return f"nothing to send: no message in {names} matches the filters"
     return "" if captures.failed else captures.nothing_found(messages.filter.ports or ())
 
 
@@ -238,20 +257,20 @@ def _trouble_of_node(tally: Tally, guard: ClusterGuard) -> str:
     node = join_address(*guard.address[:2])
     if not tally.answers and guard.cluster_id is None:
         if tally.nobody:
-            return f"no program listens at {node}"
+            return f"nothing is listening at {node}"
         if tally.wanted:
             return f"nothing at {node} answered"
     elif guard.has_stopped():
-        return f"the node at {node} stopped answering during the replay: look at its log"
+        return f"the node at {node} stopped answering during the replay: check its log"
     elif _has_restarted(tally, guard):
-        return f"the node at {node} restarted during the replay, and has lost what was sent before: look at its log"
+        return f"the node at {node} restarted during the replay, and lost what had been sent until then: check its log"
     elif tally.nobody:
-        return f"the node at {node} was down during a part of the replay: look at its log"
+        return f"the node at {node} was down for part of the replay: check its log"
     if tally.dropped:
         dropped = counted(tally.dropped, "datagram")
         return f"the kernel dropped {dropped}: the node was too slow; use --rate, or --asap without --no-window"
     if tally.wanted and not tally.answers:
-        return f"the node at {node} answered none of the messages: before 0.12, nodes need --protocol 0"
+        return f"the node at {node} answered none of the messages: if it is older than 0.12, add --protocol 0"
     if tally.answers["BadCluster"] >= tally.sent["Syn"] > 0 and not tally.skipped[NOT_ITS_CLUSTER]:
-        return f"the node at {node} is in another cluster: give its cluster_id with --cluster-id"
+        return f"the node at {node} is in another cluster: pass its cluster ID with --cluster-id"
     return ""

@@ -32,9 +32,9 @@ class Tally:
     sent: Counter[str] = field(default_factory=Counter)
     """The number of messages sent, by type. Invalid messages are counted under "refused"."""
     bytes: int = 0
-    """The size of all sent messages."""
+    """The total size of the messages sent."""
     skipped: Counter[str] = field(default_factory=Counter)
-    """The number of messages that weren't sent, by reason."""
+    """The number of messages that weren't sent, by reason. The command's summary words some reasons differently."""
     answers: Counter[str] = field(default_factory=Counter)
     """The number of answers, by type. Datagrams that aren't valid messages are counted under "refused"."""
     nobody: int = 0
@@ -63,7 +63,7 @@ class Tally:
 
     @property
     def answered(self) -> int:
-        """Number of sent messages that were answered. A BadCluster does not count as an answer."""
+        """The number of sent messages that were answered. A BadCluster does not count as an answer."""
         return min(self.answers["SynAck"], self.sent["Syn"]) + min(self.answers["Ack"], self.sent["SynAck"])
 
     @property

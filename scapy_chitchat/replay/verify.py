@@ -28,7 +28,7 @@ _MAX_SHOWN = 100
 """The number of characters of a key and its value that a warning shows."""
 
 _INVALID = "sent {messages} that nodes drop as invalid (first in frame {frame}): `read --findings` shows why"
-_TOO_LARGE = "sent {messages} too large for us to decompress (first in frame {frame}), so we can't check the result"
+_TOO_LARGE = "sent {messages} too large to decompress here (first in frame {frame}), so the result can't be checked"
 _TRAILING = "sent {messages} with extra bytes at the end (first in frame {frame}), which nodes ignore"
 
 

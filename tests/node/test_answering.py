@@ -100,7 +100,7 @@ def test_a_made_up_cluster_in_a_file(tmp_path: Path) -> None:
 
 def test_nobody_is_told_of_members_elsewhere_without_leave() -> None:
     """What probe tells of a real cluster can be described here, and a node that heard it would join that cluster."""
-    with pytest.raises(ValueError, match="'ghost-0' has an address beyond this machine's loopback"):
+    with pytest.raises(ValueError, match="'ghost-0' has a non-loopback address"):
         ChitchatNode_am(cluster=ghosts("192.0.2.1:7280"))
     assert ChitchatNode_am(cluster=ghosts("192.0.2.1:7280"), allow_remote=True).cluster.members
 

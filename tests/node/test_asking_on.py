@@ -142,7 +142,7 @@ def test_what_fits_no_datagram_is_said_and_hides_no_other_member(version: str, p
     assert told == held
     assert (answer.trouble, answer.is_complete) == ("", False)
     assert done.returncode == 1
-    assert "the next key-value of full (up to 0 of 3) is too large for a datagram" in done.stderr
+    assert "the next key-value of full (up to version 0 of 3) is too large to fit in a datagram" in done.stderr
     assert done.stderr.count("\n") == 1
     assert (other.returncode, other.stderr) == (0, "")
 
@@ -185,7 +185,7 @@ def test_a_node_that_answers_one_version_alone_is_told_all_of() -> None:
         answer = probe(nodes.address["full"], "test")
         assert (answer.version, answer.is_complete) == (1, True)
         assert as_told(answer.members) == as_held(nodes, "full")
-        with pytest.raises(NoAnswerError, match=r"to 2 Syn of V0, but to one of V1"):
+        with pytest.raises(NoAnswerError, match=r"to 2 Syns in V0, but it does answer V1"):
             probe(nodes.address["full"], "test", version=0, timeout=0.2, tries=2)
 
 
@@ -200,7 +200,7 @@ def test_a_node_that_answers_no_empty_digest_is_asked_for_an_ack() -> None:
 def test_an_answer_from_another_address_is_said() -> None:
     port = free_port("0.0.0.0")
     node = {"version": "0.13", "node_id": "n", "listen": f"0.0.0.0:{port}", "advertise": f"127.0.0.1:{port}"}
-    with running(node), pytest.raises(NoAnswerError, match=rf"but one from 127\.0\.0\.1:{port}"):
+    with running(node), pytest.raises(NoAnswerError, match=rf"but 127\.0\.0\.1:{port} answered instead"):
         probe(f"127.0.0.2:{port}", "test", timeout=0.2, tries=2)
 
 
@@ -312,7 +312,7 @@ def test_who_is_alive_who_is_silent_and_who_a_ghost() -> None:
     assert [(each.node_id, each.state) for each in answer.members] == [
         *(("asked", "alive"), ("gone", "silent"), ("restarted", "ghost"), ("restarted", "alive"))
     ]
-    assert "ghost of another generation" in shown.stdout
+    assert "ghost (other generation)" in shown.stdout
     runs = [(each["generation_id"], each["key_values"][0]["value"]) for each in json.loads(told.stdout)["members"]]
     assert runs == [(1, "first"), (2, "second")]
 
@@ -330,7 +330,7 @@ def test_tables_end_at_a_limit_and_say_so() -> None:
         whole = run(*asked, "--limit", "0")
         none = run(*asked, "--key", "nothing*")
     assert "1 member, 3 keys" in cut.stdout
-    assert "and 1 more key: --limit 0 or --json prints all" in cut.stdout
+    assert "and 1 more key: use --limit 0 or --json to see everything" in cut.stdout
     assert "Q" * 201 not in "".join(cut.stdout.split())
     assert "more key" not in whole.stdout
     assert whole.stdout.count("Q") == 5000

@@ -114,7 +114,7 @@ def test_a_wrong_cluster_is_explained(nodes: RunningNodes) -> None:
 
 @pytest.mark.usefixtures("peer")
 def test_a_version_that_a_node_does_not_know_gets_no_answer(nodes: RunningNodes) -> None:
-    with pytest.raises(NoAnswerError, match="only V0"):
+    with pytest.raises(NoAnswerError, match="only support V0"):
         probe(nodes.address["0.11 127.0.0.1"], "test", version=1, timeout=0.1, tries=2)
 
 
@@ -123,7 +123,7 @@ def test_a_version_that_a_node_does_not_know_gets_no_answer(nodes: RunningNodes)
 def test_nobody_there_is_said_at_once(host: str) -> None:
     target = f"[{host}]:{free_port(host)}" if ":" in host else f"{host}:{free_port(host)}"
     started = time.monotonic()
-    with pytest.raises(NoAnswerError, match="no program listens"):
+    with pytest.raises(NoAnswerError, match="nothing is listening"):
         probe(target, "test", timeout=PATIENCE, tries=1)
     assert time.monotonic() - started < PATIENCE, "an answer was waited for"
 
@@ -168,7 +168,7 @@ def test_silence_is_asked_again() -> None:
     with peer_that_answers(None, None, syn_ack(version=0)) as target:
         answer = probe(target, "test", version=0, timeout=0.1, tries=100)
     assert [each.node_id for each in answer.members] == ["n"]
-    with peer_that_answers(None, None) as target, pytest.raises(NoAnswerError, match="to 2 Syn of V0 or V1"):
+    with peer_that_answers(None, None) as target, pytest.raises(NoAnswerError, match="to 2 Syns in V0 or V1"):
         probe(target, "test", timeout=0.1, tries=2)
 
 
@@ -198,8 +198,8 @@ def test_other_machines_are_not_asked_unless_that_is_allowed(target: str) -> Non
 @pytest.mark.parametrize(
     ("member", "why"),
     [
-        ({"gossip_advertise_addr": "nonsense"}, "is no IP address with a port"),
-        ({"heartbeat": -1}, "NodeDigest.heartbeat: -1 does not fit 64 bits"),
+        ({"gossip_advertise_addr": "nonsense"}, "is not an IP address with a port"),
+        ({"heartbeat": -1}, "NodeDigest.heartbeat: -1 does not fit in 64 bits"),
         ({"key_values": [{"key": "k" * 65536, "value": ""}]}, "KeyValueOp.key: 65,536 bytes"),
         ({"key_values": [{"key": "a", "value": "", "version": 3}] * 2}, "two keys of 'n' have the same version"),
         ({"key_values": 5}, "Expected"),
@@ -287,7 +287,7 @@ def test_the_command_prints_tables_and_json(nodes: RunningNodes) -> None:
     ("arguments", "code", "says"),
     [
         (["TARGET", "--cluster", "other"], 1, "is not in cluster 'other'"),
-        (["127.0.0.1:1", "--cluster", "test"], 1, "no program listens"),
+        (["127.0.0.1:1", "--cluster", "test"], 1, "nothing is listening"),
         (["192.0.2.1:1", "--cluster", "test"], 2, "--allow-remote"),
         (["127.0.0.1:x", "--cluster", "test"], 2, "port"),
         (["127.0.0.1:1"], 2, "--cluster"),

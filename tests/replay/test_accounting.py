@@ -102,7 +102,7 @@ def test_verification_names_what_the_guard_held_back(tmp_path):
     with mock_node("laptop", stores=True) as (node, _):  # if the guard broke, a real node would gossip to that address
         done = run("replay", "--to", node, "--verify", syns(tmp_path / "a.pcapng", "192.0.2.1", "127.0.0.9"))
     assert done.returncode == 0
-    assert "1 member, 0 keys; the guards held back 1 message and 1 other member" in done.stdout
+    assert "1 member, 0 keys; the safety checks held back 1 message and 1 other member" in done.stdout
 
 
 def test_second_copies_of_members_are_reported(node):
@@ -112,7 +112,7 @@ def test_second_copies_of_members_are_reported(node):
 
     assert warnings() == warnings() == []
     (warning,) = warnings(**{"127.0.0.2": "127.0.0.9"})
-    assert "second copies of 1 member" in warning
+    assert "duplicates of 1 member" in warning
     assert len(node.held()) == 4
 
 

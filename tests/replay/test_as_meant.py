@@ -55,7 +55,7 @@ def test_ignored_deltas_are_reported_unless_the_node_has_the_versions(node: Node
     with CaptureWriter(late := tmp_path / "late.pcapng") as out:
         exchange(out, "laptop", "old", node.address, after=5)
     done = run("replay", "--to", node.address, *options, late)
-    assert "the node ignored key updates of 1 member (old)" in done.stderr
+    assert "the node ignored key updates from 1 member (old)" in done.stderr
     assert "--fill-gaps" in done.stderr
     assert node.held() == {("old", node.address): {}}
     assert run("replay", "--to", node.address, *options, "--fill-gaps", late).stderr == ""

@@ -51,8 +51,8 @@ def test_a_file_is_written_without_pauses(tmp_path: Path) -> None:
     [
         (("--map-node", "nobody=a"), "the nodes are node-0, node-1, node-2"),
         (("--map-addr", "10.9.9.9=10.0.0.1"), "check --map-node and --map-addr"),
-        (("--from", "nobody"), "there are node-0, node-1, node-2"),
-        (("--from", "10.9.9.9"), "there are 127.0.0.1:7280, 127.0.0.2:7280, 127.0.0.3:7280"),
+        (("--from", "nobody"), "choose from node-0, node-1, node-2"),
+        (("--from", "10.9.9.9"), "choose from 127.0.0.1:7280, 127.0.0.2:7280, 127.0.0.3:7280"),
     ],
 )
 def test_an_unknown_name_is_answered_with_names(option: tuple[str, str], ending: str, tmp_path: Path) -> None:
@@ -119,7 +119,7 @@ def test_an_interface_is_looked_for_where_we_are() -> None:
         words = ["unshare", "-n", *map(str, REPLAY), "--as-captured", "--allow-remote", "-i", name, str(THREE)]
         done = subprocess.run(words, capture_output=True, text=True, timeout=60)
         assert done.returncode == 1
-        assert f"there is no interface {name}; there are lo" in done.stderr
+        assert f"there is no interface {name}; choose from lo" in done.stderr
 
 
 # --- as a command ---
@@ -135,12 +135,12 @@ def test_targets_off_this_machine_are_refused() -> None:
 @pytest.mark.parametrize(
     ("options", "sentence"),
     [
-        ([], "name a target: --to"),
+        ([], "specify a target: --to"),
         (["--to", "127.0.0.1:1", "--speed", "2", "--asap"], "choose one"),
-        (["--as-captured"], "only used together"),
-        (["-w", os.devnull, "--verify"], "asks the node"),
+        (["--as-captured"], "must be used together"),
+        (["-w", os.devnull, "--verify"], "queries the node"),
         (["--to", "127.0.0.1:1", "--no-window"], "needs --asap"),
-        (["--to", "127.0.0.1:1", "--map-node", "x"], "not OLD=NEW"),
+        (["--to", "127.0.0.1:1", "--map-node", "x"], "not of the form OLD=NEW"),
         (["--to", "127.0.0.1:1", "--map-addr", "x=y"], "not an IP address"),
         (["-w", os.devnull, "--loop", "0"], "never end"),
         (["--to", "127.0.0.1:1", "--rate", "1", "--max-gap", "1"], "--max-gap cannot be used"),
@@ -158,7 +158,7 @@ def test_nobody_there_is_said(sink: Sink) -> None:
     sink.socket.close()
     done = run("replay", "--to", sink.text, "--asap", THREE)
     assert done.returncode == 1
-    assert "no program listens" in done.stderr
+    assert "nothing is listening" in done.stderr
 
 
 @pytest.mark.parametrize("stop", [signal.SIGINT, signal.SIGTERM])

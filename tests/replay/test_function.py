@@ -58,8 +58,8 @@ def test_remote_values_are_reported_once_and_before_they_are_sent(fill_gaps):
             2,
             *["--fill-gaps"] * fill_gaps,
         ]
-        assert run("replay", *words, ROLLOUT).stderr.count("values still hold") == 1
-        assert "values still hold" not in run("replay", *words, THREE).stderr
+        assert run("replay", *words, ROLLOUT).stderr.count("values still contain") == 1
+        assert "values still contain" not in run("replay", *words, THREE).stderr
 
 
 ENTRIES = bytes(NodeDigest(ip="192.0.2.7")) * 390

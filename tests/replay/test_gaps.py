@@ -111,7 +111,7 @@ def test_a_delta_that_outgrows_a_datagram_is_divided(tmp_path):
     ("rewriting", "reason"),
     [
         (Rewriting(nodes={"a": random.Random(1).randbytes(30_000).hex()}), "too large"),
-        (Rewriting(nodes={"a": "b"}, fill_gaps=True), "two nodes of one delta"),
+        (Rewriting(nodes={"a": "b"}, fill_gaps=True), "two nodes in the same delta"),
     ],
 )
 def test_other_messages_that_cannot_be_rewritten_are_skipped(tmp_path, rewriting, reason):

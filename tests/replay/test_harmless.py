@@ -70,7 +70,7 @@ def test_an_ack_alone_needs_the_name_of_the_cluster(tmp_path: Path) -> None:
     with mock_node("c") as (address, taken):
         done = run("replay", "--to", address, path)
         assert (done.returncode, taken) == (1, [])
-        assert "do not show that they are of the node's cluster" in done.stderr
+        assert "do not show that they belong to the node's cluster" in done.stderr
         assert run("replay", "--to", address, "--cluster-id", "c", path).returncode == 0
     assert encode(Ack()) in taken
 
@@ -170,11 +170,11 @@ def test_a_period_selects_as_in_read(tmp_path: Path) -> None:
     assert run("replay", "-w", tmp_path / "out", *period, THREE).returncode == 0
     count = commands.run("read", *period, THREE).stdout.count("\n")
     assert 0 < count == len(list(read_messages(tmp_path / "out"))) < 564
-    assert "passes the filters" in run("replay", "-w", tmp_path / "out", "--since", "+1h", THREE).stderr
+    assert "matches the filters" in run("replay", "-w", tmp_path / "out", "--since", "+1h", THREE).stderr
 
 
 def test_a_comma_between_two_mappings_is_questioned() -> None:
-    with pytest.raises(ValueError, match="several mappings or one name"):
+    with pytest.raises(ValueError, match="is ambiguous: repeat the option"):
         parse_mapping(["a=b,c=d"])
     assert parse_mapping([r"a=b\,c=d", "e=f,g"]) == {"a": "b,c=d", "e": "f,g"}
 

@@ -104,7 +104,7 @@ def test_answers_are_counted_and_shown(peer: Path) -> None:
         foreign = run("replay", "--to", node.address, "--rate", "1000", "--type", "Syn", THREE)
         assert foreign.returncode == 1
         assert re.search(r"BadCluster +[1-9]", foreign.stdout)
-        assert "give its cluster_id with --cluster-id" in foreign.stderr
+        assert "pass its cluster ID with --cluster-id" in foreign.stderr
     finally:
         node.close()
 

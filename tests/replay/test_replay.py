@@ -76,7 +76,7 @@ def test_messages_that_name_other_machines_are_kept_back(away: Path) -> None:
     assert without_requests(taken) == at_home
     assert 0 < len(at_home) < len(whole)
     kept_back = len(whole) - len(at_home)
-    assert f"skipped {kept_back} messages naming addresses beyond this machine's loopback" in done.stderr
+    assert f"skipped {kept_back} messages with non-loopback addresses" in done.stderr
     with mock_node(CLUSTER) as (address, taken):
         assert run("replay", "--to", address, "--asap", "--allow-remote", away).stdout.startswith("sent        564 ")
     assert without_requests(taken) == whole

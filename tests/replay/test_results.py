@@ -64,7 +64,7 @@ def test_keys_after_a_gap_are_missing_until_it_is_filled(replay, keys, more):
     *lines, advice = plain.failures
     assert (plain.verified, len(plain.differences), plain.warnings) == (False, keys, [])
     assert lines == [*plain.differences[:20], *more, "the node does not have everything that was sent"]
-    assert advice.startswith("the node ignored key updates of 1 member (a)")
+    assert advice.startswith("the node ignored key updates from 1 member (a)")
     unverified = replay(*messages, cluster_id="c", verify=False)
     assert (unverified.failures, unverified.warnings) == ([], [advice])
     options = {"fill_gaps": True} if more else {"rewriting": Rewriting(fill_gaps=True)}
@@ -76,14 +76,14 @@ def test_the_advice_about_gaps_names_three_members_and_claims_nothing_of_a_silen
     gaps = GapFinder()
     for name in "abcd":
         gaps.see(ack(1, 2, name=name).delta)
-    assert summary.ignored_deltas(gaps, guard()).startswith("a node ignores key updates of 4 members (a, b, c …)")
+    assert summary.ignored_deltas(gaps, guard()).startswith("a node ignores key updates from 4 members (a, b, c …)")
 
 
 @pytest.mark.parametrize("nodes", [{}, {"a": "b"}])
 def test_late_keys_of_a_pipe_are_reported(replay, as_if_piped, nodes):
     result = replay(ack(2, 3), ack(0, 1, 2), cluster_id="c", fill_gaps=True, rewriting=Rewriting(nodes=nodes))
     (line,) = result.warnings + result.failures
-    assert line.startswith("late keys of a got higher versions" if nodes else "2 keys came after higher versions")
+    assert line.startswith("some keys of a turned up late" if nodes else "2 keys came after higher versions")
     assert line.endswith("save the capture to a file")
     assert result.ok == bool(nodes)
 
@@ -107,13 +107,13 @@ def test_second_copies_are_found_in_the_last_answer_or_else_in_the_first(answers
     twins = encode(SynAck(digest=(NodeDigest("a", 1, "127.0.0.8:7280", 1, 0, 0), *DIGEST)))
     first, last = (encode(SynAck(digest=DIGEST)), twins) if answers_at_the_end else (twins, None)
     messages = Mock(tally=Tally(first_syn_ack=first), guards=Mock(passed={id_of(DIGEST[0])}))
-    assert "second copies of 1 member" in summary.second_copies(messages, guard(last_answer=last))
+    assert "duplicates of 1 member" in summary.second_copies(messages, guard(last_answer=last))
 
 
 def test_a_member_at_a_second_address_is_reported(replay):
     assert replay(SYN).warnings == replay(SYN).warnings == []
     (warning,) = replay(SYN, rewriting=Rewriting(addresses={"127.0.0.9": "127.0.0.8"})).warnings
-    assert "copies of 1 member at other addresses, such as a at 127.0.0.9:7280 and 127.0.0.8:7280" in warning
+    assert "duplicates of 1 member at other addresses, such as a at 127.0.0.9:7280 and 127.0.0.8:7280" in warning
 
 
 @pytest.mark.parametrize(
@@ -122,7 +122,10 @@ def test_a_member_at_a_second_address_is_reported(replay):
         (Mock(side_effect=ProbeError("silence")), "cannot verify: silence"),
         (Mock(side_effect=OSError("no route")), "sending failed after 1 message: no route"),
         (lambda *given, **_: replace(probe(*given), trouble="it stopped"), "did not send everything: it stopped"),
-        (Mock(return_value=Mock(members=[], is_complete=False, trouble="")), "a key-value fits no datagram"),
+        (
+            Mock(return_value=Mock(members=[], is_complete=False, trouble="")),
+            "a key-value is too large to fit in a datagram",
+        ),
     ],
 )
 def test_a_node_that_does_not_tell_everything_is_not_verified(replay, monkeypatch, asking, failure):
@@ -135,7 +138,7 @@ def test_a_node_that_does_not_tell_everything_is_not_verified(replay, monkeypatc
 @pytest.mark.parametrize("sender", ["127.0.0.1:7281", "127.0.0.1"])
 def test_a_replay_of_nothing_has_one_failure_and_no_warning(replay, sender):
     result = replay(SYN, choice=Choice(frozenset({"Ack"}), sender), rewriting=Rewriting(nodes={"x": "y"}))
-    assert ["passes the filters" in line for line in result.failures + result.warnings] == [True]
+    assert ["matches the filters" in line for line in result.failures + result.warnings] == [True]
 
 
 @pytest.mark.parametrize(("kind", "number"), [(ToFile, errno.EPERM), (ToNode, errno.EPIPE)])
@@ -158,7 +161,7 @@ def test_only_a_live_capture_can_have_the_replays_own_messages(tmp_path, request
 
 def test_a_node_of_an_unknown_cluster_is_not_verified(replay, monkeypatch):
     monkeypatch.setattr(runs.ClusterGuard, "allows", lambda *_: True)
-    assert "the node's cluster is not known" in replay(SynAck(digest=DIGEST)).failures[0]
+    assert "the node's cluster ID is unknown" in replay(SynAck(digest=DIGEST)).failures[0]
 
 
 def test_the_callers_own_loopback_addresses_are_used(replay):
@@ -170,7 +173,7 @@ def test_the_callers_own_loopback_addresses_are_used(replay):
 def test_a_capture_without_a_readable_frame_is_one_failure(tmp_path, sink):
     with CaptureWriter(tmp_path / "a.pcapng", 281) as out:
         out.write(bytes(60), 1)
-    assert replay_captures(tmp_path / "a.pcapng", sink.text).failures == ["a capture has no frame that can be read"]
+    assert replay_captures(tmp_path / "a.pcapng", sink.text).failures == ["one of the captures has no readable frames"]
 
 
 def test_only_ipv6_has_room_for_the_largest_messages(tmp_path):
@@ -215,7 +218,7 @@ HELD_BACK = {"skipped": Counter({NOT_ITS_CLUSTER: 1})}
         ({}, guard(), ""),
         ({}, guard(cluster_id=None), ""),
         (SILENT | {"sent": Counter(Ack=1)}, guard(cluster_id=None), ""),
-        (SILENT | {"nobody": 1}, guard(cluster_id=None), "no program listens"),
+        (SILENT | {"nobody": 1}, guard(cluster_id=None), "nothing is listening"),
         (SILENT, guard(cluster_id=None), "nothing at node:1 answered"),
         (SILENT, guard(), "answered none"),
         ({}, guard(stopped=True), "stopped answering"),
@@ -267,7 +270,7 @@ def test_the_summary_has_a_line_for_each_thing_that_happened():
     tally.seconds = 2
     assert list(summary.summary(tally, to_file=False, to_node=True, is_timed=True)) == [
         "sent        4 messages, 90 bytes in 2.00 s, 2 per second",
-        "            3 Syn, 1 that nodes refuse",
+        "            3 Syn, 1 invalid",
         "added       1 of them, to fill gaps",
         "skipped     2 cut",
         "answered    1 of 3 that expect an answer",
@@ -277,6 +280,21 @@ def test_the_summary_has_a_line_for_each_thing_that_happened():
         "refused     1 answer that no node would accept",
         "delay       at most 0.0 ms",
     ]
+
+
+@pytest.mark.parametrize(
+    ("key", "shown"),
+    [
+        ("naming addresses beyond this machine's loopback", "with non-loopback addresses"),
+        ("not known to be of the node's cluster", "not known to belong to the node's cluster"),
+        ("cut by the capture", "truncated in the capture"),
+        ("too large for a datagram of IPv4", "too large for an IPv4 datagram"),
+        ("refused by nodes", "invalid"),
+    ],
+)
+def test_the_summary_rewords_the_released_keys_for_skipped_messages(key, shown):
+    tally = Tally(sent=Counter(Syn=1), skipped=Counter({key: 2}))
+    assert f"skipped     2 {shown}" in summary.summary(tally, to_file=True, to_node=False, is_timed=False)
 
 
 def test_the_summary_leaves_out_what_does_not_apply():
@@ -290,7 +308,7 @@ def test_the_line_of_a_verification_counts_what_was_held_back(tmp_path):
     messages = Messages([saved(tmp_path, [ack(0, 1)])], allows=lambda *_: False)
     assert summary.verified(messages, 2, 1).endswith("2 members, 1 key")
     assert not list(messages)
-    assert summary.verified(messages, 2, 1).endswith("1 key; the guards held back 1 message and 1 other member")
+    assert summary.verified(messages, 2, 1).endswith("1 key; the safety checks held back 1 message and 1 other member")
 
 
 @pytest.mark.parametrize(("value", "shown"), [("v", "k=v:"), ("v" * 200, f"k={'v' * 98} …:")], ids=["short", "long"])

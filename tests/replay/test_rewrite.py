@@ -112,7 +112,7 @@ def test_a_generation_keeps_its_unit() -> None:
 
 def test_two_sections_of_one_node_are_refused() -> None:
     data = bytes(Chitchat() / ChitchatAck(delta=[NodeOp(node_id="a"), NodeOp(node_id="b")]))
-    with pytest.raises(RewriteError, match="two nodes of one delta became node 'b'"):
+    with pytest.raises(RewriteError, match="two nodes in the same delta were both mapped to 'b'"):
         Rewriter(Rewriting(nodes={"a": "b"})).bytes_of(decode(data), data)
 
 
@@ -127,7 +127,7 @@ def test_mappings_are_parsed() -> None:
     assert parse_mapping(["a=b", "c=d=e"]) == {"a": "b", "c": "d=e"}
     assert parse_address_mapping(["10.0.0.1=::1", "[0::1]:5=1.2.3.4:6"]) == {"10.0.0.1": "::1", "[::1]:5": "1.2.3.4:6"}
     for pairs in (["a"], ["=b"], ["a=b", "a=c"]):
-        with pytest.raises(ValueError, match=r"not OLD=NEW|mapped twice"):
+        with pytest.raises(ValueError, match=r"not of the form OLD=NEW|mapped twice"):
             parse_mapping(pairs)
     for wrong in ("host", "1.2.3", "1.2.3.4:65536", "[::1]:x"):
         with pytest.raises(ValueError, match=r"port|address"):

@@ -93,8 +93,8 @@ def test_a_message_that_was_not_due_in_time_does_not_count(tmp_path, address, in
     [
         (encode(ack(1, 2))[:-1], "1 message that nodes drop as invalid (first in frame 3)"),
         (encode(ack(1, 2)) + b"more", "1 message with extra bytes at the end"),
-        (syn(address="192.0.2.1:7280"), "skipped 1 message naming addresses beyond this machine's loopback"),
-        (Ack(delta=(*ack(5).delta, SetMaxVersionOp(6))), "the node ignored key updates of 1 member"),
+        (syn(address="192.0.2.1:7280"), "skipped 1 message with non-loopback addresses"),
+        (Ack(delta=(*ack(5).delta, SetMaxVersionOp(6))), "the node ignored key updates from 1 member"),
     ],
     ids=["invalid", "trailing bytes", "held back", "after a gap"],
 )
@@ -110,7 +110,7 @@ def test_a_rejected_syn_is_reported(replay):
 def test_a_message_that_cannot_be_rewritten_is_reported(replay):
     both = Ack(delta=(*ack(0, 1).delta, *ack(0, 1, name="b").delta))
     result = replay(syn(), both, rewriting=Rewriting(nodes={"b": "a"}))
-    assert "never got 1 selected message: two nodes of one delta" in only_warning(result)
+    assert "never got 1 selected message: two nodes in the same delta" in only_warning(result)
 
 
 def test_invalid_messages_that_the_user_skips_do_not_count(replay):
@@ -162,7 +162,7 @@ def test_a_damaged_capture_is_not_verified(tmp_path, address):
     capture.write_bytes(capture.read_bytes()[:-10])
     done = run("replay", "--to", address, "--cluster-id", "c", "--verify", capture)
     assert done.returncode == 1
-    assert "has all that was sent" not in done.stdout
+    assert "has everything that was sent" not in done.stdout
 
 
 def test_the_command_says_what_did_not_arrive(tmp_path, address):

@@ -56,18 +56,20 @@ class Asking:
         str,
         Option(
             f"--protocol {'|'.join(PROTOCOLS)}",
-            f"Protocol version; auto tries {_TRIED} for nodes before 0.12.",
+            f"Protocol version. auto tries {_TRIED} (for nodes older than 0.12).",
             callback=check_protocol,
             autocompletion=PROTOCOLS.copy,
         ),
     ] = "auto"
-    timeout: Annotated[float, Option("--timeout SECONDS", "Time to wait for each answer.", min=0.001, max=MOST)] = 0.5
+    timeout: Annotated[float, Option("--timeout SECONDS", "How long to wait for each answer.", min=0.001, max=MOST)] = (
+        0.5
+    )
     tries: Annotated[int, Option("--tries N", "Send each request at most N times.", min=1, max=MOST)] = 4
     watch: Annotated[
         float,
         Option(
             "--watch SECONDS",
-            "Ask once more after this time: members whose heartbeat has risen are alive. 0 skips the second request.",
+            "Query the node again after this long, to see which members are alive. Use 0 to skip the second query.",
             min=0,
             max=MOST,
         ),
@@ -90,7 +92,7 @@ def probe(
         int,
         Option(
             "--limit ROWS",
-            "Print at most this many rows per table, and shorten long values; 0: no limit.",
+            "Print at most this many rows per table, and shorten long values. Use 0 to print everything.",
             min=0,
             max=MOST,
         ),
@@ -219,7 +221,7 @@ def _member_row(member: ToldMember) -> list[str]:
     return [printable(member.node_id), member.gossip_advertise_addr, *state, *map(str, numbers)]
 
 
-_STATES = {"alive": "alive (+{})", "silent": "silent", "ghost": "ghost of another generation"}
+_STATES = {"alive": "alive (+{})", "silent": "silent", "ghost": "ghost (other generation)"}
 
 
 def _key_row(member: ToldMember, key_value: KeyValue, *, cut: bool) -> list[str]:
@@ -236,7 +238,7 @@ def _cut(text: str) -> str:
 
 def _print_omitted(write: Callable[[str], None], number: int, noun: str) -> None:
     if number > 0:
-        write(f"  and {counted(number, f'more {noun}')}: --limit 0 or --json prints all\n")
+        write(f"  and {counted(number, f'more {noun}')}: use --limit 0 or --json to see everything\n")
 
 
 # --- what is missing ---
@@ -248,8 +250,8 @@ def _report_missing(answer: Answer, incomplete: Sequence[ToldMember]) -> int:
     unsent = [member for member in incomplete if not member.stuck]
     if stuck:
         complain(
-            f"the next key-value of {_names(stuck)} is too large for a datagram, so no other node receives it, "
-            "nor any later change"
+            f"the next key-value of {_names(stuck)} is too large to fit in a datagram, so no other node will receive "
+            "it or any later change"
         )
     if answer.trouble:
         missing = f"; missing: {_names(unsent)}" if unsent else ""
@@ -258,9 +260,9 @@ def _report_missing(answer: Answer, incomplete: Sequence[ToldMember]) -> int:
 
 
 def _names(members: Sequence[ToldMember]) -> str:
-    """Return the first few members, each with the versions that the node has sent: ``indexer-0 (up to 7 of 9)``."""
+    """Return the first few members, each with the versions that the node has sent: ``a (up to version 7 of 9)``."""
     names = [
-        f"{printable(member.node_id)} (up to {member.told_up_to} of {member.max_version})"
+        f"{printable(member.node_id)} (up to version {member.told_up_to} of {member.max_version})"
         for member in members[:MOST_NAMES]
     ]
     more = len(members) - MOST_NAMES
@@ -270,16 +272,17 @@ def _names(members: Sequence[ToldMember]) -> str:
 COMMAND = Command(
     probe,
     more="""
-The node answers with everything that it knows. Nothing changes on the node except its own heartbeat, and no member is
-added. If something cannot be sent, such as a value that is too large for a datagram, it is named, and the exit code is
-1.
+The node answers with everything that it knows. Probing doesn't add a member, or change anything on the node except its
+own heartbeat. If the node can't send something, such as a value that is too large to fit in a datagram, probe reports
+what is missing and exits with code 1.
 
-A second later the node is asked again: members whose heartbeat has risen are alive. In a large cluster, or with a
-gossip interval above a second, use a longer --watch.
+To find out which members are alive, probe queries the node again a second later and checks whose heartbeats have
+increased. If the cluster is large, or its gossip interval is more than a second, use --watch to wait longer.
 """,
     examples=(
         "scapy-chitchat probe 127.0.0.1:7280 --cluster-id prod",
         "scapy-chitchat probe '[::1]:7280' --cluster-id prod --json | jq .members",
-        "scapy-chitchat probe indexer-0:7280 --cluster-id prod --allow-remote --node 'indexer-*' --key readiness",
+        "scapy-chitchat probe indexer-0:7280 --cluster-id prod --allow-remote \\\n"
+        "    --node 'indexer-*' --key readiness",
     ),
 )

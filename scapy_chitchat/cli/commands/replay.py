@@ -72,25 +72,25 @@ from scapy_chitchat.wire.protocol import ProtocolVersion
 class DestinationOptions:
     """The options that say where the messages go."""
 
-    PANEL: ClassVar[str] = "Where to"
+    PANEL: ClassVar[str] = "Destination"
     to: To = ""
     write: Write = ""
     as_captured: Annotated[
-        bool, Option("--as-captured", "Send whole packets from and to the captured addresses, on the interface of -i.")
+        bool, Option("--as-captured", "Inject whole packets, with their captured addresses, into the -i interface.")
     ] = False
     interface: Annotated[str, Option("-i, --interface IFACE", "Network interface for --as-captured, such as lo.")] = ""
     allow_remote: AllowRemote = False
-    verify: Annotated[bool, Option("--verify", "Check afterwards that the node has what was sent.")] = False
+    verify: Annotated[bool, Option("--verify", "Afterwards, check that the node has stored what was sent.")] = False
 
     def __post_init__(self) -> None:
         if self.verify and (self.write or not self.to):
-            raise WrongUsage("--verify asks the node: it needs --to, and cannot be used with -w")
+            raise WrongUsage("--verify queries the node, so it needs --to and cannot be used with -w")
         if not (self.to or self.write or self.as_captured):
-            raise WrongUsage("name a target: --to HOST:PORT, -w FILE, or --as-captured -i IFACE")
+            raise WrongUsage("specify a target: --to HOST:PORT, -w FILE, or --as-captured -i IFACE")
         if self.as_captured and (self.to or self.write):
             raise WrongUsage("--as-captured cannot be used with --to or -w")
         if self.as_captured != bool(self.interface):
-            raise WrongUsage("--as-captured and -i IFACE are only used together")
+            raise WrongUsage("--as-captured and -i IFACE must be used together")
 
 
 @dataclass(frozen=True)
@@ -100,27 +100,28 @@ class FilterOptions(Period):
     PANEL: ClassVar[str] = FILTERS
     sender: Sender = ()
     types: Types = field(default_factory=list)
-    skip_refused: Annotated[bool, Option("--skip-refused", "Skip messages that nodes refuse.")] = False
+    skip_refused: Annotated[bool, Option("--skip-refused", "Skip invalid messages, which a node would drop.")] = False
 
 
 @dataclass(frozen=True)
 class TimingOptions:
     """The options that say when each message is sent."""
 
-    PANEL: ClassVar[str] = "When"
+    PANEL: ClassVar[str] = "Timing"
     speed: Speed = 1.0
     rate: Annotated[
         float | None, Option("--rate N", "Send N messages per second, evenly spaced.", min=0.001, max=MOST)
     ] = None
     asap: Annotated[bool, Option("--asap", "Send as fast as the node answers.")] = False
     no_window: Annotated[
-        bool, Option("--no-window", "With --asap: do not wait for answers; the node may lose messages.")
+        bool, Option("--no-window", "With --asap, don't wait for answers. The node may lose messages.")
     ] = False
     max_gap: Annotated[
-        float | None, Option("--max-gap SECONDS", "Shorten longer pauses of the capture to this.", min=0, max=MOST)
+        float | None,
+        Option("--max-gap SECONDS", "Shorten any longer pause in the capture to this many seconds.", min=0, max=MOST),
     ] = None
     loop: Annotated[
-        int, Option("--loop N", "Send everything N times; 0: until --seconds or Ctrl-C.", min=0, max=MOST)
+        int, Option("--loop N", "Send everything N times. Use 0 to repeat until --seconds or Ctrl-C.", min=0, max=MOST)
     ] = 1
     seconds: Seconds = 0
 
@@ -130,7 +131,7 @@ class TimingOptions:
         if self.no_window and not self.asap:
             raise WrongUsage("--no-window needs --asap")
         if self.max_gap is not None and (self.rate or self.asap):
-            raise WrongUsage("--max-gap cannot be used with --rate or --asap, which ignore the pauses of the capture")
+            raise WrongUsage("--max-gap cannot be used with --rate or --asap, which ignore the capture's timing")
 
     @property
     def pace(self) -> Pace:
@@ -149,22 +150,22 @@ class RewritingOptions:
     )
     map_addr: Annotated[
         list[str],
-        Option("--map-addr OLD=NEW", "Change an address, IP or IP:PORT, in messages and packets; can be repeated."),
+        Option("--map-addr OLD=NEW", "Change an address (IP or IP:PORT) in messages and packets; can be repeated."),
     ] = field(default_factory=list)
     to_loopback: Annotated[
-        bool, Option("--to-loopback", "Change all other gossip addresses to addresses of this machine (127.0.0.0/8).")
+        bool, Option("--to-loopback", "Move gossip addresses into 127.0.0.0/8, except those changed by --map-addr.")
     ] = False
     new_generation: Annotated[
-        bool, Option("--new-generation", "Make the nodes look as if they were started now, and again with each --loop.")
+        bool, Option("--new-generation", "Make the members look as if they had just started, on every pass of --loop.")
     ] = False
     heartbeat_offset: Annotated[
-        int, Option("--heartbeat-offset N", "Add N to all heartbeats, and again with each --loop.")
+        int, Option("--heartbeat-offset N", "Add N to all heartbeats, and another N on every further pass of --loop.")
     ] = 0
     version: Annotated[
         int | None,
         Option(
             f"--protocol {'|'.join(str(each.value) for each in ProtocolVersion)}",
-            "Convert messages to this protocol version; nodes before 0.12 only know 0.",
+            "Convert messages to this protocol version. Nodes older than 0.12 only support 0.",
             min=min(ProtocolVersion).value,
             max=max(ProtocolVersion).value,
             former="--version",
@@ -174,7 +175,7 @@ class RewritingOptions:
         bool,
         Option(
             "--fill-gaps",
-            "Rewrite deltas that follow versions which the capture lacks, so that the node does not ignore them.",
+            "Rewrite deltas so that the node accepts them even if earlier versions are missing from the capture.",
         ),
     ] = False
 
@@ -221,7 +222,7 @@ def replay(
 ) -> int:
     """Send the messages of the files and print what happened. Return the exit code."""
     if target.write and not timing.loop:
-        raise WrongUsage("-w with --loop 0 would never end: choose a number of loops")
+        raise WrongUsage("-w with --loop 0 would never end: specify a number of loops")
     address = target_address(target.to, target.allow_remote) if target.to else None
     rewriting = changes.rewriting(address)
     sources = Sources(files, as_given=reading.as_given)
@@ -313,18 +314,18 @@ def _complain_of(*lines: str) -> None:
 def _to_interface(plan: ReplayPlan, target: DestinationOptions) -> Replay:
     """Return the replay for ``--as-captured``. Raises CommandFailed or WrongUsage if the interface cannot be used."""
     if not hasattr(socket, "AF_PACKET"):
-        raise CommandFailed("--as-captured is for Linux only; --to and -w are not")
+        raise CommandFailed("--as-captured only works on Linux: use --to or -w instead")
     interface = target.interface
     try:
         if not (target.allow_remote or is_loopback(interface)):
             raise WrongUsage(f"packets on {interface} leave this machine: add --allow-remote to allow it")
         return replay_to_interface(plan, interface)
     except PermissionError:
-        raise CommandFailed("whole packets need the rights of root (CAP_NET_RAW); --to needs none") from None
+        raise CommandFailed("--as-captured needs root (CAP_NET_RAW); --to works without it") from None
     except OSError as error:
         if error.errno == errno.ENODEV:
             interfaces = ", ".join(sorted(name for _, name in socket.if_nameindex()))
-            raise CommandFailed(f"there is no interface {one_line(interface)}; there are {interfaces}") from None
+            raise CommandFailed(f"there is no interface {one_line(interface)}; choose from {interfaces}") from None
         raise CommandFailed(f"{one_line(interface)}: {error.strerror or error}") from None
 
 
@@ -336,27 +337,29 @@ def _progress(tally: Tally, seconds: float) -> str:
     sent = tally.sent.total()
     if not sent:
         return f"{seconds:6.1f} s  reading the captures"
-    return f"{seconds:6.1f} s  {sent:,} sent, {counted(tally.answers.total(), 'answer')}, {tally.unanswered:,} open"
+    return f"{seconds:6.1f} s  {sent:,} sent, {counted(tally.answers.total(), 'answer')}, {tally.unanswered:,} pending"
 
 
 COMMAND = Command(
     replay,
     more="""
-With --to, all messages go to this node, whichever node they were captured at. Its answers are counted, and printed with
--v or --json. A replay changes the node permanently: it keeps the members and keys, and tells its peers. Use a node
-that you can throw away.
+With --to, every message goes to that node, regardless of its original destination. The node's answers are counted, and
+you can print them with -v or --json. Only replay to a node that you can throw away: it stores the members and keys that
+it receives and passes them on to its peers, and you can't undo that.
 
--w saves the messages instead of sending them. It does not make a capture anonymous: keys and values stay as they are.
+Use -w to save the messages instead of sending them. This doesn't anonymize the capture, because keys and values stay as
+they are.
 
-A node takes a SynAck or Ack of any cluster. So replay first asks the node, and sends only those of its cluster. With
---cluster-id, all messages count as messages of that cluster.
+A node accepts SynAcks and Acks from any cluster, so replay checks with the node first and skips those from other
+clusters. Syns are sent regardless, and the node rejects them with BadCluster. To move all the messages into the node's
+cluster, pass its ID with --cluster-id.
 
-A node sends gossip to every address that it reads in a message. Messages with addresses of other machines are therefore
-skipped, unless you add --allow-remote. For a capture of a production cluster, use --to-loopback: it replaces these
-addresses by addresses of this machine.
+A node starts gossiping with any address that it sees in a message, so replay skips messages that contain other
+machines' addresses unless you add --allow-remote. For a capture from a production cluster, use --to-loopback to replace
+them with loopback addresses.
 
-A node ignores changes if it lacks the changes before them. If the capture begins in the middle of a cluster's life, use
---fill-gaps.
+A node only accepts changes that follow on from the ones it already has. If the cluster was already running when the
+capture started, use --fill-gaps.
 """,
     examples=(
         "scapy-chitchat replay --to 127.0.0.1:7280 --cluster-id laptop capture.pcap",
@@ -366,6 +369,6 @@ A node ignores changes if it lacks the changes before them. If the capture begin
         "scapy-chitchat replay --to 127.0.0.1:7280 --to-loopback production.pcap",
         "scapy-chitchat replay --to 127.0.0.1:7280 --loop 0 --seconds 10m --verify \\\n    capture.pcap",
         "scapy-chitchat replay -w rewritten.pcapng --cluster-id laptop capture.pcap",
-        "sudo scapy-chitchat replay --as-captured -i lo --loop 0 --rate 1000 capture.pcap",
+        "sudo scapy-chitchat replay --as-captured -i lo \\\n    --loop 0 --rate 1000 capture.pcap",
     ),
 )

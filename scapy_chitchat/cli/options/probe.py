@@ -23,7 +23,11 @@ class ProbeOptions:
     PANEL: ClassVar[str] = "Capture"
     probe: Annotated[
         str,
-        Option("--probe HOST:PORT", "Ask this node once for all keys, such as readiness. Without it, nothing is sent."),
+        Option(
+            "--probe HOST:PORT",
+            "Query this node once for keys that were set before the capture started, such as readiness. "
+            "Without this option, nothing is sent.",
+        ),
     ] = ""
     allow_remote: AllowRemote = False
 
