@@ -26,14 +26,18 @@ _OPTIONS = ("--chitchat-node", "--chitchat-findings", "--chitchat-start-timeout"
 
 def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginManager) -> None:
     """Add the options that start the node and name the folder for findings."""
-    group = parser.getgroup("chitchat", "nodes of chitchat under test")
-    command_help = "Command that starts the node of the fixture chitchat_node; {listen} stands for the node's address."
+    group = parser.getgroup("chitchat", "testing chitchat nodes")
+    command_help = "Command that starts the node for the chitchat_node fixture. Write {listen} where its address goes."
     group.addoption("--chitchat-node", metavar="COMMAND", help=command_help)
-    group.addoption("--chitchat-findings", metavar="FOLDER", default="findings", help="Folder to write findings to.")
+    group.addoption("--chitchat-findings", metavar="FOLDER", default="findings", help="Where to save findings.")
     group.addoption(
-        "--chitchat-start-timeout", metavar="SECONDS", type=float, default=20.0, help="Time for the node to start."
+        "--chitchat-start-timeout",
+        metavar="SECONDS",
+        type=float,
+        default=20.0,
+        help="How long to wait for the node to start.",
     )
-    check_help = "Command that exits with 0 if the application at {listen} is ready and works."
+    check_help = "Health check command. It must exit with 0 if the application at {listen} is ready and working."
     group.addoption("--chitchat-check", metavar="COMMAND", help=check_help)
     parser.addini(NAME, command_help)
     parser.addini("chitchat_check", check_help)
@@ -51,7 +55,7 @@ def pytest_configure(config: pytest.Config) -> None:
     class Fixtures:
         @pytest.fixture
         def chitchat_node(self, request: pytest.FixtureRequest) -> Iterator[NodeUnderTest]:
-            """Start a fresh node for a test: by the command of the marker, of --chitchat-node, or of the ini file."""
+            """Start a fresh node for each test, using the command from the marker, --chitchat-node or the ini file."""
             yield from _running_node(request)
 
     config.pluginmanager.register(Fixtures(), "chitchat-fixtures")
@@ -125,15 +129,14 @@ def _running_node(request: pytest.FixtureRequest) -> Iterator[NodeUnderTest]:
     command = next(iter(marker.args), marker.kwargs.get("command")) if marker else None
     command = command or config.getoption("--chitchat-node") or config.getini(NAME)
     if not command:
-        pytest.fail(
-            "no node to test: give the command that starts it with --chitchat-node or in the ini file", pytrace=False
-        )
+        pytest.fail("no node to test: specify its start command with --chitchat-node or in the ini file", pytrace=False)
     try:
         findings, seconds = Path(config.getoption("--chitchat-findings")), config.getoption("--chitchat-start-timeout")
         check = marker.kwargs.get("check") if marker else None
         check = check or config.getoption("--chitchat-check") or config.getini("chitchat_check")
         node = NodeUnderTest(command, findings=findings, start_timeout=seconds, check=check)
     except (TargetDownError, TypeError, ValueError) as error:
-        pytest.fail(str(error).replace("--start-timeout", "--chitchat-start-timeout"), pytrace=False)
+        message = str(error).replace("--start-timeout", "--chitchat-start-timeout")
+        raise pytest.fail.Exception(message, pytrace=False) from None
     with node:
         yield node

@@ -121,7 +121,7 @@ def last_words(log: str) -> str:
     lines = [line.strip() for line in log.splitlines() if line.strip()]
     errors = [index for index, line in enumerate(lines) if re.search(r"\b(Error:|ERROR\b)|^(error|fatal)\b", line)]
     first = errors[-1] if errors else -1
-    return " ".join(lines[first:][:4])[:500] or "it wrote nothing"
+    return " ".join(lines[first:][:4])[:500] or "no output"
 
 
 class NodeLog:

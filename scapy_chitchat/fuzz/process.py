@@ -54,11 +54,11 @@ def require_startable(command: str, whose: str = "the node's command") -> None:
     """Raise TargetDownError if the system cannot run commands for nodes, or if only a shell understands this one."""
     if not hasattr(os, "killpg"):
         raise TargetDownError(
-            "nodes can be started on Linux and macOS only: start it yourself, without --spawn and --check"
+            "the fuzzer can only start nodes on Linux and macOS: start the node yourself, and omit --spawn and --check"
         )
     if found := _SHELL_SYNTAX.search(_QUOTED.sub("''", command)):  # "rm a && ./node" would remove the node
         raise TargetDownError(
-            f"{whose} is not run by a shell, so {found[0].strip()!r} does not work in it; use this command: "
+            f"{whose} is not run by a shell, so {found[0].strip()!r} does not work in it; use this instead: "
             f"sh -c {printable(shlex.quote(command))}"
         )
 
@@ -150,7 +150,7 @@ class Process:
         except ValueError as error:
             raise TargetDownError(f"cannot start {command!r}: {error}") from None
         if not words:
-            raise TargetDownError(f"cannot start {command!r}: no command")
+            raise TargetDownError(f"cannot start {command!r}: the command is empty")
         self.log = NodeLog()
         mark = uuid.uuid4().hex
         self._mark = f"{MARK}={mark}"
@@ -281,8 +281,8 @@ def run_check(command: str, seconds: float, meanwhile: Callable[[], None]) -> st
             meanwhile()
             process.wait(0.02)
         if process.exit_code is None:
-            return f"it did not end within {seconds:g} s"
+            return f"it did not finish within {seconds:g} s"
         said = last_words(process.stderr())
-        return f"it ended with {describe_exit(process.exit_code)}: {said}" if process.exit_code else ""
+        return f"it failed with {describe_exit(process.exit_code)}: {said}" if process.exit_code else ""
     finally:
         process.end()

@@ -113,8 +113,8 @@ def _without_pulse(messages: CaseMessages) -> Iterator[bytes]:
 def _with_guessed_pauses(messages: CaseMessages) -> Iterator[bytes]:
     """Yield a case that has lost its pauses with one after each row of heartbeats, and warn about it."""
     warnings.warn(
-        "the case has live members but no pauses, so these are guessed: give the result of read_finding, or CASE of "
-        "case.py instead of MESSAGES",
+        "the case has live members but no pauses, so the pauses are guessed: pass the result of read_finding, or use "
+        "CASE from case.py instead of MESSAGES",
         stacklevel=2,
     )
     for first, row in groupby(messages, lambda each: next(with_grouped_heartbeats([each]))):

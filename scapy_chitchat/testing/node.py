@@ -6,6 +6,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, suppress
+from operator import methodcaller
 from os import PathLike
 from pathlib import Path
 
@@ -33,6 +34,9 @@ from scapy_chitchat.replay.rewrite import LoopbackAddresses, Rewriting
 from scapy_chitchat.testing.given_cases import GIVEN, GivenCases, as_finding, played_members, read_cases
 from scapy_chitchat.util.arguments import check_number, check_type
 from scapy_chitchat.util.text import printable
+
+# When the node fails a test, pytest should show the user's test and the node's panic rather than this module's source.
+__tracebackhide__ = methodcaller("errisinstance", (AssertionError, TargetDownError))
 
 
 class NodeUnderTest:
@@ -64,14 +68,14 @@ class NodeUnderTest:
 
         Raises TypeError or ValueError for an invalid argument, and TargetDownError if the node doesn't start or answer.
         """
-        check_type("command", command, str, "a text")
+        check_type("command", command, str, "a string")
         check_type("findings", findings, (str, PathLike), "a path")
         check_number("start_timeout", start_timeout, 0.001)
-        check_type("check", check, str | None, "a command as a text")
+        check_type("check", check, str | None, "a string")
         if check:
             require_startable(check, "the check")
         if "{listen}" not in command:
-            raise ValueError(f"{command!r} has no {{listen}}: put it where the command has the node's address")
+            raise ValueError(f"{command!r} has no {{listen}}: put it where the node's address goes")
         self._target = Target(free_address(("127.0.0.1", 0)), command, cluster_id, patience)
         self._target.start_timeout, self._target.check = start_timeout, check
         self._findings = Path(findings)
@@ -88,7 +92,7 @@ class NodeUnderTest:
 
     @property
     def context(self) -> Context:
-        """The node's identity and cluster_id, for the function ``cases``."""
+        """The node's identity and cluster ID. Pass this to ``fuzz.cases`` to generate cases for the node."""
         return self._target.context
 
     def __enter__(self) -> NodeUnderTest:
@@ -126,7 +130,7 @@ class NodeUnderTest:
         """
         check_type("state", state, int, "True or False")
         if state and not self._target.knows_cluster:
-            raise ValueError("the node's state cannot be checked, because its cluster_id is unknown")
+            raise ValueError("the node's state cannot be checked, because its cluster ID is unknown")
         self._target.oracles = all_oracles() if state else ()
         count = cases if isinstance(cases, int) else None
         given = () if isinstance(cases, int) else read_cases(cases)
@@ -137,7 +141,7 @@ class NodeUnderTest:
             check_type("capture", capture, (PathLike, Iterable), "a path")
         captured = [message.data for message in read_messages(capture)] if capture else []
         if capture and not captured:
-            raise ValueError(f"{capture} has no chitchat message")
+            raise ValueError(f"{capture} contains no chitchat messages")
         campaign = Campaign(self._target, plan, self._findings / f"{time.time_ns()}", captured=captured)
         campaign.is_patient = True
         if count is not None and count > 0:
@@ -146,8 +150,8 @@ class NodeUnderTest:
             self._target.begin_oracles()
             campaign.run_cases(self._for_campaign(given, campaign))
         if not campaign.progress.cases:
-            why = "all cases name addresses beyond this machine's loopback"
-            raise ValueError(f"nothing was sent: {why if campaign.progress.kept_back else 'there is no case'}")
+            why = "all cases contain non-loopback addresses"
+            raise ValueError(f"nothing was sent: {why if campaign.progress.kept_back else 'there are no cases'}")
         findings = [finding for finding in campaign.progress.findings if finding.fails]
         if findings:  # an assert statement would be skipped under python -O
             raise AssertionError("\n".join(map(_describe, findings)))
@@ -250,7 +254,7 @@ def _describe(finding: CampaignFinding) -> str:
     size = f"{finding.repetitions}; {finding.extent}; in {finding.folder}"
     lines = [printable(finding.title), *finding.details, printable(size)]
     if finding.of_crate:
-        lines.append('this is a known failure of the chitchat crate; known="crate" accepts those')
+        lines.append('this is a known bug in the chitchat crate; pass known="crate" to accept it')
     return "\n  ".join(lines)
 
 

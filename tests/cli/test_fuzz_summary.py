@@ -1,7 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """The text of ``fuzz run`` fits a terminal, and gives advice that can be followed."""
 
-from scapy_chitchat.cli.commands.fuzz.summary import summary
+import re
+
+import pytest
+
+from scapy_chitchat.cli.commands.fuzz.summary import LONGEST_LINE, summary
 from scapy_chitchat.fuzz import Report
 from tests.support.model_applications import KEYS, Application, Bug, campaign_of, virtual_time
 
@@ -22,3 +26,35 @@ def test_after_a_finding_the_advice_is_to_fix_it():
         text = "\n".join(summary(campaign_of(Application((Bug("key", "panic"),), KEYS), clock, 1, 8)))
     assert "fix them first" in text
     assert "--seconds" not in text
+
+
+def test_there_is_no_advice_to_fix_a_known_finding_first():
+    with virtual_time() as clock:
+        campaign = campaign_of(Application((Bug("key", "panic"),), KEYS), clock, 1, 8)
+        for finding in campaign.progress.findings:
+            finding.known = True
+        text = "\n".join(summary(campaign))
+    assert "fix them first" not in text
+    assert "the known failures below may hide other bugs" in text
+    assert "no findings other than the known ones" in text
+
+
+def test_the_times_and_the_speed_add_up():
+    with virtual_time() as clock:
+        campaign = campaign_of(Application((Bug("key", "panic"),), KEYS), clock, 1, 60)
+        text = "\n".join(summary(campaign))
+    total, testing, starting, minimizing = map(float, re.findall(r"([\d.]+) s\b", text)[:4])
+    speed = float(re.search(r"([\d.,]+) cases/s", text)[1].replace(",", ""))
+    assert testing + starting + minimizing == pytest.approx(total)
+    assert speed * testing == pytest.approx(campaign.progress.cases, rel=0.1)
+
+
+def test_the_details_of_an_unconfirmed_finding_are_split_over_several_lines():
+    with virtual_time() as clock:
+        campaign = campaign_of(Application((Bug("key", "panic"),), KEYS), clock, 1, 8)
+        for finding in campaign.progress.findings:
+            finding.tries = finding.reproduced = 0
+            finding.folder = "findings/20260101-120000/01-main.rs-27"
+        lines = list(summary(campaign))
+    assert any("unconfirmed" in line for line in lines)
+    assert max(map(len, lines)) <= LONGEST_LINE

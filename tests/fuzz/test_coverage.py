@@ -177,7 +177,7 @@ def test_a_program_without_counters_is_told_of(tmp_path: Path, port: int) -> Non
     target = ("--to", f"127.0.0.1:{port}", "--spawn", f"python3 {echo}")
     done = run("fuzz", "run", *target, "--coverage", "--findings", tmp_path, "-n", "3")
     assert done.returncode == 3
-    assert "does not write its coverage: build it with -C instrument-coverage" in done.stderr
+    assert "does not write coverage data: build it with -C instrument-coverage" in done.stderr
 
 
 def test_a_corpus_is_for_nobody_in_particular(tmp_path: Path) -> None:

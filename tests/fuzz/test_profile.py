@@ -37,10 +37,10 @@ def test_the_counters_of_each_function_are_found(tmp_path: Path, version: int) -
 @pytest.mark.parametrize(
     ("data", "error"),
     [
-        (raw_profile(9), r"version 9, .* Rust 1\.82 to 1\."),
-        (raw_profile(12), r"version 12, .* Rust 1\.82 to 1\."),
-        (raw_profile(11)[:8], "is no profile"),
-        (raw_profile(11)[:144], "is no profile"),
+        (raw_profile(9), r"version 9 coverage profiles, .* Rust 1\.82 to 1\."),
+        (raw_profile(12), r"version 12 coverage profiles, .* Rust 1\.82 to 1\."),
+        (raw_profile(11)[:8], "is not a coverage profile"),
+        (raw_profile(11)[:144], "is not a coverage profile"),
     ],
     ids=["old", "new", "no version", "short header"],
 )

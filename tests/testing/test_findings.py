@@ -86,7 +86,7 @@ def test_a_finding_fails_until_it_is_fixed(start, folder, form):
 @pytest.mark.long
 def test_a_finding_that_never_failed_proves_no_fix(start, folder):
     with start("inf") as node:
-        with pytest.raises(TargetDownError, match="proves no fix"):
+        with pytest.raises(TargetDownError, match="doesn't prove that the bug is fixed"):
             node.assert_survives(read_finding(folder))
         node.assert_survives([ACK])
 

@@ -53,7 +53,9 @@ def test_what_makes_a_node_fail_is_named_with_its_smallest_case(peer: Path, tmp_
     assert "AssertionError: The node panics at " in output
     assert "at chitchat-0.13.0/src/" in output
     assert re.search(r"reproduced 5 of 5\W+1 message\b.* in here/", output)
-    assert "the node ended before it answered, with exit code 1" in output
+    assert "scapy_chitchat/" not in output, "pytest shows the user's test, but none of our source"
+    assert "During handling of the above exception" not in output
+    assert "the node exited before it answered, with exit code 1" in output
     assert "'no placeholder' has no {listen}" in output
     assert len(list(tmp_path.glob("here/*/*/case.pcapng"))) == 1
 

@@ -50,18 +50,18 @@ class Profile:
         with path.open("rb") as file:
             self._data = mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
         if len(self._data) < _START.size:
-            raise ProfileError(f"{path} is no profile")
+            raise ProfileError(f"{path} is not a coverage profile")
         magic, version = _START.unpack_from(self._data)
         if magic != MAGIC:
-            raise ProfileError(f"{path} is no profile of a 64-bit program")
+            raise ProfileError(f"{path} is not a coverage profile from a 64-bit program")
         if version not in _LAYOUTS:
             raise ProfileError(
-                f"the node writes coverage profiles of version {version}, which cannot be read: "
+                f"the node writes version {version} coverage profiles, which are not supported: "
                 f"build it with Rust {RUST_RELEASES}"
             )
         header, self._record = _LAYOUTS[version]
         if len(self._data) < header.size:
-            raise ProfileError(f"{path} is no profile")
+            raise ProfileError(f"{path} is not a coverage profile")
         id_bytes, self._functions, padding, counters, self._delta = header.unpack_from(self._data)
         self._records = header.size + id_bytes
         start = self._records + self._functions * self._record.size + padding

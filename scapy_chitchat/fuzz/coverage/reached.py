@@ -71,7 +71,7 @@ class CodeCoverage:
         # without the relocation of its counters, a program leaves an empty file
         profiles = [path for path in Path(self._folder.name).iterdir() if path.stat().st_size]
         if not profiles:
-            raise ProfileError(f"the node does not write its coverage: {HOW_TO_BUILD}")
+            raise ProfileError(f"the node does not write coverage data: {HOW_TO_BUILD}")
         newest = max(profiles, key=lambda path: path.stat().st_mtime_ns)
         self._profile = Profile(newest)
         if not self._counters_of:
@@ -96,7 +96,7 @@ class CodeCoverage:
                     sums += [times.shifted(first) for first in first_counters.get(function.name, ())]
         self._counters_of = {place: sums for place, sums in found.items() if place.package in running}
         if not self._counters_of:
-            raise ProfileError(f"the node has no coverage data of chitchat: {HOW_TO_BUILD}")
+            raise ProfileError(f"the node has no coverage data for chitchat: {HOW_TO_BUILD}")
         self._unreached = {place: sums for place, sums in self._counters_of.items() if sums}
 
     def _close_profile(self) -> None:

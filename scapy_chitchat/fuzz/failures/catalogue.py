@@ -44,7 +44,11 @@ def _define(
     of_crate: bool = False,
     needs: Need = "",
 ) -> Failure:
-    """Add an entry, and return its failure. Never reword a ``group``: it is in users' findings and lists."""
+    """Add an entry, and return its failure.
+
+    Never reword a ``group`` or a ``title``. Users' ``--known`` files match on both, with wildcards. The group is also
+    stored in findings and in SARIF fingerprints, and the title names the finding's folder and its JUnit test.
+    """
     failure = Failure(group, kind=kind, by_design=by_design)
     ENTRIES[group] = CatalogueEntry(failure, title, of_crate, needs)
     return failure
@@ -58,16 +62,16 @@ def groups_needing(need: Need) -> set[str]:
 # --- the node has stopped working (targets/classifier.py) ---
 
 SILENCE = _define("no longer answers a Syn", kind="silence", title="The node no longer answers a Syn")
-"""The node has neither panicked nor ended."""
+"""The node has stopped responding, although it hasn't panicked or exited."""
 
 PANICKED = _define("panicked", kind="panic", title="The node panics")
-"""The log has a panic, but not its place."""
+"""The log shows a panic, but not where it happened."""
 
 PANICKED_BUT_ANSWERS = _define("panicked, and still answers", kind="panic", title="The node panics, but still answers")
-"""The same, in a task that gossip does not need."""
+"""The log shows a panic without a location, in a task that gossip doesn't depend on."""
 
 CHECK_FAILS = _define("fails its check", kind="check", title="The node's check keeps failing")
-"""The node answers, but the user's command says that its application does not work."""
+"""The node still gossips, but your `--check` command reports that the application isn't working."""
 
 # --- the node's own generation (oracles/generations.py) ---
 
@@ -114,7 +118,7 @@ WRITTEN = _define(
     by_design=True,
     needs="witness",
 )
-"""The node accepts values for a member's keys without checking who sent the values."""
+"""The node accepts values for a member's keys without checking who sent them."""
 
 KEPT_ALIVE = _define(
     "anybody keeps a member alive that is silent itself",
@@ -123,7 +127,7 @@ KEPT_ALIVE = _define(
     by_design=True,
     needs="witness",
 )
-"""The node accepts forged heartbeats for a member that has stopped, so the stopped member appears to be running."""
+"""The node accepts forged heartbeats for a member that has stopped, so it appears to still be running."""
 
 HEARTBEAT = _define(
     "a living member is dead for ever after one heartbeat far ahead of its own",
@@ -132,7 +136,7 @@ HEARTBEAT = _define(
     of_crate=True,
     needs="witness",
 )
-"""A running member appears to have stopped, because the member's real heartbeats are lower than a forged heartbeat."""
+"""A running member appears to have stopped, because its real heartbeats are lower than the forged one."""
 
 VERSION = _define(
     "nothing that a member writes is taken after one version far ahead of its own",
@@ -141,7 +145,7 @@ VERSION = _define(
     of_crate=True,
     needs="witness",
 )
-"""The node treats a member's real key updates as outdated, because their versions are lower than a forged version."""
+"""The node treats a member's real key updates as outdated, because their versions are lower than the forged one."""
 
 COLLECTED = _define(
     "a member's last_gc_version far ahead of its own is kept for ever",
@@ -159,7 +163,7 @@ IGNORED = _define(
     title="The node ignores new versions of a member",
     needs="witness",
 )
-"""The node ignores a member's key updates, although the updates are newer than the node's copy of the keys."""
+"""The node ignores a member's key updates, even though they are newer than its own copy."""
 
 DROPPED = _define(
     "keys are dropped that their owner still has",
@@ -168,7 +172,7 @@ DROPPED = _define(
     of_crate=True,
     needs="witness",
 )
-"""Keys disappear from the node's copy of a member's state, although the member has not deleted those keys."""
+"""Keys disappear from the node's copy of a member's state, even though the member hasn't deleted them."""
 
 # --- members that only a case has named (oracles/generations.py) ---
 
@@ -187,7 +191,7 @@ OTHER_GENERATION = _define(
     by_design=True,
 )
 """A forged message makes a running member appear to have restarted. Applications then use the forged generation instead
-of the real generation."""
+of the real one."""
 
 # --- memory and CPU time (oracles/costs.py, oracles/delayed_failures.py) ---
 
@@ -197,7 +201,7 @@ TAKES_MUCH = _define(
     title="The node needs more than 64 MB of memory to read one message",
     of_crate=True,
 )
-"""A small message can use much memory, because the node decompresses the whole message before checking the contents."""
+"""A small message can use a lot of memory, because the node decompresses all of it before checking the contents."""
 
 TAKES_GIGABYTE = _define(
     "takes more than a gigabyte of memory to read one message",
@@ -227,7 +231,7 @@ SPINS = _define(
     kind="slow",
     title="The node keeps computing after the last message",
 )
-"""Seconds after the members of the strategy `keys` have joined, the application still keeps a core busy."""
+"""The application is still keeping a core busy several seconds after the `keys` strategy's members have joined."""
 
 # --- the size of answers (oracles/amplification.py) ---
 
@@ -246,7 +250,7 @@ ANSWERS_SYN_ACK = _define(
     by_design=True,
 )
 """An attacker sends a SynAck whose source address is the victim's address, and the node sends a large answer to the
-victim. The attacker need not know the cluster's name."""
+victim. The attacker doesn't need to know the cluster ID."""
 
 # --- a crash that a supervisor hides (oracles/generations.py) ---
 
@@ -296,8 +300,7 @@ SPREADS_DROPPED = _define(
     of_crate=True,
     needs="neighbours",
 )
-"""Forged data about a second node spreads through gossip. On receiving the data, the second node discards its own
-keys."""
+"""Forged data about a second node spreads through gossip. When it arrives, the second node discards its own keys."""
 
 SPREADS_HEARTBEAT = _define(
     "one heartbeat far ahead makes a living member dead for all nodes",
@@ -324,4 +327,4 @@ SPREADS_PANIC = _define(
     title="A message to one node makes another node panic",
     needs="neighbours",
 )
-"""The tested node passes forged data on to a second node. The forged data makes the second node panic."""
+"""The tested node passes forged data on to a second node, which panics."""

@@ -14,7 +14,7 @@ from pathlib import Path
 from scapy_chitchat.fuzz.failures.catalogue import ENTRIES, SILENCE, SPREADS_PANIC
 from scapy_chitchat.fuzz.failures.titles import with_reason
 
-UNKNOWN_RELEASE = "if this is a vendored chitchat, its release is unknown here: list the finding in --known yourself"
+UNKNOWN_RELEASE = "if this is a vendored chitchat, its version is unknown: add the finding to --known yourself"
 """The hint for a panic in a folder `chitchat` without a version in its name."""
 
 TOO_LARGE = "its answer does not fit into a datagram"

@@ -178,7 +178,7 @@ class CampaignFinding(msgspec.Struct):
         """What is left to do, with the command for it; empty if the case is reduced and was tried on fresh nodes."""
         if self.tries and not self.unfinished:
             return ""
-        return f"{'not fully reduced; finish' if self.tries else 'finish the test'} with: {self.minimize_command}"
+        return f"{'not fully reduced; to continue' if self.tries else 'to confirm it'}, run: {self.minimize_command}"
 
     @property
     def fails(self) -> bool:
@@ -206,7 +206,7 @@ class CampaignFinding(msgspec.Struct):
         messages = [each for each in self.messages if not isinstance(each, Pause)]
         telling = [each for each in messages if not self.deviations or any(keys_in([each]))]
         size = f"{counted(len(telling), 'message')}, {counted(sum(map(len, telling)), 'byte')}"
-        return size if telling == messages else f"{size}, and {len(messages) - len(telling):,} with heartbeats only"
+        return with_heartbeats(size, len(messages) - len(telling))
 
     @property
     def confirmed(self) -> bool:
@@ -214,11 +214,16 @@ class CampaignFinding(msgspec.Struct):
         return bool(self.tries) and self.reproduced == self.tries
 
 
+def with_heartbeats(size: str, heartbeats: int) -> str:
+    """Return the size of a case in words, followed by the number of messages that only carry heartbeats, if any."""
+    return f"{size}, plus {counted(heartbeats, 'heartbeat message')}" if heartbeats else size
+
+
 def repetitions(reproduced: int, tries: int, *, has_command: bool) -> str:
     """Return how often a case failed on fresh nodes, in words. ``has_command``: the fuzzer can start such nodes."""
     if tries:
         return f"reproduced {reproduced} of {tries}"
-    return f"unconfirmed: not tried on a fresh node, {'for lack of time' if has_command else 'which needs --spawn'}"
+    return f"unconfirmed: not tried on a fresh node ({'ran out of time' if has_command else 'needs --spawn'})"
 
 
 def minimize_command(folder: str, *, has_command: bool) -> str:
@@ -326,9 +331,9 @@ def read_finding(folder: str | Path) -> CampaignFinding:
         raise ValueError(f"{folder}: {error}") from None
     except OSError as error:
         missing = Path(str(error.filename)).name
-        raise ValueError(f"{folder}: no folder of a finding: {missing}: {error.strerror}") from None
+        raise ValueError(f"{folder}: not a finding's folder: {missing}: {error.strerror}") from None
     except ValueError as error:
-        raise ValueError(f"{folder}: no folder of a finding: {error}") from None
+        raise ValueError(f"{folder}: not a finding's folder: {error}") from None
     return msgspec.structs.replace(finding, messages=messages, folder=str(folder))
 
 
@@ -358,20 +363,20 @@ def _readme(finding: CampaignFinding, folder: Path) -> str:
     lines = [
         printable(finding.title),
         *finding.details,
-        f"found by strategy {finding.strategy}, seed {finding.seed}, among the cases from {finding.first_case} on, "
-        f"after {finding.after_seconds:.0f} s",
+        f"found by the {finding.strategy} strategy after {finding.after_seconds:.0f} s "
+        f"(seed {finding.seed}, case {finding.first_case} or later)",
         f"{finding.extent}; {finding.repetitions}",
         "",
         "reproduce it with:",
         f"  scapy-chitchat fuzz reproduce --trust {shell.quote(str(folder))}",
         *(["", finding.next_step.replace(": ", ":\n  ", 1)] if finding.next_step else []),
         "",
-        "or as a test for pytest, with read_finding from scapy_chitchat.fuzz:",
+        "or in a pytest test, using read_finding from scapy_chitchat.fuzz:",
         "  def test_finding(chitchat_node):",
         f"      chitchat_node.assert_survives(read_finding({folder.as_posix()!r}))",
         "",
-        "the target was:",
+        "the node under test was:",
         f"  {finding.spawn or 'at ' + finding.to}",
-        *(["its check was:", f"  {finding.check}"] if finding.check else []),
+        *(["its health check was:", f"  {finding.check}"] if finding.check else []),
     ]
     return "\n".join(lines) + "\n"

@@ -31,10 +31,10 @@ class Known:
     """
 
     def __init__(self, patterns: Iterable[str] = ()) -> None:
-        check_type("known", patterns, Iterable, "a text or a list of texts")
+        check_type("known", patterns, Iterable, "a string or a list of strings")
         self.patterns = (patterns,) if isinstance(patterns, str) else tuple(patterns)
         for pattern in self.patterns:
-            check_type("each of known", pattern, str, "a text")
+            check_type("each item in known", pattern, str, "a string")
 
     @classmethod
     def of(cls, text: str) -> Known:

@@ -60,7 +60,7 @@ HEARTBEATS = itertools.count(2)
 
 
 def heartbeats(members, times, pause=0.0):
-    """Yield messages that raise the heartbeats of the members, each followed by a pause."""
+    """Yield messages that increase the members' heartbeats, each followed by a pause."""
     for heartbeat in itertools.islice(HEARTBEATS, times):
         digest = [NodeDigest(**member, heartbeat=heartbeat, max_version=2**64 - 1) for member in members]
         yield Chitchat() / ChitchatSynAck(digest=digest)
@@ -73,7 +73,7 @@ def heartbeats(members, times, pause=0.0):
 CASE = [
 {items}
 ]
-MESSAGES = [item for item in CASE if not isinstance(item, float)]  # without the pauses: give CASE to a test
+MESSAGES = [item for item in CASE if not isinstance(item, float)]  # without the pauses: use CASE in tests
 '''
 
 _PRINT_WITH_PAUSES = """
@@ -114,7 +114,7 @@ def _items_of_members(messages: CaseMessages, names: dict[tuple[ChitchatId, ...]
         for item in with_grouped_heartbeats(step):
             if isinstance(item, Heartbeats):
                 live = item.live_after(live)
-                effect = "they die soon after such a burst" if item.are_last else "they become live"
+                effect = "this burst makes the node consider them dead soon" if item.are_last else "they become live"
                 yield f"*heartbeats({name_of(item.members)}, {item.times}),  # {effect}"
             else:
                 yield _python_item(item, as_layers=True)

@@ -165,8 +165,8 @@ def require_reproduced(finding: CampaignFinding) -> None:
     """Raise TargetDownError unless a fresh node that passes the case of a finding shows that its bug is fixed."""
     if not finding.reproduced:
         raise TargetDownError(
-            "this case was never seen to fail on a fresh node, so passing it proves no fix; with the build that has "
-            f"the bug, run: {finding.minimize_command}"
+            "this case has never failed on a fresh node, so a pass doesn't prove that the bug is fixed; "
+            f"run this against the unfixed build first: {finding.minimize_command}"
         )
 
 
@@ -297,21 +297,21 @@ class Trial:
         finding, target = self.finding, self.target
         needs_cluster = finding.kind not in FATAL_KINDS or finding.is_restart
         if not finding.messages:
-            return "its case.pcapng has no message"
+            return "its case.pcapng contains no messages"
         if not target.knows_cluster and (needs_cluster or target.is_node):
-            return "the node's cluster_id is unknown; give it with --cluster-id"
+            return "the node's cluster ID is unknown; specify it with --cluster-id"
         if finding.kind == "panic" and not target.command:
             return "the case was sent and the node still answers: look for a panic in its log, or use --spawn"
         if finding.kind == "check" and not target.check:
-            return "it needs the command of --check"
+            return "it needs a --check command"
         if without_reason(finding.group) in groups_needing("neighbours") and not target.neighbours:
-            return "it needs several nodes; use a --spawn with {listen}, {node_id} and {seed}"
+            return "it needs several nodes; use a --spawn command that contains {listen}, {node_id} and {seed}"
         if finding.kind in COST_KINDS and not target.shows_costs:
-            return "memory and CPU time are measured only on Linux, with --spawn, and not in another container"
+            return "memory and CPU time can only be measured on Linux, with --spawn, and not in a separate container"
         if finding.group in groups_needing("witness") and all(
             each.node_id != WITNESS for each in target.view.generations
         ):
-            return "the node has not accepted the member with which its state is checked"
+            return "the node did not accept the simulated member that is used to check its state"
         return ""
 
     def fails(self, messages: CaseMessages, patience: float) -> bool:
@@ -341,7 +341,9 @@ class Trial:
         messages = self._for_this_node(messages)
         if not self.target.may_send(messages):
             if is_stored_case and not self.last_failing:
-                raise TargetDownError("the case was not sent, because it names other machines: see --allow-remote")
+                raise TargetDownError(
+                    "the case was not sent because it contains other machines' addresses: see --allow-remote"
+                )
             return None
         self.tries += 1
         started = time.monotonic()

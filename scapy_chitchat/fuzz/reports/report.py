@@ -10,7 +10,7 @@ import msgspec
 
 from scapy_chitchat import __version__
 from scapy_chitchat.fuzz.failures.failure import Kind
-from scapy_chitchat.fuzz.findings.finding import CampaignFinding, minimize_command, repetitions
+from scapy_chitchat.fuzz.findings.finding import CampaignFinding, minimize_command, repetitions, with_heartbeats
 from scapy_chitchat.fuzz.log import caller_in, excerpt
 from scapy_chitchat.fuzz.strategies.keys import keys_in
 from scapy_chitchat.fuzz.strategies.pause import Pause
@@ -47,7 +47,7 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
     """A finding in the JSON report."""
 
     group: str
-    """The place of a panic, otherwise the symptom. ``--known`` lists findings by this name."""
+    """The location of the panic, or the symptom if there is none. You can use this in a ``--known`` file."""
     kind: Kind
     symptom: str
     fails: bool
@@ -69,19 +69,19 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
     line: int = 0
     stderr: str = ""
     unfinished: bool = False
-    """True if the time for reducing the case ran out."""
+    """True if time ran out before the case was fully reduced."""
     unconfirmed: bool = False
-    """True if the case was not tried on a fresh node. The finding counts all the same."""
+    """True if the case was not tried on a fresh node. The finding still counts."""
     title: str = ""
-    """The name of the finding for people."""
+    """The one-sentence summary shown in reports."""
     cause: str = ""
-    """What makes the application fail, such as a key and its value; absent without a proof."""
+    """What makes the application fail, such as a key and its value. Absent if the cause wasn't proven."""
     of_crate: bool = False
-    """True if this is a known failure of the published chitchat crate."""
+    """True if this is a known bug in the published chitchat crate."""
     path: str = ""
-    """The source file of a panic, as the node's log has it."""
+    """The source file of a panic, as it appears in the node's log."""
     subject: str = ""
-    """What the cause is about, if several findings have one group."""
+    """The key or member behavior involved, which tells apart findings that share a group."""
     heartbeats: int = 0
     """The number of additional messages that only carry the heartbeats of simulated members; absent if there are none.
     They don't count towards ``messages`` and ``bytes``."""
@@ -90,7 +90,7 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
     def extent(self) -> str:
         """The size of the case, in the same words as in the text report."""
         size = f"{counted(self.messages, 'message')}, {counted(self.bytes, 'byte')}"
-        return f"{size}, and {self.heartbeats:,} with heartbeats only" if self.heartbeats else size
+        return with_heartbeats(size, self.heartbeats)
 
     @property
     def details(self) -> str:
@@ -152,16 +152,16 @@ def why_accepted(finding: ReportedFinding) -> str:
 def describe_finding(finding: ReportedFinding, *, has_command: bool) -> str:
     """Return the lines that tell a person about a finding. ``has_command``: the fuzzer can start the node."""
     lines = [": ".join(filter(None, (finding.title, finding.details)))]
-    found = f"found by strategy {finding.strategy}; the case is in {finding.folder}"
+    found = f"found by the {finding.strategy} strategy; the case is in {finding.folder}"
     if not finding.fails:
         lines += [f"{why_accepted(finding)}, so it does not fail the run", found]
     else:
         tried = repetitions(finding.reproduced, finding.tries, has_command=has_command)
         lines += [f"{finding.extent}; {tried}; seen {counted(finding.seen, 'time')}", found]
         if finding.of_crate:
-            lines.append("it is a known failure of the chitchat crate: accept it with --known crate")
+            lines.append("this is a known bug in the chitchat crate: accept it with --known crate")
         if finding.unconfirmed:
-            lines.append(f"finish the test with: {minimize_command(finding.folder, has_command=has_command)}")
+            lines.append(f"to confirm it, run: {minimize_command(finding.folder, has_command=has_command)}")
         else:
             lines.append(f"reproduce it with: scapy-chitchat fuzz reproduce --trust {shell.quote(finding.folder)}")
     return "\n".join(map(one_line, lines))
@@ -172,7 +172,7 @@ MOST_STDERR = 4000
 
 
 class Report(msgspec.Struct):
-    """The result of a campaign, with the fields of the JSON report."""
+    """The result of a campaign. It has the same fields as the JSON report."""
 
     version: str
     """The version of scapy-chitchat."""
@@ -183,34 +183,34 @@ class Report(msgspec.Struct):
     messages: int
     seconds: float
     narrowing: float
-    """Seconds in which no cases ran, because targets were started and cases reduced. They are part of ``seconds``."""
+    """The part of ``seconds`` that was spent starting nodes and minimizing cases, rather than sending cases."""
     by_strategy: dict[str, int]
-    """Number of cases by strategy."""
+    """The number of cases per strategy."""
     kept_back: int
-    """Number of cases that were not sent, because they contain addresses of other machines."""
+    """The number of cases that weren't sent because they contain other machines' addresses."""
     findings: list[ReportedFinding]
     suspicions: dict[str, int]
-    """Failures that oracles found and no fresh target repeated: the number of times by group."""
+    """State check failures that couldn't be reproduced on a fresh node, as a count per group."""
     unmet: list[str]
-    """Known findings that did not occur."""
+    """The ``--known`` patterns that didn't match any finding."""
     trouble: str
-    """Why the target could not be tested, or not until the end."""
+    """Why the node couldn't be tested, or why the test ended early. Empty if there was no such problem."""
     keys: list[str] = []
-    """The application's keys of which it had time to read a deviation."""
+    """The application's keys that were tested, meaning that it had time to read a faulty version of each."""
     members: int = 0
-    """Number of members that were played with these keys."""
+    """The number of members that were simulated with these keys."""
     live_members: int = 0
-    """Number of them that the node took as live."""
+    """The number of simulated members that the node considered live."""
     untried: list[str] = []
-    """The strategies that got no time."""
+    """The strategies that didn't run because time ran out."""
     unvaried: list[str] = []
-    """The application's keys, and the parts of their values, of which it had time to read none."""
+    """The application's keys, and the parts of their values, that weren't tested."""
     seconds_needed: int = 0
-    """About how long a run takes to finish the planned tests if no further bug shows; 0 if this one has."""
+    """Roughly how long a run needs for all planned tests, if it finds no more bugs. 0 if this run finished them."""
 
     @classmethod
     def of(cls, campaign: Campaign, trouble: str = "") -> Report:
-        """Return the report of a campaign. ``trouble``: why the target could not be tested until the end, if so."""
+        """Return the report for a campaign. ``trouble``: why the test ended early, if it did."""
         progress, search = campaign.progress, campaign.keys
         return cls(
             version=__version__,

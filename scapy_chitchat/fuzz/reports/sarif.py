@@ -24,22 +24,22 @@ SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sar
 
 RULES = {
     "panic": "A message makes a node panic.",
-    "exit": "A message ends a node.",
+    "exit": "A message makes a node exit.",
     "silence": "A message makes a node stop answering.",
-    "poisoned": "A message changes what only its owner may change.",
+    "poisoned": "A message changes state that only its owner should be able to change.",
     "immortal": "A message keeps a dead member alive.",
     "amnesia": "A message makes a node drop keys that their owner still has.",
-    "stuck": "After a message a member can never be updated again.",
-    "growth": "A message makes a node use much memory.",
-    "slow": "A message makes a node use much CPU time.",
-    "amplification": "A message is answered with many times its size.",
-    "check": "After some messages, the application no longer works.",
+    "stuck": "A message permanently blocks updates from a member.",
+    "growth": "A message makes a node use a lot of memory.",
+    "slow": "A message makes a node use a lot of CPU time.",
+    "amplification": "A message triggers a response many times its own size.",
+    "check": "The application stops working after it receives certain messages.",
 }
 """A sentence for each kind of finding."""
 
 HELP = (
-    "Each result names a folder with the messages that cause it. The README.txt there says how to reproduce it. "
-    "To accept a finding, add its title to the file that you give to scapy-chitchat fuzz run --known."
+    "Each result points to a folder with the messages that trigger it. See README.txt there to reproduce it. "
+    "To accept a finding, add its title to the file that you pass to scapy-chitchat fuzz run --known."
 )
 """The advice that GitHub shows below each alert."""
 

@@ -8,7 +8,8 @@ The control has plain members with the same real keys, and it gets more time. ``
 2. If the failure has a culprit already, put off more deviations like it, and stop.
 3. Bisect the members, with the waits that the application seems to need.
 4. Name the cause if both proofs hold. If the control fails, plain members are the cause, unless they turn out to be
-   missing keys that the node sets late.
+   missing keys that the node sets late. To find out, watch an undisturbed node for up to ``LONGEST_START``. If a key
+   appears later still, withdraw the cause and repeat the tests.
 5. If the culprit does not fail alone, repeat 3 and 4 with longer waits. At last, two members may share the blame.
 
 If the campaign had no time for that, stored_cases.py does it later.

@@ -21,7 +21,7 @@ class Plan:
 
     seed: int = 1
     strategies: tuple[str, ...] = ()
-    """Names as ``fuzz list`` prints them; empty for all."""
+    """Strategy names, as printed by ``fuzz list``. If empty, all strategies are used."""
     cases: int | None = None
     """Stop after this many cases."""
     seconds: float | None = None
@@ -36,14 +36,14 @@ class Plan:
     """Known findings. These are counted, but they aren't minimized and don't stop the campaign."""
 
     def __post_init__(self) -> None:
-        """Raise TypeError or ValueError for a wrong argument."""
+        """Raise TypeError or ValueError for an invalid argument."""
         check_number("seed", self.seed, -inf, whole=True)
         names: object = self.strategies or ()
         if isinstance(names, str) or not isinstance(names, Collection):
             raise TypeError(f"strategies must be a list of names, not {names!r}")
         for name in names:
             if name not in list(STRATEGIES):
-                raise ValueError(f"strategies: {name!r} is none of {', '.join(STRATEGIES)}")
+                raise ValueError(f"strategies: {name!r} is not one of {', '.join(STRATEGIES)}")
         if self.cases is not None:
             check_number("cases", self.cases, 0, whole=True)
         if self.seconds is not None:
@@ -61,12 +61,12 @@ class CampaignProgress:
     cases: int = 0
     messages: int = 0
     kept_back: int = 0
-    """Number of cases that were not sent, because they contain addresses of other machines."""
+    """The number of cases that weren't sent because they contain other machines' addresses."""
     failures: int = 0
     by_strategy: Counter[str] = field(default_factory=Counter)
     findings: list[CampaignFinding] = field(default_factory=list)
     suspicions: Counter[str] = field(default_factory=Counter)
-    """Failures that oracles found and no fresh target repeated: the number of times by group."""
+    """State check failures that couldn't be reproduced on a fresh node, as a count per group."""
     doing: str = ""
     started: float = field(default_factory=time.monotonic)
     narrowing: float = 0.0

@@ -22,6 +22,7 @@ from scapy_chitchat.fuzz.strategies.pause import pause_seconds
 from scapy_chitchat.fuzz.targets.readiness import LONGEST_START, Startup
 from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.net.hosts import to_loopback
+from scapy_chitchat.util.text import counted
 
 NO_SINGLE_CULPRIT = "no single member has caused this failure on its own"
 """What ``minimize`` reports once it has ruled out each member on its own."""
@@ -95,7 +96,9 @@ class StoredCaseSearch:
         yield fewest(members, lambda names: failing_form(self._target, self._part(names)) is not None)
 
     def _part(self, names: list[str]) -> CampaignFinding:
-        doing = f"trying {len(names)} of {len(self._finding.deviations)} members: {self._finding.title}"
+        members = counted(len(self._finding.deviations), "member")
+        chosen = f"{len(names):,} of {members}" if names else "the case without any members"
+        doing = f"trying {chosen}: {self._finding.title}"
         self._tell(f"{NO_SINGLE_CULPRIT}; {doing}" if self.needs_several else doing)
         return with_members(self._finding, names)
 

@@ -398,7 +398,7 @@ def _from_capture(captured: tuple[bytes, ...]) -> tuple[RealKeys, list[Deviation
 
 @strategy(share=8, structured=True)
 def keys(draw: Draw, case_number: int) -> CaseMessages:
-    """Play a live member with the keys of a real one, of which one is missing, wrong or changed."""
+    """Simulate a member that has a real member's keys, but with one missing, invalid or changed."""
     real, deviations = _from_capture(draw.context.captured)
     deviation = deviations[case_number] if case_number < len(deviations) else real.drawn(draw)
     like = next(member_ids([draw.context.receiver]))

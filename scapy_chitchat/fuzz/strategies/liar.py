@@ -94,7 +94,7 @@ LIES: tuple[tuple[int, Callable[[Draw, NodeDigest], Lie]], ...] = (
 
 @strategy(share=8, structured=True, learns=True)
 def liar(draw: Draw, case_number: int) -> CaseMessages:
-    """Contradict the target's own statements about its cluster, in a conversation of several messages."""
+    """Contradict what the node has said about its cluster, over several messages."""
     entries = draw.some(draw.context.held, MOST_SUBJECTS) or [entry(node) for node in draw.identities(MOST_SUBJECTS)]
     held = {id_of(known): known for known in entries}
     # nodes that the receiver does not know yet have to be introduced first

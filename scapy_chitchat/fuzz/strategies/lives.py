@@ -25,7 +25,7 @@ periods of some 100 ms forgets members in this time."""
 
 @strategy(share=1, structured=True)
 def lives(draw: Draw, case_number: int) -> CaseMessages:
-    """Play nodes that gossip, stop, and start again with a higher, lower or the same generation_id."""
+    """Simulate members that gossip, stop, and restart with a higher, lower or unchanged generation_id."""
     generations = [entry(generation, draw.between(1, 3)) for generation in draw.some(FAKE_NODES, 3) or FAKE_NODES[:1]]
     messages: list[bytes] = []
     for _ in range(draw.between(1, 3)):

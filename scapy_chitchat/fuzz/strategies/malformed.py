@@ -60,7 +60,7 @@ def _if_it_fits(data: bytes) -> CaseMessages:
 
 @strategy(share=1)
 def scapy_fuzz(draw: Draw, case_number: int) -> CaseMessages:
-    """Draw random values with Scapy's own fuzz(), after a correct header."""
+    """Send a valid header followed by random values from Scapy's own fuzz()."""
     before = random.getstate()
     random.seed(draw.bits(64))  # where Scapy's volatile values come from
     try:
@@ -107,7 +107,7 @@ def _random_item(layer: type[WirePacket]) -> bytes:
 
 @strategy(share=3)
 def lengths(draw: Draw, case_number: int) -> CaseMessages:
-    """Announce wrong lengths and counts."""
+    """Put incorrect values in length and count fields."""
     data = _base(draw)
     # 78 % of all lengths in a message are in its items
     return _lie_in_item(draw, data) if draw.chance(78) else _lie_in_layer(draw, data)
@@ -163,7 +163,7 @@ def _lie_in_layer(draw: Draw, data: bytes) -> CaseMessages:
 
 @strategy(share=4)
 def truncation(draw: Draw, case_number: int) -> CaseMessages:
-    """Cut off messages, at every possible byte."""
+    """Truncate messages at every possible byte."""
     whole = _base(draw.shared(case_number, CUTS))
     cut = case_number % CUTS + CUTS * draw.below(len(whole) // CUTS + 1)
     return (whole[: cut % (len(whole) + 1)],)
@@ -178,7 +178,7 @@ CUTS = 256
 
 @strategy(share=3)
 def blocks(draw: Draw, case_number: int) -> CaseMessages:
-    """Compress in unusual and damaged ways: several frames, checksums, large windows, decompression bombs."""
+    """Use unusual or corrupt compression: multiple frames, checksums, large windows, decompression bombs."""
     identity = draw.pick(FAKE_NODES)
     ops = section(identity, key_values(draw, 6))
     stream = b"".join(item_bytes(op, ProtocolVersion.V0) for op in ops)

@@ -49,7 +49,7 @@ def numbers(draw: Draw, case_number: int) -> CaseMessages:
 
 @strategy(share=6, structured=True)
 def strings(draw: Draw, case_number: int) -> CaseMessages:
-    """Use unusual Unicode, and texts of up to 65,535 bytes, as node_ids, keys, values and cluster_ids."""
+    """Use unusual Unicode and strings of up to 65,535 bytes as node_ids, keys, values and cluster_ids."""
     identity = draw.pick(FAKE_NODES)
     long = draw.chance(10)
     where = draw.below(5)
@@ -115,7 +115,7 @@ def addresses(draw: Draw, case_number: int) -> CaseMessages:
 
 @strategy(share=4, structured=True)
 def receiver(draw: Draw, case_number: int) -> CaseMessages:
-    """Use the identity of the receiver or of another member, or a similar one, in digests and deltas."""
+    """Impersonate the receiver or another member in digests and deltas, or use a nearly identical ID."""
     own = draw.real_node()
     likeness = draw.below(4)
     if likeness == 0:
@@ -161,7 +161,7 @@ def sequences(draw: Draw, case_number: int) -> CaseMessages:
 
 @strategy(share=1, structured=True)
 def limit(draw: Draw, case_number: int) -> CaseMessages:
-    """Make messages of nearly the largest size: many members, long names, much compressed data."""
+    """Send messages close to the size limit: many members, long names, lots of compressed data."""
     target = MAX_DATAGRAM - draw.pick((0, 1, 40, 80, 120, 200, draw.below(2000), draw.below(16000), draw.below(60000)))
     kind = draw.below(4)
     nodes = [draw.pick(FAKE_NODES)]
@@ -186,7 +186,7 @@ def limit(draw: Draw, case_number: int) -> CaseMessages:
 
 @strategy(share=1, structured=True)
 def room(draw: Draw, case_number: int) -> CaseMessages:
-    """Give the receiver more nodes and key-values than fit into one answer, and then ask for them in V0 and V1."""
+    """Give the receiver more members and keys than fit in one response, then ask for them in V0 and V1."""
     crowd = _many_nodes(draw, draw.pick((10_000, 30_000, 50_000, 60_000)))
     owner = draw.pick(FAKE_NODES)
     digest = [entry(node) for node in (*crowd, owner)]

@@ -277,7 +277,7 @@ VARIATIONS: tuple[tuple[int, Variation], ...] = (
 
 @strategy(share=6, structured=True, learns=True)
 def variation(draw: Draw, case_number: int) -> CaseMessages:
-    """Change the order, time, version or nodes of known cases and captured messages."""
+    """Vary the order, timing, version or members of known cases and captured messages."""
     messages = _base(draw)
     for _ in range(draw.between(1, 4)):
         messages = draw.weighted(VARIATIONS)(draw, messages)[:LONGEST]

@@ -77,7 +77,7 @@ class Launcher:
         """Raise TargetDownError if the process that was just started has ended."""
         if self.process and (code := self.process.exit_code) is not None:
             why = last_words(self.process.stderr())
-            raise TargetDownError(f"the node ended before {before}, with {describe_exit(code)}: {why}")
+            raise TargetDownError(f"the node exited before {before}, with {describe_exit(code)}: {why}")
 
     def require_listening(self) -> None:
         """Raise TargetDownError unless the first answer came from the process, and this still runs."""

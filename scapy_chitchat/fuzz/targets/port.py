@@ -68,10 +68,10 @@ class NodePort:
         address = join_address(*self._address[:2])
         if self.is_indirect:
             return TargetDownError(
-                f"another process listens at {address}, maybe a node that outlived its command: stop it. A container "
-                "ends on SIGTERM only if it was started with docker run --init"
+                f"another process is listening on {address}, possibly a node left over from an earlier start: stop it. "
+                "A container only exits on SIGTERM if it was started with docker run --init"
             )
-        return TargetDownError(f"another process listens at {address}: stop it, or start the node at another address")
+        return TargetDownError(f"another process is listening on {address}: stop it, or use a different address")
 
 
 def checked_address(address: Address | str, *, allow_remote: bool) -> Address:
@@ -84,7 +84,7 @@ def checked_address(address: Address | str, *, allow_remote: bool) -> Address:
             raise ValueError(f"address: {error}".replace("--allow-remote", "allow_remote=True")) from None
     if not (isinstance(address, tuple) and len(address) in (2, 4) and isinstance(address[0], str)):
         raise TypeError(f'address must be "HOST:PORT" or (host, port), not {address!r}')
-    check_number("the port of address", address[1], 0, 65535, whole=True)
+    check_number("the port in address", address[1], 0, 65535, whole=True)
     return address
 
 

@@ -202,8 +202,8 @@ class Prober:
         elsewhere = sorted(address for address in others if not stays_here(address))
         if elsewhere and not self.allow_remote:
             raise TargetDownError(
-                f"the node has members on other machines ({elsewhere[0]}), which would receive the hostile data: use a "
-                "node without them, or add --allow-remote"
+                f"the node's cluster has members on other machines ({elsewhere[0]}), which would receive the fuzzed "
+                "data: use an isolated node, or add --allow-remote"
             )
 
     def _own_ids(self) -> list[ChitchatId]:

@@ -90,8 +90,8 @@ class Starter:
         address = launcher.address_text
         if sockets_at(launcher.address) and self.starts == 1:
             return (
-                f"a program listens at {address}, but answers no Syn: it may be stuck, or have a chitchat "
-                "older than 0.8, which cannot be tested"
+                f"a program is listening on {address}, but doesn't answer Syns: it may be stuck, or use a chitchat "
+                "version that is too old to test (0.9 to 0.13 are supported)"
             )
         if launcher.process:
             return (
@@ -99,8 +99,8 @@ class Starter:
                 f"there, or give it more time with --start-timeout; its log: {last_words(launcher.log_text())}"
             )
         if self.starts > 1:
-            return "the node does not answer any more, and the fuzzer cannot restart it: see --spawn"
-        return f"nothing answers at {address}: is a node there, and does it listen at this address?"
+            return "the node has stopped answering, and the fuzzer cannot restart it: see --spawn"
+        return f"nothing answers at {address}: check that the node is running and listening on this address"
 
     def start_neighbours(self, neighbours: Sequence[Starter]) -> None:
         """Start the neighbours, and wait until this node knows them."""
@@ -111,7 +111,9 @@ class Starter:
         until = time.monotonic() + self._launcher.start_timeout
         while not self._prober.ask_all().holds(entries):
             if time.monotonic() > until:
-                raise TargetDownError("the other nodes do not join the target: does the command use {seed}?")
+                raise TargetDownError(
+                    "the other nodes did not join the node under test: check that the command uses {seed}"
+                )
             time.sleep(START_ASK)
 
     def _join(self, seed: Launcher, context: Context) -> None:
@@ -139,7 +141,7 @@ class Starter:
             self.while_starting()
             if times > 1 and time.monotonic() > until:
                 raise TargetDownError(
-                    f"the check does not pass within {launcher.start_timeout:g} s: {why}; correct it, or give the node "
+                    f"the check did not pass within {launcher.start_timeout:g} s: {why}; fix it, or give the node "
                     "more time with --start-timeout"
                 )
             time.sleep(CHECK_AGAIN)

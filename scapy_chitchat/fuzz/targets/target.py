@@ -125,8 +125,8 @@ class Target(TargetLook):
         Raises TypeError or ValueError for an invalid argument.
         """
         address = checked_address(address, allow_remote=allow_remote)
-        check_type("command", command, str | None, "a text")
-        check_type("cluster_id", cluster_id, str | None, "a text")
+        check_type("command", command, str | None, "a string")
+        check_type("cluster_id", cluster_id, str | None, "a string")
         check_number("patience", patience, 0.001)
         self.pulse = Pulse(self.tell, lambda: self.view.generations)
         self.launcher = Launcher(address, command, name, self.pulse.beat)

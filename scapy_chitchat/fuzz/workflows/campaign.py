@@ -69,7 +69,7 @@ class Campaign:
         check_type("warn", warn, Callable, "a function")
         check_type("captured", captured, Sequence, "a list of bytes")
         for message in captured:
-            check_type("each of captured", message, (bytes, bytearray), "bytes")
+            check_type("each item in captured", message, (bytes, bytearray), "bytes")
         check_type("corpus", corpus, Corpus | None, "a Corpus")
         self.target = target
         target.backtraces = False  # a finding is tried again, this time with a backtrace
@@ -123,11 +123,16 @@ class Campaign:
                     queue = queue or opened.enter_context(closing(self._sender.queue(cases)))
                     self._test_crate(queue, start + length)
         if not self.progress.cases:
-            why = ", because all named other machines: see --allow-remote" if self.progress.kept_back else ""
-            raise TargetDownError(f"no case was sent{why}")
+            why = (
+                " because they all contain other machines' addresses: see --allow-remote"
+                if self.progress.kept_back
+                else ""
+            )
+            raise TargetDownError(f"no cases were sent{why}")
 
     def run_cases(self, cases: Iterable[Case]) -> None:
         """Send the given cases to the running target one after the other. Raises TargetDownError."""
+        __tracebackhide__ = True  # NodeUnderTest fails a test from inside ``cases``; pytest shouldn't print this frame
         batch = None
         for case in cases:
             if not self.target.may_send(case.messages):
@@ -148,7 +153,7 @@ class Campaign:
         self.progress.preparing = self.progress.seconds
         self.progress.started, self.progress.narrowing = time.monotonic(), 0.0
         if is_reachable(target.address):
-            self._warn("other machines reach the target: let it listen at 127.0.0.1 only")
+            self._warn("other machines can reach the node: make it listen on 127.0.0.1 only")
         captured = self._captured if target.allow_remote else on_loopback(self._captured, str(target.address[0]))
         target.context = with_captured(target.context, captured)
         if self._explorer:

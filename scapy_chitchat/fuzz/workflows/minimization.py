@@ -51,15 +51,15 @@ class Minimization:
         trial.start()
         trial.require_check()
         deadline = started + seconds
-        tell("waiting for timers of the application")
+        tell("waiting for the application's timers")
         others: list[Failure] = []
         try:
             first_try = next(patient_trials(target, self.finding)).seconds + target.patience
             with target.waiter.until(max(deadline, time.monotonic() + first_try)):
                 failing = failing_form(target, self.finding, others, is_started=True)
         except TimeUpError:
-            advice = f"give --seconds {self._estimate(seconds)}"
-            raise TargetDownError(f"the time ran out before the case failed or passed: {advice}") from None
+            advice = f"try --seconds {self._estimate(seconds)}"
+            raise TargetDownError(f"time ran out before the case failed or passed: {advice}") from None
         if others and not failing:
             raise TargetDownError(f"another failure hides this one, so fix that first: {title_of(others[0].group)}")
         if failing:

@@ -100,7 +100,7 @@ def test_junit_has_a_test_for_each_finding_and_each_quiet_strategy(report: Repor
 
 
 @pytest.mark.parametrize(
-    ("spawn", "why", "option"), [("node", "for lack of time", "--trust"), ("", "which needs --spawn", "--spawn")]
+    ("spawn", "why", "option"), [("node", "ran out of time", "--trust"), ("", "needs --spawn", "--spawn")]
 )
 def test_a_finding_without_a_try_is_unconfirmed(report: Report, tmp_path: Path, spawn: str, why: str, option: str):
     finding = a_finding("x", spawn=spawn)
@@ -114,7 +114,7 @@ def test_a_finding_without_a_try_is_unconfirmed(report: Report, tmp_path: Path, 
         as_junit(report).decode(),
         " ".join(_about_finding(1, finding)),
     ):
-        assert f"unconfirmed: not tried on a fresh node, {why}" in text
+        assert f"unconfirmed: not tried on a fresh node ({why})" in text
         assert f"scapy-chitchat fuzz minimize {option}" in text
         assert "0 of 0" not in text
 
@@ -178,7 +178,7 @@ def test_both_reports_have_the_panic_and_its_cause_in_the_text(report: Report) -
     assert text.splitlines() == [
         'The node panics at src/main.rs:2: panicked: Error { kind: Empty }; cause: the key "port" = ""',
         f"1 message, {len(joining)} bytes; reproduced 5 of 5; seen 1 time",
-        "found by strategy order; the case is in findings/01-x",
+        "found by the order strategy; the case is in findings/01-x",
         "reproduce it with: scapy-chitchat fuzz reproduce --trust findings/01-x",
     ]
     assert result["message"]["text"] == text.replace("{ kind: Empty }", "{{ kind: Empty }}")
@@ -200,7 +200,7 @@ def test_a_node_that_runs_already_needs_no_trust(tmp_path: Path) -> None:
     with closing(options.target(options.read(tmp_path))) as target:
         assert not target.command
     write_finding(a_finding("x", spawn="node", check="curl"), tmp_path)
-    with pytest.raises(WrongUsage, match=r"--check \S\S for no check"):
+    with pytest.raises(WrongUsage, match=r"--check \S\S to skip it"):
         options.read(tmp_path)
     options = RetryOptions(to="127.0.0.1:7280", check="")
     with closing(options.target(options.read(tmp_path))) as target:
@@ -233,7 +233,7 @@ def test_a_folder_that_somebody_sent_starts_nothing(tmp_path: Path) -> None:
     for command in ("reproduce", "minimize"):
         done = run("fuzz", command, tmp_path / "sent")
         assert (done.returncode, done.stderr.count("\n")) == (2, 1)
-        assert f"would run this command: touch {met}" in done.stderr
+        assert f"would run the command: touch {met}" in done.stderr
     assert not met.exists()
     run("fuzz", "reproduce", tmp_path / "sent", "--trust", "--patience", "0.1")
     assert met.exists()

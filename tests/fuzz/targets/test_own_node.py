@@ -70,7 +70,7 @@ def test_a_silence_of_the_crate_is_told_from_a_hang(command):
     ("failure", "is_spawned", "why"),
     [
         (None, False, "look for a panic in its log"),
-        (catalogue.SLOW, False, "CPU time are measured only"),
+        (catalogue.SLOW, False, "CPU time can only be measured"),
         (catalogue.SPREADS_HEARTBEAT, True, "needs several nodes"),
     ],
 )

@@ -75,7 +75,7 @@ def test_another_listener_gets_nothing_from_any_command(tmp_path: Path, node: st
             ("minimize", tmp_path / "one"),
         ):
             done = run("fuzz", *words, *where)
-            assert (done.returncode, "another process listens" in done.stderr) == (3, True)
+            assert (done.returncode, "another process is listening" in done.stderr) == (3, True)
         with pytest.raises(BlockingIOError):
             other.recv(1)
 
@@ -157,7 +157,7 @@ def test_shell_syntax_is_refused_with_the_form_that_works(command: str) -> None:
     with listener("127.0.0.1") as own, closing(Target(own.getsockname(), command)) as target:
         with pytest.raises(TargetDownError, match="not run by a shell") as raised:
             target.start()
-        working = str(raised.value).partition("use this command: ")[2]
+        working = str(raised.value).partition("use this instead: ")[2]
     assert shlex.split(working) == ["sh", "-c", command]
     require_startable(working)
 
@@ -195,7 +195,7 @@ def test_a_panic_before_the_first_case_is_named(tmp_path: Path, node: str) -> No
     command = f"sh -c 'echo panicked at src/a.rs:7:1:; exec {node}'"
     where = ("--to", f"127.0.0.1:{free_port()}", "--spawn", command, "--cluster-id", "c")
     done = run("fuzz", "run", "-c", "1", "--strategy", "order", "-o", tmp_path, *where)
-    assert "the node panicked at src/a.rs:7 before it got any case" in done.stdout
+    assert "the node panicked at src/a.rs:7 before it received any cases" in done.stdout
 
 
 # --- time, on a simulated clock ---
@@ -244,7 +244,7 @@ def test_the_time_begins_when_the_node_answers(slow: SlowTarget, tmp_path: Path)
 
 
 def test_a_run_without_cases_is_an_error(slow: SlowTarget, tmp_path: Path) -> None:
-    with pytest.raises(TargetDownError, match="no case was sent"):
+    with pytest.raises(TargetDownError, match="no cases were sent"):
         slow.run(Plan(cases=0), tmp_path)
 
 
@@ -261,7 +261,8 @@ def test_reducing_is_bounded_and_every_finding_is_saved(slow: SlowTarget, tmp_pa
     assert len(saved) > 3, "no finding takes all the time"
     assert all(each.unfinished and each.messages for each in saved)
     text = "\n".join(summary(running))
-    assert "8 s to reduce findings" in text
+    assert f"{running.progress.reducing:.1f} s minimizing" in text
+    assert round(running.progress.reducing) == 8
     for finding in saved:
         assert f"fuzz minimize --trust {finding.folder}" in text
         assert "fuzz minimize" in Path(finding.folder, "README.txt").read_text("utf-8")
@@ -276,7 +277,7 @@ def test_a_finding_has_the_number_of_its_folder_and_a_title(tmp_path: Path) -> N
         running = Campaign(target, Plan(strategies=("order",), cases=3), tmp_path)
         running.run()
     text = "\n".join(summary(running))
-    assert "--known crate:\n  1. The node drops keys that their owner still has;" in text
+    assert "--known crate):\n  1. The node drops keys that their owner still has;" in text
     assert "  1. Any sender can write the keys of another member;" in text
     assert read_finding(tmp_path / "crate-01-The-node-drops-keys-that-their-owner-sti").group == catalogue.DROPPED.group
 

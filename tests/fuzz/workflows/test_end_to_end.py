@@ -48,7 +48,7 @@ def test_a_finding_comes_back_from_its_folder(tmp_path: Path) -> None:
     assert "\x1b" not in (tmp_path / "one" / "README.txt").read_text("utf-8")
     done = subprocess.run([sys.executable, tmp_path / "one" / "case.py"], capture_output=True, text=True, check=True)
     assert [bytes.fromhex(line) for line in done.stdout.split("\n")[:-1]] == list(messages)
-    with pytest.raises(ValueError, match="no folder of a finding"):
+    with pytest.raises(ValueError, match="not a finding's folder"):
         read_finding(tmp_path)
 
 
@@ -280,7 +280,7 @@ def test_nobody_there_is_said() -> None:
 @needs_spawn
 def test_a_node_that_cannot_start_is_said() -> None:
     failing = Target(("127.0.0.1", free_port()), f"{sys.executable} -c 'raise SystemExit(\"not today\")'")
-    with pytest.raises(TargetDownError, match="ended before it answered, with exit code 1: not today"):
+    with pytest.raises(TargetDownError, match="exited before it answered, with exit code 1: not today"):
         failing.start()
     failing.close()
     with pytest.raises(TargetDownError, match="cannot start"):
@@ -322,8 +322,8 @@ def test_a_real_node_is_stopped_and_the_case_reproduces(peer: Path, tmp_path: Pa
         "-n", "4000", "--stop-on-first", "-o", tmp_path / "found",
     )  # fmt: skip
     assert done.returncode == 1, done.stderr
-    assert "no findings besides those of the crate" in done.stdout
-    assert "without --known crate:\n  1. The node panics at chitchat" in done.stdout
+    assert "no findings other than known bugs in the chitchat crate" in done.stdout
+    assert "without --known crate):\n  1. The node panics at chitchat" in done.stdout
     found = [read_finding(path.parent) for path in (tmp_path / "found").rglob("finding.json")]
     (finding,) = (finding for finding in found if finding.fails)
     folder = finding.folder

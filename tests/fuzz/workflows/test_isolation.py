@@ -83,7 +83,7 @@ def fuzzed(peer: Path, folder: Path, *options: str) -> tuple[list[str], bool]:
             done = subprocess.run(command, capture_output=True, text=True, timeout=300)
             assert done.returncode == 0, done.stderr
             assert " cases, " in done.stdout
-            assert "other machines reach the target" in done.stderr
+            assert "other machines can reach the node" in done.stderr
             after = held(nodes)
         return (folder / "heard").read_text("utf-8").split()[1:], after != before
 

@@ -7,12 +7,12 @@ from scapy_chitchat.cli.declarations import Group
 
 GROUP = Group(
     {
-        "list": "Print the strategies that make cases, and their share of the cases.",
-        "generate": "Write cases to a capture or as JSON, without sending them.",
-        "run": "Send hostile messages to a node, and reduce those that make it fail to the smallest case.",
-        "reproduce": "Try a finding again, on fresh nodes.",
-        "minimize": "Reduce the messages of a finding further.",
-        "corpus": "Remove the cases of a corpus that add no coverage, and shorten the others.",
+        "list": "List the fuzzing strategies and each one's share of the test cases.",
+        "generate": "Write test cases to a capture file or as JSON, without sending them.",
+        "run": "Fuzz a node, and save the smallest case that triggers each failure.",
+        "reproduce": "Send a finding's case again, to see whether the node still fails.",
+        "minimize": "Reduce a finding's case further, and look for its cause.",
+        "corpus": "Shrink a corpus: remove the cases that add no coverage, and shorten the rest.",
     },
     examples=(
         "scapy-chitchat fuzz list",

@@ -19,11 +19,11 @@ from scapy_chitchat.fuzz.targets.target import Target
 
 @with_own_exit_code
 def corpus(
-    folder: Annotated[str, Argument("FOLDER", "Folder of cases, as 'fuzz run --corpus' writes it.", role="updated")],
+    folder: Annotated[str, Argument("FOLDER", "A corpus folder written by 'fuzz run --corpus'.", role="updated")],
     to: To,
     spawn: Spawn = None,
     seconds: Annotated[
-        float, Option("--seconds SECONDS", "Time to spend on shortening cases.", min=0.0, max=MOST, former="--time")
+        float, Option("--seconds SECONDS", "How long to spend shortening cases.", min=0.0, max=MOST, former="--time")
     ] = 60.0,
     start_timeout: StartTimeout = START_SECONDS,
 ) -> int:
@@ -33,12 +33,12 @@ def corpus(
     time for shortening all cases together.
     """
     if not spawn:
-        raise WrongUsage("each try needs a fresh node: give the command that starts it with --spawn")
+        raise WrongUsage("each attempt needs a fresh node: use --spawn to specify the command that starts it")
     opened = open_corpus(folder)
     if not opened.cases:
-        raise WrongUsage(f"{folder}: no cases there")
+        raise WrongUsage(f"{folder}: no cases found")
     tries = 0
-    status = StatusLine(lambda: f"{counted(len(opened.cases), 'case')}, try {tries}")
+    status = StatusLine(lambda: f"{counted(len(opened.cases), 'case')}, attempt {tries}")
 
     def count_try() -> None:
         nonlocal tries
@@ -51,19 +51,20 @@ def corpus(
     before = len(opened.cases)
     opened.replace([*minimized, *kept_back])
     status.clear()
-    print(f"{counted(before, 'case')} became {len(opened.cases)}, in {Path(folder)}")
+    print(f"{counted(before, 'case')} before, {len(opened.cases):,} now, in {Path(folder)}")
     if kept_back:
-        print(f"{counted(len(kept_back), 'case')} unchanged, because of addresses of other machines")
+        print(f"skipped {counted(len(kept_back), 'case')} containing other machines' addresses")
     return 0
 
 
 COMMAND = Command(
     corpus,
     more="""
-Which cases are needed depends on the node, so cases that only help with another version are removed, too. Captures
-that you added stay. Build the node with RUSTFLAGS="-C instrument-coverage -C llvm-args=-runtime-counter-relocation".
+Coverage is measured on the node that you specify, so cases that are only useful for another version are removed too.
+Captures that you added yourself are kept. Build the node with
+RUSTFLAGS="-C instrument-coverage -C llvm-args=-runtime-counter-relocation".
 
-Exit codes: 0 done, 2 wrong usage, 3 the node did not start or answer, 4 an error of scapy-chitchat itself.
+Exit codes: 0 success, 2 usage error, 3 the node did not start or answer, 4 an error in scapy-chitchat itself.
 """,
     examples=(
         'scapy-chitchat fuzz corpus cases/ --to 127.0.0.1:7280 \\\n    --spawn "my-node --listen 127.0.0.1:7280"',

@@ -21,11 +21,11 @@ from scapy_chitchat.util.closed_output import only_printing
 @with_own_exit_code
 def generate(
     options: CaseOptions,
-    count: Annotated[int, Option("-c, --count N", "Number of cases.", min=1, max=MOST, former="-n")] = 1000,
+    count: Annotated[int, Option("-c, --count N", "Number of cases to generate.", min=1, max=MOST, former="-n")] = 1000,
     write: Write = "",
     json: Json = False,
     receiver: Annotated[
-        str, Option("--receiver ID,GENERATION,ADDR", "Identity of the node that the cases are for.")
+        str, Option("--receiver ID,GENERATION,ADDR", "Identity of the node that will receive the cases.")
     ] = "",
 ) -> int:
     """Write ``count`` cases to the capture ``write`` or, with ``json``, as JSON Lines to standard output.
@@ -33,7 +33,7 @@ def generate(
     ``receiver``: the node that they are for, as ID,GENERATION,IP:PORT; empty for a default. Return the exit code.
     """
     if bool(write) == json:
-        raise WrongUsage("choose one of -w FILE and --json")
+        raise WrongUsage("specify either -w FILE or --json")
     chosen = islice(cases(options.seed, options.strategies, options.context(receiver)), count)
     done = 0
     status = StatusLine(lambda: f"{done:,} of {counted(count, 'case')}")
@@ -74,9 +74,9 @@ def _write_json(cases: Iterable[Case]) -> None:
 COMMAND = Command(
     generate,
     more="""
-The same seed, number and strategies always give the same bytes.
+The same seed, count and strategies always produce the same bytes.
 
-Exit codes: 0 done, 2 wrong usage, 4 an error of scapy-chitchat itself.
+Exit codes: 0 success, 2 usage error, 4 an error in scapy-chitchat itself.
 """,
     examples=(
         "scapy-chitchat fuzz generate --seed 1 -c 1000000 -w cases.pcapng",

@@ -9,7 +9,6 @@ from typing import Annotated
 
 from scapy_chitchat.cli.commands.fuzz.options import (
     EXIT_CODES,
-    RETRY_HELP,
     FindingFolder,
     RetryOptions,
     with_own_exit_code,
@@ -32,7 +31,7 @@ def minimize(
     folder: FindingFolder,
     options: RetryOptions,
     seconds: Annotated[
-        float, Option("--seconds SECONDS", "Stop after this time.", min=1.0, max=MOST, former="--time")
+        float, Option("--seconds SECONDS", "Stop after this many seconds.", min=1.0, max=MOST, former="--time")
     ] = 120.0,
 ) -> int:
     """Make the case of the finding in ``folder`` smaller for at most ``seconds``, and save it. Return the exit code."""
@@ -40,7 +39,7 @@ def minimize(
     target = options.target(finding)
     if not target.command:
         target.close()
-        raise WrongUsage("each try needs a fresh node: give the command that starts it with --spawn")
+        raise WrongUsage("each attempt needs a fresh node: use --spawn to specify the command that starts it")
     minimization = Minimization(finding, target)
     activity, logged = "", time.monotonic()
     status = StatusLine(lambda: printable(activity))
@@ -67,28 +66,34 @@ def minimize(
         print(printable(stored.title), f"failed 0 of {counted(finding.tries, 'time')}", sep="\n")
         require_reproduced(stored)
         return 0
-    print(printable(finding.title), *finding.details, f"{stored.extent} became {finding.extent}", sep="\n")
+    print(printable(finding.title), *finding.details, f"before: {stored.extent}; after: {finding.extent}", sep="\n")
     print(f"failed {finding.reproduced} of {counted(finding.tries, 'time')}" if finding.tries else finding.repetitions)
     if finding.unfinished and minimization.lacks_control:
-        print("the case has no plain member as a control: let fuzz run find this failure again")
+        print("the case has no normal member to use as a control: use fuzz run to find this failure again")
     elif minimization.missing_keys:
         missing = printable(", ".join(minimization.missing_keys))
-        print(f"the case's members are missing keys that the node sets late ({missing}): repeat fuzz run for longer")
+        print(f"the case's members are missing keys that the node sets late ({missing}): do a longer fuzz run")
     elif minimization.seconds_needed:
         if minimization.needs_several:
             print(f"{NO_SINGLE_CULPRIT}, so it probably takes a pair of members")
-        print(
-            f"the time ran out before the cause was found: run this again with --seconds {minimization.seconds_needed}"
-        )
+        print(f"time ran out before the cause was found: run this again with --seconds {minimization.seconds_needed}")
     elif finding.unfinished and finding.deviations and not code:
-        print("no one or two members explain this failure: debug it with case.py and stderr.txt")
+        print("no single member or pair of members explains this failure: debug it with case.py and stderr.txt")
     elif finding.unfinished:
-        print("the case is not fully reduced: run this again, or with a longer --seconds")
+        print("the case is not fully reduced: run this again, or increase --seconds")
     return code or BAD_INPUT
 
 
 COMMAND = Command(
     minimize,
-    more=RETRY_HELP + EXIT_CODES,
-    examples=("scapy-chitchat fuzz minimize findings/20260101-120000/01-main.rs-27 --trust --seconds 300",),
+    more="""
+Use this when 'fuzz run' ran out of time and marked a finding "cause unknown" or "not fully reduced". The result
+replaces the case in the finding's folder.
+
+Each attempt needs a fresh node, so the fuzzer must be able to start one. Pass --trust to use the start and check
+commands stored in the folder (read them first if someone else sent it to you), or specify your own with --spawn and
+--check. Add --to if the node should listen on a different address.
+"""
+    + EXIT_CODES,
+    examples=("scapy-chitchat fuzz minimize --trust --seconds 300 \\\n    findings/20260101-120000/01-main.rs-27",),
 )

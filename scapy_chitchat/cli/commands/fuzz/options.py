@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import wraps
 from pathlib import Path
-from typing import Annotated, ParamSpec
+from typing import Annotated, ClassVar, ParamSpec
 
 from scapy_chitchat.capture import CaptureError, notes
 from scapy_chitchat.cli.common import MOST, CommandFailed, NoTarget, WrongUsage, complain
@@ -41,7 +41,7 @@ TOOL_FAILED = 4
 
 EXIT_CODES = """
 
-Exit codes: 0 the node did not fail, 1 it failed, 2 wrong usage, 3 the node could not be tested, 4 an error of
+Exit codes: 0 the node passed, 1 the node failed, 2 usage error, 3 the node could not be tested, 4 an error in
 scapy-chitchat itself.
 """
 """The end of the help of all commands that test a node."""
@@ -62,10 +62,10 @@ def explain_error(error: Exception) -> str:
     """
     if isinstance(error, OSError):
         why = error.strerror or type(error).__name__
-        return f"stopped by an error that is not the node's: {f'{error.filename}: ' if error.filename else ''}{why}"
+        return f"stopped by an error unrelated to the node: {f'{error.filename}: ' if error.filename else ''}{why}"
     if not isinstance(error, WorkerDied):
         traceback.print_exception(error)
-    return f"stopped by an error of scapy-chitchat, not of the node: {type(error).__name__}: {error}"
+    return f"stopped by an error in scapy-chitchat, not in the node: {type(error).__name__}: {error}"
 
 
 def with_own_exit_code(run: Callable[Arguments, int]) -> Callable[Arguments, int]:
@@ -92,7 +92,7 @@ def known_strategies(names: list[str] | None) -> list[str]:
     """Check the values of ``--strategy``, and return them. Raises WrongUsage if there is no such strategy."""
     for name in names or ():
         if name not in STRATEGIES:
-            raise WrongUsage(f"no strategy {name!r}; there are {', '.join(STRATEGIES)}")
+            raise WrongUsage(f"unknown strategy {name!r}; choose from {', '.join(STRATEGIES)}")
     return names or []
 
 
@@ -105,26 +105,30 @@ def _parse_seed(word: str) -> int:
     try:
         return int(word)
     except ValueError:
-        raise WrongUsage(f"{word!r} is not a whole number, nor the word random") from None
+        raise WrongUsage(f"{word!r} is not a whole number or 'random'") from None
 
 
 def _strategy_names() -> list[str]:
     return list(STRATEGIES)
 
 
-FindingFolder = Annotated[str, Argument("FOLDER", "The folder of a finding.", role="updated")]
+FindingFolder = Annotated[str, Argument("FOLDER", "The finding's folder.", role="updated")]
 Spawn = Annotated[
-    str | None, Option("--spawn COMMAND", "Command that starts the node, again after each failure; no shell is used.")
+    str | None,
+    Option("--spawn COMMAND", "Command that starts the node. It runs again after each failure, without a shell."),
 ]
 Check = Annotated[
     str | None,
-    Option("--check COMMAND", "Command that exits with 0 if the application at {listen} is ready and works."),
+    Option(
+        "--check COMMAND",
+        "Health check command. It must exit with 0 if the application at {listen} is ready and working.",
+    ),
 ]
 Timeout = Annotated[
     float,
     Option(
         "--timeout SECONDS",
-        "The node has failed if it does not answer for this long.",
+        "Count it as a failure if the node doesn't answer for this long.",
         min=0.1,
         max=MOST,
         former="--patience",
@@ -133,7 +137,7 @@ Timeout = Annotated[
 TIMEOUT = PATIENCE
 """The default of ``--timeout``."""
 StartTimeout = Annotated[
-    float, Option("--start-timeout SECONDS", "How long a node may take to start and answer.", min=0.1, max=MOST)
+    float, Option("--start-timeout SECONDS", "How long to wait for the node to start answering.", min=0.1, max=MOST)
 ]
 
 
@@ -151,7 +155,7 @@ def address_of(target: str, allow_remote: bool) -> Address:
 def open_corpus(folder: str) -> Corpus:
     """Return the corpus in ``folder``; an empty one if there is no folder. Raises WrongUsage if it cannot be read."""
     if folder and Path(folder).exists() and not Path(folder).is_dir():
-        raise WrongUsage(f"{folder}: is not a folder")
+        raise WrongUsage(f"{folder}: not a folder")
     try:
         return Corpus(Path(folder) if folder else None)
     except (CaptureError, ValueError) as error:
@@ -162,24 +166,29 @@ def open_corpus(folder: str) -> Corpus:
 class CaseOptions:
     """The options that decide which cases are made."""
 
+    PANEL: ClassVar[str] = "Test cases"
     seed: Annotated[
         int,
         Option(
-            "--seed N", "Another seed makes other cases; 'random' draws one.", min=0, max=2**32 - 1, parser=_parse_seed
+            "--seed N",
+            "Seed for generating the cases, or 'random' to pick one.",
+            min=0,
+            max=2**32 - 1,
+            parser=_parse_seed,
         ),
     ] = 1
     strategies: Annotated[
         list[str],
         Option(
             "--strategy NAME",
-            "Only use this strategy; can be repeated. 'fuzz list' prints all.",
+            "Use only this strategy (see 'fuzz list'). Can be repeated.",
             callback=known_strategies,
             autocompletion=_strategy_names,
         ),
     ] = field(default_factory=list)
     captures: Annotated[
         list[str],
-        Option("--capture FILE", "Also make cases from this capture or folder; can be repeated.", role="captures"),
+        Option("--capture FILE", "Also generate cases from this capture or folder. Can be repeated.", role="captures"),
     ] = field(default_factory=list)
     as_given: AsGiven = False
     cluster_id: Annotated[str | None, CLUSTER_ID] = None
@@ -209,16 +218,8 @@ class CaseOptions:
                 identity = ChitchatId(node_id, int(generation_id), canonical_address(address))
                 item_bytes(entry(identity), ProtocolVersion.V0)  # raises if it cannot be sent
             except ValueError:
-                raise WrongUsage(f"{receiver!r} is not ID,GENERATION,IP:PORT") from None
+                raise WrongUsage(f"{receiver!r} is not in the form ID,GENERATION,IP:PORT") from None
         return Context(default.cluster_id if self.cluster_id is None else self.cluster_id, identity, captured)
-
-
-RETRY_HELP = """
-The folder of a finding contains the commands that started and checked the node. They are only run with --trust, because
-the folder may come from somebody else. Use --spawn and --check for another build. With --to alone, the case goes to a
-node that runs already, such as one in a debugger.
-"""
-"""The help of the commands with RetryOptions."""
 
 
 @dataclass(frozen=True)
@@ -228,7 +229,7 @@ class RetryOptions:
     to: To = ""
     spawn: Spawn = None
     check: Check = None
-    trust: Annotated[bool, Option("--trust", "Start and check the node with the commands in the folder.")] = False
+    trust: Annotated[bool, Option("--trust", "Run the start and check commands stored in the folder.")] = False
     allow_remote: AllowRemote = False
     cluster_id: Annotated[str | None, CLUSTER_ID] = None
     start_timeout: StartTimeout = START_SECONDS
@@ -241,13 +242,13 @@ class RetryOptions:
             raise WrongUsage(str(error)) from None
         if not self.trust and finding.spawn and self.spawn is None and not self.to:
             raise WrongUsage(
-                f"the folder would run this command: {finding.spawn}; add --trust to allow it, or use --spawn, or --to "
-                "for a node that runs already"
+                f"this finding would run the command: {finding.spawn}; add --trust to allow it, specify your own with "
+                "--spawn, or use --to for a node that is already running"
             )
         if not self.trust and finding.check and self.check is None:
             raise WrongUsage(
-                f"the folder would run this check: {finding.check}; add --trust to allow it, or use --check, or "
-                f"--check {shell.quote('')} for no check"
+                f"this finding would run the check: {finding.check}; add --trust to allow it, specify your own with "
+                f"--check, or use --check {shell.quote('')} to skip it"
             )
         return finding
 

@@ -9,7 +9,6 @@ from typing import Annotated
 
 from scapy_chitchat.cli.commands.fuzz.options import (
     EXIT_CODES,
-    RETRY_HELP,
     TIMEOUT,
     RetryOptions,
     Timeout,
@@ -31,13 +30,18 @@ from scapy_chitchat.util.text import one_line, printable
 @with_own_exit_code
 def reproduce(
     folders: Annotated[
-        list[str], Argument("FOLDER...", "The folder of a finding, of a run, or of all runs.", role="updated")
+        list[str],
+        Argument("FOLDER", "A finding's folder, a run's folder, or the folder that holds all runs.", role="updated"),
     ],
     options: RetryOptions,
     tries: Annotated[
         int,
         Option(
-            "--tries N", "Number of tries; a node without a start command is tried once.", min=1, max=MOST, former="-n"
+            "--tries N",
+            "How many times to send the case. It is sent only once if the fuzzer can't restart the node.",
+            min=1,
+            max=MOST,
+            former="-n",
         ),
     ] = 5,
     timeout: Timeout = TIMEOUT,
@@ -69,7 +73,7 @@ def _findings_in(folder: Path, options: RetryOptions) -> list[CampaignFinding]:
     inside = list(map(options.read, finding_folders(folder)))
     failing = [finding for finding in inside if finding.fails]
     if inside and not failing:
-        raise WrongUsage(f"{folder}: all its findings are known or allowed; to try one, name its own folder")
+        raise WrongUsage(f"{folder}: all of its findings are known or allowed; to try one anyway, specify its folder")
     if left_out := len(inside) - len(failing):
         complain(f"{folder}: skipped {counted(left_out, 'known or allowed finding')}")
     return failing or [options.read(folder)]
@@ -77,9 +81,11 @@ def _findings_in(folder: Path, options: RetryOptions) -> list[CampaignFinding]:
 
 def _fails(target: Target, finding: CampaignFinding, tries: int) -> bool:
     """Try a finding's case, and print each result. Raises TargetDownError if passing proves nothing."""
-    status = StatusLine(lambda: "  waiting for timers of the application")
+    status = StatusLine(lambda: "  waiting for the application's timers")
     if (seconds := seconds_to_pass(target, finding)) > MINUTE:
-        complain(f"passing takes about {round(seconds, -1):.0f} s, because timers get 10 s after each step")
+        complain(
+            f"a pass takes about {round(seconds, -1):.0f} s, because the fuzzer waits 10 s for timers after each step"
+        )
     failed = alike = number = 0
     log = ""
     for number, failure in enumerate(try_again(target, finding, tries, status.update), 1):
@@ -92,7 +98,8 @@ def _fails(target: Target, finding: CampaignFinding, tries: int) -> bool:
         if alike and target.command and not finding.reproduced:
             _remember(finding, alike, number)
     if number < tries:
-        print(f"  {counted(tries - number, 'repeat')} skipped after a minute: --tries 6 or more runs all", flush=True)
+        skipped = counted(tries - number, "more try", "more tries")
+        print(f"  skipped {skipped} to save time; with --tries 6 or more, none are skipped", flush=True)
     lines = [f"  failed {failed} of {counted(number, 'time')}"]
     if log.strip():
         lines += ["  the node's log:", *(f"    {printable(line)}" for line in last_lines(log))]
@@ -107,22 +114,27 @@ def _remember(finding: CampaignFinding, failed: int, tries: int) -> None:
     try:
         store_reproduced(finding, failed, tries)
     except (OSError, ValueError) as error:
-        complain(f"the failure could not be stored, so a later pass will prove no fix: {printable(error)}")
+        complain(f"could not record the failure, so a later pass won't prove that the bug is fixed: {printable(error)}")
 
 
 def _describe_try(failure: Failure | None, finding: CampaignFinding, target: Target) -> str:
     if failure is None:
         return "passed"
     if failure.kind == "silence" and not target.command:
-        return "failed: the node no longer answers, as after a crash or at a breakpoint"
-    return "failed" if finding.is_like(failure.group) else f"failed in another way: {title_of(failure.group)}"
+        return "failed: the node stopped answering (it may have crashed or hit a breakpoint)"
+    return "failed" if finding.is_like(failure.group) else f"failed in a different way: {title_of(failure.group)}"
 
 
 COMMAND = Command(
     reproduce,
-    more=RETRY_HELP + EXIT_CODES,
+    more="""
+A finding's folder stores the commands that started and checked the node. They only run if you pass --trust, because
+the folder may have come from someone else. To test a different build, specify your own with --spawn and --check. With
+--to alone, the case is sent to a node that is already running, for example in a debugger.
+"""
+    + EXIT_CODES,
     examples=(
-        "scapy-chitchat fuzz reproduce --trust findings/20260101-120000/01-main.rs-27",
+        "scapy-chitchat fuzz reproduce --trust findings/*/01-main.rs-27",
         "scapy-chitchat fuzz reproduce --to 127.0.0.1:7280 findings/*/01-main.rs-27",
         'scapy-chitchat fuzz reproduce findings/20260101-120000 \\\n    --spawn "my-fixed-node --listen {listen}"',
     ),

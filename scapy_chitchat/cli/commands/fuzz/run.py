@@ -46,30 +46,47 @@ from scapy_chitchat.util.file_formats import text_of
 from scapy_chitchat.util.output_files import write_whole
 from scapy_chitchat.util.text import harmless_json
 
+LIMITS = "Duration and speed"
+"""A heading in the help."""
+
 
 @dataclass(frozen=True)
 class TargetOptions:
     """The options of ``fuzz run`` about the node, the speed and the duration."""
 
+    PANEL: ClassVar[str] = "Node under test"
     to: To
     spawn: Spawn = ""
     check: Check = ""
     seconds: Annotated[
         float,
-        Option("--seconds SECONDS", "Stop after this time; by default, on Ctrl-C.", min=0.0, max=MOST, former="--time"),
+        Option(
+            "--seconds SECONDS",
+            "Stop after this many seconds. By default, run until Ctrl-C.",
+            min=0.0,
+            max=MOST,
+            former="--time",
+            panel=LIMITS,
+        ),
     ] = 0.0
-    count: Annotated[int, Option("-c, --count N", "Stop after N cases.", min=0, max=MOST, former="-n")] = 0
-    rate: Annotated[float, Option("--rate N", "Send at most N messages per second.", min=1.0, max=MOST)] = 20_000.0
+    count: Annotated[
+        int, Option("-c, --count N", "Stop after N cases.", min=0, max=MOST, former="-n", panel=LIMITS)
+    ] = 0
+    rate: Annotated[
+        float, Option("--rate N", "Send at most N messages per second.", min=1.0, max=MOST, panel=LIMITS)
+    ] = 20_000.0
     timeout: Timeout = TIMEOUT
     start_timeout: StartTimeout = START_SECONDS
-    stop_on_first: Annotated[bool, Option("--stop-on-first", "Stop after the first finding.")] = False
-    findings: Annotated[str, Option("-o, --findings FOLDER", "Folder for the findings.", role="folder")] = "findings"
+    stop_on_first: Annotated[bool, Option("--stop-on-first", "Stop after the first finding.", panel=LIMITS)] = False
+    findings: Annotated[
+        str, Option("-o, --findings FOLDER", "Where to save the findings.", role="folder", panel=OUTPUT)
+    ] = "findings"
     allow_remote: AllowRemote = False
     nodes: Annotated[
         int,
         Option(
             "--nodes N",
-            "Start a cluster of 1 to 5 nodes; --spawn then needs {listen}, {node_id} and {seed}.",
+            "Start a cluster of N nodes (1 to 5). For more than one, --spawn needs {listen}, {node_id} and {seed}.",
             min=1,
             max=5,
         ),
@@ -77,21 +94,22 @@ class TargetOptions:
 
     def __post_init__(self) -> None:
         if self.nodes > 1 and not all(name in (self.spawn or "") for name in ("{listen}", "{node_id}", "{seed}")):
-            raise WrongUsage("--nodes needs a --spawn with {listen}, {node_id} and {seed}")
+            raise WrongUsage("--nodes needs a --spawn command that contains {listen}, {node_id} and {seed}")
 
 
 @dataclass(frozen=True)
 class CorpusOptions:
     """The options about the node's code coverage, and about the corpus: the cases that reached new code."""
 
+    PANEL: ClassVar[str] = "Coverage"
     coverage: Annotated[
-        bool, Option("--coverage", "Prefer cases that reach new code; needs a node built with -C instrument-coverage.")
+        bool, Option("--coverage", "Prefer cases that reach new code. Needs a node built with -C instrument-coverage.")
     ] = False
     corpus: Annotated[
         str,
         Option(
             "--corpus FOLDER",
-            "Also make cases from those in this folder; with --coverage, add cases that reach new code.",
+            "Also mutate the cases in this folder. With --coverage, cases that reach new code are saved there.",
             role="captures",
         ),
     ] = ""
@@ -116,8 +134,7 @@ class ResultOptions:
         str,
         Option(
             "--known FILE",
-            "Findings that do not fail the run: 'crate' for those of the chitchat crate, or a file with one per line.",
-            panel="Options",
+            "Don't fail the run for the findings in FILE (one per line). Use 'crate' for chitchat's own known bugs.",
             role="input",
         ),
     ] = ""
@@ -145,7 +162,7 @@ class ResultOptions:
 
 
 @with_own_exit_code
-def run(cases: CaseOptions, options: TargetOptions, corpus_options: CorpusOptions, reports: ResultOptions) -> int:
+def run(options: TargetOptions, cases: CaseOptions, corpus_options: CorpusOptions, reports: ResultOptions) -> int:
     """Send cases to a node, and print what makes it fail. Return the exit code."""
     captured = cases.context().captured
     corpus = open_corpus(corpus_options.corpus)
@@ -217,15 +234,16 @@ def _run_to_end(campaign: Campaign, explorer: Explorer | None) -> tuple[int, str
 COMMAND = Command(
     run,
     more="""
-Test only a node of your own that you can lose. With --spawn, the fuzzer starts the node, reads panics from both of its
-output streams, and starts it again after each failure. It learns the cluster_id and the application's keys from the
-node. With --check, it waits until that command passes, and it is a finding if the command later keeps failing.
+The test cases corrupt the node's state, so only fuzz a disposable node of your own. With --spawn, the fuzzer starts the
+node, watches its standard output and standard error for panics, and restarts it after each failure. It learns the
+cluster ID and the application's keys from the node. With --check, it waits for that command to pass after each start,
+and reports a finding if the command later keeps failing.
 
-Each finding gets a folder with the messages as pcapng and as Python, the node's log, and the command that reproduces
-it.
+Each finding is saved in its own folder, with the messages (as pcapng and as Python), the node's log, and the command
+to reproduce it.
 
-A node sends gossip to every address that it reads in a message, and its application may connect to one in a value.
-Messages with addresses of other machines are therefore not sent, unless you add --allow-remote.
+A node gossips with every address it hears about, and its application may connect to addresses that it finds in values.
+So messages that contain other machines' addresses are not sent unless you add --allow-remote.
 """
     + EXIT_CODES,
     examples=(

@@ -12,11 +12,15 @@ from scapy_chitchat.fuzz.failures.titles import title_of
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
 from scapy_chitchat.fuzz.reports.report import Report
 from scapy_chitchat.fuzz.search.key_search import KeySearch
-from scapy_chitchat.fuzz.workflows.campaign import Campaign
+from scapy_chitchat.fuzz.strategies.registry import KEYS
+from scapy_chitchat.fuzz.workflows.campaign import Campaign, CampaignProgress
 from scapy_chitchat.util.text import one_line, printable
 
 WIDTH = 80
 """The columns that a list of names may fill. Further names are counted; the JSON has all."""
+
+LONGEST_LINE = 100
+"""The details of a finding continue on a new line beyond this length, even in a file or a pipe."""
 
 
 def status_line(campaign: Campaign) -> str:
@@ -32,20 +36,14 @@ def status_line(campaign: Campaign) -> str:
 def summary(campaign: Campaign) -> Iterable[str]:
     """Yield the lines about a campaign: what was run, and what was found."""
     progress = campaign.progress
-    seconds, starting = progress.seconds + progress.preparing, progress.starting + progress.preparing
-    sent = f"{counted(progress.cases, 'case')}, {counted(progress.messages, 'message')}"
-    yield f"{sent} in {seconds:.0f} s: {progress.rate:,.0f} cases per second"
-    yield (
-        f"  {progress.sending:.0f} s for cases, {starting:.0f} s to start the node, "
-        f"{progress.reducing:.0f} s to reduce findings"
-    )
+    yield from _totals(progress)
     if progress.by_strategy:
         yield _listed("strategies", [f"{name} {count:,}" for name, count in progress.by_strategy.most_common()])
     if progress.cases and campaign.untried:
-        yield _listed("no time was left for", campaign.untried)
+        yield _listed("no time left for", campaign.untried)
     if progress.kept_back:
         were = "1 case was" if progress.kept_back == 1 else f"{progress.kept_back:,} cases were"
-        yield f"  {were} not sent, because of addresses of other machines: see --allow-remote"
+        yield f"  {were} not sent because of other machines' addresses: see --allow-remote"
     if not progress.cases:
         return
     yield from _about_target(campaign)
@@ -53,20 +51,36 @@ def summary(campaign: Campaign) -> Iterable[str]:
     yield from _all_findings(campaign)
 
 
+def _totals(progress: CampaignProgress) -> Iterable[str]:
+    """Yield how much was sent and where the time went. The total is the sum of the rounded times, so they add up."""
+    times = (progress.sending, progress.starting + progress.preparing, progress.reducing)
+    sending, starting, reducing = (round(seconds, 1) for seconds in times)
+    total = sending + starting + reducing
+    yield f"{counted(progress.cases, 'case')}, {counted(progress.messages, 'message')} in {total:.1f} s"
+    rate = progress.rate
+    speed = f"{rate:,.0f} cases/s" if rate >= 10 else f"{rate:.1f} cases/s"
+    yield f"  {sending:.1f} s testing ({speed}), {starting:.1f} s starting the node, {reducing:.1f} s minimizing"
+    if progress.by_strategy.get(KEYS) and progress.cases > progress.messages:
+        yield "  the keys strategy sends many cases (simulated members) in one message"
+
+
 def _about_target(campaign: Campaign) -> Iterable[str]:
     target = campaign.target
     if not target.is_node:
-        yield "  the target answers, but not like a chitchat node, so only missing answers can be noticed"
+        yield "  the target doesn't answer like a chitchat node, so only missing answers can be detected"
     elif not target.knows_cluster:
-        yield "  the cluster_id is not known, so Syns were refused and no state was checked: give it with --cluster-id"
+        yield "  the cluster ID is unknown, so Syns were rejected and no state was checked"
+        yield "  specify it with --cluster-id"
     if panic := target.early_panic:
         where = f" at {one_line(panic.place)}" if panic.place else ""
-        yield f"  the node panicked{where} before it got any case: the task that ended there was not tested"
+        yield f"  the node panicked{where} before it received any cases"
+        yield "  the task that panicked was not tested"
     if campaign.keys and target.is_node:
         yield from _about_application(campaign.keys)
         yield from _advice(campaign, campaign.keys)
     if target.command:
-        yield f"  the node was started {counted(target.starts, 'time')}, the last time in {target.start_seconds:.2f} s"
+        starts = counted(target.starts, "time")
+        yield f"  the node was started {starts}; the last start took {target.start_seconds:.2f} s"
     yield f"  the slowest answer took {target.slowest:.2f} s"
 
 
@@ -76,29 +90,30 @@ def _about_application(search: KeySearch) -> Iterable[str]:
     if search.tested_keys:
         yield _listed("tested keys", search.tested_keys)
     elif not search.real.values:
-        yield "  the node has set no keys; if its application reads those of others, give --capture"
+        yield "  the node set no keys; if it reads other members' keys, use --capture"
     if unvaried := search.unvaried:
         # a part is named only if its whole is not
         wholes = set(unvaried)
         yield _listed("not tested", [each for each in unvaried if each.rpartition("/")[0] not in wholes])
-    live = (
-        f"{player.live_members:,} of them as live"
-        if player.live_members
-        else "none as live, so only listeners saw them"
-    )
-    yield f"  {counted(player.members, 'member')} played; the node took {live}"
+    live = f"{player.live_members:,} of them" if player.live_members else "none of them"
+    yield f"  {counted(player.members, 'member')} simulated; the node considered {live} live"
+    if not player.live_members:
+        yield "  only the application's key listeners saw these members"
     if not search.checks.while_live:
-        yield "  the check fails while plain members live, so its exit code counted only after their death"
+        yield "  the check fails even with normal members, so it only counted once they had died"
 
 
 def _advice(campaign: Campaign, search: KeySearch) -> Iterable[str]:
     """Yield how to finish the tests of the application. Once it has failed, their time cannot be foreseen."""
-    if search.schedule.unfinished and any(each.deviations for each in campaign.progress.findings):
+    blocking = [finding for finding in campaign.progress.findings if finding.deviations]
+    if search.schedule.unfinished and any(not finding.section for finding in blocking):
         yield "  the findings below may hide others: fix them first, then run again"
+    elif search.schedule.unfinished and blocking:
+        yield "  the known failures below may hide other bugs until they are fixed"
     elif campaign.seconds_needed:
-        yield f"  not all planned tests have run: that takes about --seconds {campaign.seconds_needed}"
+        yield f"  some planned tests didn't run; a full run needs about --seconds {campaign.seconds_needed}"
     if not search.is_patient:
-        yield "  no test waited for timers of the application: that needs --seconds in place of --count"
+        yield "  to wait for the application's timers too, use --seconds instead of --count"
 
 
 def _listed(heading: str, names: list[str]) -> str:
@@ -108,7 +123,7 @@ def _listed(heading: str, names: list[str]) -> str:
         line = f"  {heading}: {', '.join(map(one_line, names[:shown]))}{more}"
         if len(line) <= WIDTH:
             return line
-    return f"  {heading}: {len(names):,}, which --json names"
+    return f"  {heading}: {len(names):,} (use --json to list them)"
 
 
 def fitted(lines: Iterable[str]) -> str:
@@ -129,15 +144,17 @@ def _all_findings(campaign: Campaign) -> Iterable[str]:
     if new:
         yield f"{counted(len(new), 'finding')}:"
     elif is_failing:
-        yield "no findings besides those of the crate"
+        yield "no findings other than known bugs in the chitchat crate"
+    elif any(finding.section == "known" for finding in progress.findings):
+        yield "no findings other than the known ones"
     else:
         yield "no findings"
     for number, finding in enumerate(new, 1):
         yield from _about_finding(number, finding)
         yield ""
-    crate_heading = "known failures of the chitchat crate"
+    crate_heading = "known bugs in the chitchat crate"
     if is_failing:
-        crate_heading += "; they fail the run without --known crate"
+        crate_heading += " (these fail the run without --known crate)"
     headings = {
         "crate": crate_heading,
         "known": "known",
@@ -148,15 +165,15 @@ def _all_findings(campaign: Campaign) -> Iterable[str]:
         if others:
             yield f"{heading}:"
         for number, finding in enumerate(others, 1):
-            yield printable(f"  {number}. {finding.title}; seen {counted(finding.seen, 'time')}")
+            yield from _joined(f"  {number}. {printable(finding.title)}", f"seen {counted(finding.seen, 'time')}")
     if progress.suspicions:
         yield "not reproduced on a fresh node:"
     for group, times in progress.suspicions.items():
-        yield f"  {printable(title_of(group))}; {counted(times, 'time')}"
+        yield f"  {printable(title_of(group))}; seen {counted(times, 'time')}"
     if unmet := Report.of(campaign).unmet:
         yield f"known findings that did not occur: {', '.join(map(printable, unmet))}"
     if progress.findings:
-        yield f"each entry has a folder in {one_line(str(campaign.folder))}"
+        yield f"findings are saved in {one_line(str(campaign.folder))}"
 
 
 def _about_finding(number: int, finding: CampaignFinding) -> Iterable[str]:
@@ -164,11 +181,24 @@ def _about_finding(number: int, finding: CampaignFinding) -> Iterable[str]:
     yield f"  {number}. {printable(finding.title)}"
     yield from (f"     {line}" for line in finding.details)
     if finding.is_restart:
-        yield "     the reason is in the node's own log; with --spawn it is printed here"
-    yield f"     {finding.extent}; {finding.repetitions}; seen {counted(finding.seen, 'time')}"
-    yield f"     found by {first}; {one_line(finding.folder)}"
+        yield "     see the node's own log for the reason, or use --spawn to have it shown here"
+    yield from _joined(f"     {finding.extent}", finding.repetitions, f"seen {counted(finding.seen, 'time')}")
+    yield from _joined(f"     found by {first}", one_line(finding.folder))
     if finding.next_step:
-        yield f"     {one_line(finding.next_step)}"
+        advice, _, command = finding.next_step.partition(": ")
+        yield f"     {advice}:"
+        yield f"       {one_line(command)}"
+
+
+def _joined(line: str, *parts: str) -> Iterable[str]:
+    """Yield ``line`` and ``parts`` separated by semicolons, starting an indented line when the next part won't fit."""
+    for part in parts:
+        if len(line) + len(part) + 2 <= LONGEST_LINE:
+            line += f"; {part}"
+        else:
+            yield line
+            line = f"     {part}"
+    yield line
 
 
 def lines_reached(explorer: Explorer) -> Iterable[str]:
@@ -182,5 +212,6 @@ def lines_reached(explorer: Explorer) -> Iterable[str]:
         before, size = len(explorer.ordinary_lines[file].reached), max(len(lines.code), 1)
         yield f"  {file:<{width}}  {before / size:>17.0%}  {len(lines.reached) / size:>9.0%}  of {size}"
     corpus = explorer.corpus
-    where = f" to {corpus.folder}" if corpus.folder else ""
-    yield f"  {counted(corpus.added, 'case')} that reached new code added{where}; {len(corpus.cases)} in all"
+    where = f" in {corpus.folder}" if corpus.folder else ""
+    added = counted(corpus.added, "case")
+    yield f"  added {added} that reached new code; the corpus{where} now has {len(corpus.cases):,}"
