@@ -15,7 +15,7 @@ from tools.reference.markdown import paragraph, table
 
 OUTCOMES = (
     (
-        "A finding of your own",
+        "A new finding",
         "yes",
         "`01-…`",
         "The node panicked, exited, didn't respond within `--timeout`, or kept failing its `--check`.",
@@ -30,11 +30,20 @@ OUTCOMES = (
         "A known bug in the crate",
         "unless `--known crate`",
         "`crate-01-…`",
-        "These failures are described below.",
+        "See [known bugs in the crate](#known-bugs-in-the-crate).",
     ),
     ("A known finding", "no", "`known-01-…`", "It is listed in `--known`, so it is counted but not minimized."),
     ("Allowed by the protocol", "no", "`allowed-01-…`", "The attack works because chitchat has no authentication."),
     ("Not reproduced on a fresh node", "no", "none", "A state check failed, but not on every retry."),
+)
+
+KNOWN_ENTRIES = (
+    ("All the known bugs in the chitchat crate", "`crate`"),
+    ("A finding's title", "`The node's check keeps failing`"),
+    ("A finding's `group`, from its `finding.json`", "`fails its check`"),
+    ("The location of a panic", "`src/main.rs:27`"),
+    ("The message of a panic", "`panicked: invalid address*`"),
+    ("The location and the message", "`src/main.rs:* panicked: invalid address*`"),
 )
 
 FIXED = (
@@ -129,10 +138,11 @@ def _failures() -> Iterator[tuple[str, str, str]]:
 
 
 def page() -> Iterator[str]:
-    yield "# The fuzzer's rules"
+    yield "# Fuzzer reference"
     yield paragraph(
-        """This page has the details behind the [fuzzing guide](../fuzzing.md). Here, a finding always means a
-        failure of the node under test."""
+        """Use this page to look up what makes a fuzzing run fail, how to set up your node, and what each finding
+        means. If you haven't used the fuzzer before, start with the [fuzzing guide](../fuzzing.md). On this page, a
+        finding is always a failure of the node under test."""
     )
     yield from _results()
     yield from _running()
@@ -150,10 +160,15 @@ def _results() -> Iterator[str]:
     )
     yield "## The --known file"
     yield paragraph(
-        """Each line identifies a finding by its title, or a panic by its location, its message or both. To accept a
-        crash whatever its reason, leave the reason out of the title. The wildcards `*` and `?` work everywhere
-        except in the first word of a title, and lines that start with `#` are comments. The report lists the lines
-        that matched nothing, so that you can remove the entries for bugs you have fixed."""
+        """A `--known` file lists the findings that shouldn't fail the run, one per line. Lines that start with `#` are
+        comments. Each entry takes one of these forms:"""
+    )
+    yield table(("Entry", "Example"), KNOWN_ENTRIES)
+    yield paragraph(
+        """The wildcards `*` and `?` work everywhere except in the first word of a title. If a title ends with a key or
+        a kind of member in parentheses, leave that part out. To accept a crash whatever its reason, also leave out the
+        colon and the reason after it. The report lists the entries that matched nothing, so that you can remove those
+        for bugs you have fixed."""
     )
     yield "## JUnit and SARIF reports"
     yield paragraph(
@@ -165,25 +180,18 @@ def _results() -> Iterator[str]:
     yield "## Reproducing and minimizing"
     yield paragraph(
         """`fuzz reproduce` accepts one finding's folder, several, or the folder of a whole run. It never overwrites
-        `stderr.txt`, which keeps the original log. A finding's `case.pcapng` doesn't include the heartbeats that
+        `stderr.txt`, so you always have the original log. A finding's `case.pcapng` doesn't include the heartbeats that
         keep the simulated members live during pauses."""
     )
     yield paragraph(
-        """Some failures take two members, such as an overflow when their values are added up. If no single member is
+        """Some failures need two members, such as an overflow when their values are added up. If no single member is
         the cause, `fuzz minimize` looks for a pair, which can take many minutes. A failing `--check` also takes
         longer to explain than a panic."""
     )
-    yield "## When a member with the real keys is the cause"
     yield paragraph(
-        """Many applications set some keys a few seconds after they start, so the first simulated members may be
-        missing them. Before it blames a member "with the same keys as a real one", the fuzzer watches an undisturbed
-        node for up to 12 s and tests whether a late key explains the failure instead. If a key appears later still,
-        it withdraws the cause and repeats its tests."""
-    )
-    yield paragraph(
-        """The real values may also fail because the fuzzer has [replaced their hosts](#which-hosts-are-replaced). In
-        that case the cause lists the keys that were changed, and you should check whether your application rejects
-        loopback addresses there."""
+        """If the cause is a member "with the same keys as a real one", your application fails even when nothing is
+        wrong with the keys. If the cause says that the fuzzer [replaced hosts](#which-hosts-are-replaced) in some keys,
+        check whether your application rejects loopback addresses there."""
     )
 
 
@@ -209,8 +217,8 @@ def _running() -> Iterator[str]:
         """Many applications gossip for a few seconds before they read any keys, so the fuzzer waits for `--check` to
         pass after each start. Without a check, it notes which keys the node sets late in its first start, such as
         `readiness=READY`, and waits for those. If your node routes requests to the simulated members, the check
-        fails simply because nothing is listening there. The fuzzer detects this, and then only counts the check
-        after those members have died."""
+        fails simply because nothing is listening there. The fuzzer detects this, and ignores the check's
+        result until those members have died."""
     )
     yield "## Which hosts are replaced"
     yield paragraph(
@@ -222,30 +230,29 @@ def _running() -> Iterator[str]:
         """Any other host name looks like an ordinary word and reaches the node unchanged. So does a bare word in one
         of your own cases, such as `api_addr=garbage`."""
     )
-    yield "## How the time is divided"
+    yield "## How long to run"
     yield paragraph(
-        """The `keys` strategy, which tests your application, runs first. In a 300 s run it gets up to 180 s, or 270
-        s once the application has failed, or 60 s if the node has no keys. The strategies that test chitchat share
-        the rest. With `--count`, `keys` skips its slow tests and gets at most half of the cases. With neither
-        `--seconds` nor `--count`, the fuzzer repeats a five-minute plan until you stop it."""
+        """The `keys` strategy, which tests your application, runs first and normally gets up to three minutes of a
+        five-minute run. The strategies that test chitchat share the rest. If that wasn't enough time, the report
+        suggests a value for `--seconds`, and `--json` lists everything that was and wasn't tested. With neither
+        `--seconds` nor `--count`, the fuzzer runs until you stop it."""
     )
     yield paragraph(
-        """Your application may only read a key when a timer fires, so the first tests wait for timers of up to 5 s,
-        and later ones for up to 10 s. A key counts as tested once a live member has had a faulty version of it for
-        one whole wait. `--json` lists everything that was and wasn't tested. Values that closely resemble a known
-        cause are skipped until you have fixed that bug."""
+        """Use `--seconds` rather than `--count` for a thorough test. Your application may only read a key when a timer
+        fires, so the fuzzer waits for timers of up to 10 s. With `--count`, it skips those slow tests, and `keys` gets
+        at most half of the cases."""
     )
     yield paragraph(
-        """When a real value changes shape, as from `loading` to `ready`, the fuzzer tests that key again, for up to
-        four shapes. The order of JSON fields doesn't count as a new shape, and hex and base64 values also get valid
-        values of other lengths."""
+        """Run the fuzzer again after you fix a bug. Once it knows the cause of a failure, it skips similar values, and
+        those may trigger other bugs."""
     )
     yield paragraph(
         """`--seconds` counts from when the node has first started. A run can go over by one attempt, for example
         while it waits out `--timeout` for a node that has just stopped responding."""
     )
-    yield "## What a seed fixes"
-    yield table(("Command", "What the same `--seed` repeats"), FIXED)
+    yield "## Repeating a run"
+    yield "The same `--seed` produces the same cases, but a run also depends on timing and on the node's responses:"
+    yield table(("Command", "What stays the same"), FIXED)
     yield "## The pytest fixture"
     yield paragraph(
         """Set the node's command with `--chitchat-node`, the `chitchat_node` ini option or
@@ -275,7 +282,7 @@ def _running() -> Iterator[str]:
 def _setups() -> Iterator[str]:
     yield "## Fuzzing Quickwit"
     yield paragraph(
-        """Quickwit needs an empty data directory each time it starts, so it takes a small wrapper script. The script
+        """Quickwit needs an empty data directory each time it starts, so you need a small wrapper script. The script
         gets the node's address as its argument, and passes the port on to Quickwit. Save this as `node.sh`:"""
     )
     yield QUICKWIT_NODE
@@ -319,12 +326,12 @@ def _setups() -> Iterator[str]:
 
 
 def _checks() -> Iterator[str]:
-    yield "## Panics of the published crate"
+    yield "## Known bugs in the crate"
     releases = {place.removeprefix("chitchat-").partition("/")[0] for place in PANICS}
     first, *_, last = sorted(releases, key=lambda release: tuple(map(int, release.split("."))))
     yield paragraph(
         f"""The fuzzer knows the lines where chitchat {first} to {last} can panic, and `--known crate` only accepts
-        panics on those lines. A panic in a patched copy of the crate counts as your own finding. If your copy comes
+        panics on those lines. A panic in a patched copy of the crate counts as a new finding. If your copy comes
         from `cargo vendor` or Git, keep its `Cargo.toml` on this machine, because the fuzzer reads the version from
         it."""
     )
@@ -340,10 +347,11 @@ def _checks() -> Iterator[str]:
         have these blind spots:"""
     )
     yield "\n".join(f"- {spot}" for spot in BLIND_SPOTS)
-    yield "## Ways in which a node fails"
+    yield "## List of failures"
     yield paragraph(
-        """In the first column, "by design" marks what the protocol allows, and "crate" marks what `--known crate`
-        accepts. To accept any other finding, copy its title into the `--known` file. The last seven can only occur
-        with `--nodes`."""
+        """Panics and exits are identified by their source line or exit code. This table lists the other failures that
+        the fuzzer can report. In the first column, "by design" marks what the protocol allows, and "crate" marks
+        what `--known crate` accepts. To accept any other finding, copy its title into the `--known` file. The last
+        seven can only occur with `--nodes`."""
     )
     yield table(("Kind", "Title", "Meaning"), _failures())
