@@ -4,10 +4,13 @@
 from __future__ import annotations
 
 import inspect
+import re
+import sys
 from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import redirect_stdout
 from dataclasses import MISSING, replace
 from importlib import import_module
-from typing import Annotated, Any
+from typing import Annotated, Any, TextIO, cast
 
 import typer
 from typer.core import TyperCommand, TyperGroup
@@ -17,6 +20,25 @@ from scapy_chitchat.cli import COMMANDS, COMMANDS_PACKAGE, PROGRAM, SECTIONS
 from scapy_chitchat.cli.common import WrongUsage
 from scapy_chitchat.cli.declarations import Argument, Group, Option, Parameter, arguments_of, parameters_of
 from scapy_chitchat.util import shell
+
+_EXAMPLE_WIDTH = 76
+"""The room for an example in an 80-column terminal, after its indentation and the margins."""
+
+_PADDED_BACKSLASH = re.compile(r"(?<=\\)(?: |\x1b\[[\d;]*m)+$", re.MULTILINE)
+
+
+class _Unpadded:
+    """A stream that removes the spaces Rich adds after a trailing backslash, which would break a pasted example."""
+
+    def __init__(self, stream: TextIO) -> None:
+        self._stream = stream
+
+    def write(self, text: str) -> int:
+        self._stream.write(_PADDED_BACKSLASH.sub(lambda padding: padding[0].replace(" ", ""), text))
+        return len(text)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._stream, name)
 
 
 class _PlainTypes:
@@ -31,6 +53,11 @@ class _PlainTypes:
             elif parameter.param_type_name == "argument":
                 parameter.display_type_rich = lambda ctx: None
         return list(parameters)
+
+    def format_help(self, ctx: Any, formatter: Any) -> None:
+        """Print the help, with examples that can be pasted into a shell."""
+        with redirect_stdout(cast(TextIO, _Unpadded(sys.stdout))):
+            super().format_help(ctx, formatter)  # type: ignore[misc]
 
 
 class _SingleCommand(_PlainTypes, TyperCommand):
@@ -51,7 +78,7 @@ def application(words: Collection[str] | None = None) -> typer.Typer:
     """Return the typer application. It imports only commands that are in the command line ``words``, or all if None."""
     app = typer.Typer(
         cls=_Program,
-        help="Decode, capture, replay and fuzz chitchat, the gossip protocol of Quickwit, and diagnose its clusters.",
+        help="Decode, capture, replay and fuzz chitchat, Quickwit's gossip protocol, and diagnose cluster problems.",
         epilog=f"Example: {PROGRAM} read capture.pcap\n\nRun '{PROGRAM} COMMAND -h' to see the options.",
         no_args_is_help=True,
         context_settings={"help_option_names": ["-h", "--help"]},
@@ -106,7 +133,9 @@ def _add_commands(
 def _help(first: str, more: str, examples: tuple[str, ...]) -> str:
     """Return the text of ``-h``: the first sentence, more paragraphs, and examples. Rich wraps the lines."""
     paragraphs = [" ".join(paragraph.split()) for paragraph in (first, *more.strip().split("\n\n")) if paragraph]
-    shown = "\n".join(f"  {line}" for example in examples for line in shell.example(example).splitlines())
+    shown = "\n".join(
+        f"  {line}" for example in examples for line in shell.fold(shell.example(example), _EXAMPLE_WIDTH)
+    )
     return "\n\n".join([*paragraphs, "Examples:" if len(examples) > 1 else "Example:", shown])
 
 

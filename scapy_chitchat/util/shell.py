@@ -13,6 +13,10 @@ from pathlib import Path
 _PLAIN = re.compile(r"[\w+=:,./\\-]+", re.ASCII)
 _ACTIVE = re.compile(r'["$`%!“”„\x00-\x1f]')
 """What cmd.exe or PowerShell would act on, even between double quotes."""
+_CONTINUED = " \\"
+_WORD = r"""(?:"[^"]*"|'[^']*'|\S)+"""
+_UNBREAKABLE = re.compile(rf"\| .*|-{_WORD} (?![|]|-\S){_WORD}|{_WORD}")
+"""The parts of a command that stay on one line: the rest of a pipeline, an option with its value, or a single word."""
 
 
 def quote(word: str) -> str:
@@ -51,3 +55,28 @@ def install_command(*packages: str) -> str:
     if find_spec("pip") is None:
         return join(["uv", "pip", "install", "--python", sys.executable, *packages])
     return join(["pip", "install", *packages])
+
+
+def fold(command: str, width: int) -> list[str]:
+    """Break a command into lines of at most ``width`` characters that a POSIX shell will join again.
+
+    Existing line breaks are kept. An option stays with its value, and a pipe with the command that follows it. On
+    Windows nothing is broken, because cmd.exe and PowerShell continue a line in different ways.
+    """
+    lines: list[str] = []
+    for line in command.splitlines():
+        if len(line) <= width or sys.platform == "win32":
+            lines.append(line)
+            continue
+        text = line.removesuffix(_CONTINUED)
+        first, *pieces = _UNBREAKABLE.findall(text)
+        current = text[: text.index(first)] + first
+        for number, piece in enumerate(pieces, start=1):
+            is_last = number == len(pieces) and text == line
+            if len(f"{current} {piece}{'' if is_last else _CONTINUED}") <= width:
+                current += f" {piece}"
+            else:
+                lines.append(current + _CONTINUED)
+                current = f"    {piece}"
+        lines.append(current + line[len(text) :])
+    return lines

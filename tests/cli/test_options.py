@@ -29,6 +29,7 @@ from scapy_chitchat.cli.common import counted
 from scapy_chitchat.cli.declarations import Argument, Option
 from scapy_chitchat.cli.options import shared as options
 from scapy_chitchat.cli.typer_app import application, flattened
+from scapy_chitchat.util import shell
 from scapy_chitchat.wire.protocol import ProtocolVersion
 from tests.support import PCAPS, ROOT, commands
 from tests.support.commands import COMMAND, Done
@@ -226,7 +227,7 @@ def test_a_wrong_value_gets_one_sentence(line: str, said: str) -> None:
 def test_an_unknown_type_is_told_the_known_ones() -> None:
     done = run_80_wide("read", "--type", "Ack,Sin", THREE)
     assert (done.returncode, done.stdout) == (2, "")
-    assert "there is no type 'Sin'; there are Syn, SynAck, Ack, BadCluster; see scapy-chitchat read -h" in done.stderr
+    assert "unknown type 'Sin'; choose from Syn, SynAck, Ack, BadCluster; see scapy-chitchat read -h" in done.stderr
 
 
 # --- help and errors ---
@@ -246,6 +247,35 @@ def test_help_has_examples_that_the_command_takes(words: tuple[str, ...]) -> Non
         assert tuple(given[: len(words)]) == words
         taken = set(re.findall(r"(?<![\w-])--?[a-zA-Z][a-z-]*", help_of(*_command_of(given))))
         assert {word for word in given if re.match(r"--?[a-zA-Z]", word)} <= taken
+
+
+@pytest.mark.skipif(IS_WINDOWS, reason="cmd.exe and PowerShell have no common way to continue a line")
+@pytest.mark.parametrize("words", list(every_command()), ids=" ".join)
+def test_every_example_can_be_pasted_from_an_80_column_terminal(words: tuple[str, ...]) -> None:
+    module = import_module(".".join([COMMANDS_PACKAGE, *words]))
+    declared = getattr(module, "COMMAND", None) or module.GROUP
+    shown = re.split(r"^ Examples?:", help_of(*words), flags=re.MULTILINE)[1].partition("╭")[0]
+    assert _as_a_shell_reads(shown) == _as_a_shell_reads("\n".join(map(shell.example, declared.examples)))
+
+
+def _as_a_shell_reads(text: str) -> list[list[str]]:
+    """The words of each command. A backslash only continues a line if nothing follows it, not even a space."""
+    return [shlex.split(line) for line in text.replace("\\\n", "").splitlines() if line.strip()]
+
+
+@pytest.mark.skipif(IS_WINDOWS, reason="cmd.exe and PowerShell have no common way to continue a line")
+@pytest.mark.parametrize(
+    ("command", "lines"),
+    [
+        ("read --key a capture", ["read --key a capture"]),
+        ("read a.pcap --key readiness", ["read a.pcap \\", "    --key readiness"]),
+        ("read --key 'a b c d e' f", ["read \\", "    --key 'a b c d e' \\", "    f"]),
+        ("read a.pcap -w - | jq .x", ["read a.pcap -w - \\", "    | jq .x"]),
+        ("read a.pcap b.pcap cd \\\n  -v", ["read a.pcap b.pcap \\", "    cd \\", "  -v"]),
+    ],
+)
+def test_a_long_example_is_broken_between_options(command: str, lines: list[str]) -> None:
+    assert shell.fold(command, 20) == lines
 
 
 def _command_of(words: list[str]) -> list[str]:
