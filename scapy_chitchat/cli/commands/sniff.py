@@ -7,16 +7,17 @@ import sys
 from contextlib import nullcontext
 from typing import Annotated
 
-from scapy_chitchat.analysis.message_filters import Selection
+from scapy_chitchat.analysis.message_filters import Selection, filters_of
 from scapy_chitchat.capture import CaptureError
 from scapy_chitchat.cli.common import BAD_INPUT, complain
-from scapy_chitchat.cli.declarations import Argument, Command
+from scapy_chitchat.cli.declarations import Argument, Command, words_of
 from scapy_chitchat.cli.options.live import LiveOptions
 from scapy_chitchat.cli.options.metrics import Metrics
 from scapy_chitchat.cli.options.probe import ProbeOptions
 from scapy_chitchat.cli.options.shared import Count, MessageOptions, saves_file
 from scapy_chitchat.cli.printing.message_output import Output
 from scapy_chitchat.cli.reading.live_input import closing_lines, nothing_seen
+from scapy_chitchat.util import shell
 from scapy_chitchat.util.closed_output import on_closed_output
 from scapy_chitchat.util.reader_watch import watching_reader
 
@@ -67,6 +68,8 @@ def sniff(
         if exporter:
             exporter.start()
         complain(source.listening() + (f", metrics at {exporter.url}" if exporter else ""))
+        if live.write and (filters := _filter_words(options)):
+            complain(f"-w saves every message, not just the ones that match {filters}")
         messages = source.messages(source.frames(tick), options.reading_settings(), output.counters)
         shown = output.show(messages, Selection(options.criteria()), exporter.take if exporter else None)
         try:
@@ -87,19 +90,26 @@ def sniff(
     return BAD_INPUT if source.failure else 0
 
 
+def _filter_words(options: MessageOptions) -> str:
+    """Return the message filters that were given, such as ``--key readiness``, or an empty string."""
+    names = [name for message_filter in filters_of(options.criteria()) for name in message_filter.fields]
+    return shell.join(words_of(options, names))
+
+
 COMMAND = Command(
     sniff,
     more="""
-Captures on the UDP ports 7280, 7282 and 10000 until Ctrl-C. Use --port for another port, --any-port for all, and
---tunnels to decapsulate tunnels, which takes more CPU time on a busy host.
+Captures on UDP ports 7280, 7282 and 10000 until you press Ctrl-C. Use --port to choose another port, or --any-port to
+search all of them. Add --tunnels to look inside tunnels, which takes more CPU time on a busy host.
 
-With --metrics it serves metrics for Prometheus instead of printing messages. Filters only select what is printed: the
-metrics count all gossip, and -w saves all of it.
+With --metrics, sniff serves Prometheus metrics instead of printing messages. Message filters such as --key only affect
+what is printed: the metrics still count every message, and -w still saves every message.
 
-It needs root or CAP_NET_RAW, or a dumpcap or tcpdump that may capture. Root drops its privileges and continues as the
-user who called sudo, or as nobody. That user also owns the file of -w, unless only root can write there.
+You need root, CAP_NET_RAW, or permission to capture with dumpcap or tcpdump. When started as root, sniff drops its
+privileges and continues as the user who ran sudo, or as nobody. That user also owns the -w file, unless it's in a
+folder that only root can write to.
 
-Losses are reported while it runs. SIGUSR1 prints the counts, and SIGUSR2 flushes the file.
+Any losses are reported as the capture runs. Send SIGUSR1 to print the counts so far, or SIGUSR2 to flush the file.
 """,
     bare=True,
     examples=(

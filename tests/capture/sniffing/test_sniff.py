@@ -8,6 +8,7 @@ import json
 import os
 import re
 import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -105,7 +106,7 @@ def test_a_signal_stops_it_cleanly_with_all_that_came_before(way: signal.Signals
     assert len(shown) == 200
     assert all(json.loads(line) for line in shown)
     assert "Node pairs" in said
-    assert re.search(r"lost: frames that the kernel dropped +0 ", said)
+    assert re.search(r"lost: frames dropped by the kernel +0 ", said)
     assert [message.data for message in read_messages(kept)] == [SYN, ACK] * 100
     assert [message.as_json().decode() for message in read_messages(kept)] == shown
 
@@ -121,6 +122,25 @@ def test_it_stops_after_so_many_messages() -> None:
 
 
 @needs_root
+@pytest.mark.parametrize(
+    "filters",
+    ["", "--key readiness", "--node a", "--type Ack", "--status Delete", "--from a", "--to b", "--findings"],
+)
+def test_it_says_at_the_start_that_filters_do_not_apply_to_the_file(filters: str, tmp_path: Path) -> None:
+    saved = tmp_path / "saved.pcapng"
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as receiver:
+        receiver.bind(("127.0.0.1", 0))
+        port = receiver.getsockname()[1]
+        with sniffing("-i", "lo", "--port", str(port), "--user", "root", "-w", str(saved), *filters.split()) as process:
+            send(port, SYN, ACK)
+            process.send_signal(signal.SIGINT)
+            _, said = process.communicate(timeout=PATIENCE)
+    note = f"scapy-chitchat: -w saves every message, not just the ones that match {filters}"
+    assert said.splitlines()[1:2] == ([note] if filters else [])
+    assert [message.data for message in read_messages(saved)] == [SYN, ACK]
+
+
+@needs_root
 def test_it_stops_in_time_and_says_what_to_try_when_there_was_nothing() -> None:
     done = subprocess.run(
         [*SNIFF, "-i", "lo", "--port", str(free_port()), "--seconds", "0.2"],
@@ -132,7 +152,7 @@ def test_it_stops_in_time_and_says_what_to_try_when_there_was_nothing() -> None:
     assert (done.returncode, done.stdout) == (0, "")
     began, said = done.stderr.splitlines()
     assert began.startswith("scapy-chitchat: listening on lo, ")
-    assert "--any-port looks at all" in said
+    assert "--any-port for all ports" in said
 
 
 @needs_root
@@ -158,10 +178,10 @@ def test_a_reader_that_has_seen_enough_is_no_error() -> None:
 @pytest.mark.parametrize(
     ("arguments", "code", "says"),
     [
-        (["-i", "nothing0"], 1, "no such interface; there are"),
+        (["-i", "nothing0"], 1, "no such interface; choose from"),
         (["-i", "lo", "--port", "1", "--any-port"], 2, "--port and --any-port"),
-        ([], 2, "name an interface with -i: "),
-        (["--json"], 2, "name an interface with -i: "),
+        ([], 2, "specify an interface with -i: "),
+        (["--json"], 2, "specify an interface with -i: "),
     ],
 )
 def test_bad_usage_is_one_line(arguments: list[str], code: int, says: str) -> None:
@@ -186,7 +206,7 @@ def test_hostile_messages_do_not_keep_others_from_being_read(with_metrics: bool)
         process.send_signal(signal.SIGINT)
         rest, said = process.communicate(timeout=PATIENCE)
     assert (process.returncode, rest) == (0, "")
-    assert "scapy-chitchat: 50 messages not read: too much work after decompression" in said
+    assert "scapy-chitchat: 50 messages not read: too much decompressed data" in said
 
 
 @needs_root
@@ -203,7 +223,7 @@ def test_it_does_not_read_on_for_long_after_ctrl_c() -> None:
     assert process.returncode == 0
     unread = 1000 - len(out.splitlines())
     assert unread > 900
-    assert f"scapy-chitchat: {unread} frames not read: they came faster than they could be shown\n" in said
+    assert f"scapy-chitchat: {unread} frames not read: traffic arrived faster than it could be shown\n" in said
 
 
 # --- in namespaces ---
