@@ -142,7 +142,7 @@ class CaptureSet:
         has_frames = is_readable = False
         try:
             if file in self._opened and not _can_be_read_again(file):
-                raise CaptureError(f"{name_of(file)}: a pipe cannot be read again: save the capture to a file")
+                raise CaptureError(f"{name_of(file)}: a pipe cannot be read twice: save the capture to a file")
             self._opened.add(file)
             with CaptureFile(file, before_waiting or self.before_waiting, deadline=self.deadline) as frames:
                 self._being_read[file] = frames
@@ -183,11 +183,12 @@ class CaptureSet:
         datagrams = counted(counters.datagrams, "UDP datagram")
         if ports and counters.datagrams:
             named = ", ".join(map(str, sorted(ports)))
-            return f"nothing from or to port {named} among {datagrams}: leave out --port to see all"
+            return f"no traffic to or from port {named} among {datagrams}: leave out --port to search all ports"
         line = f"no chitchat messages in {one_line(', '.join(self.arguments))}"
         if counters.datagrams:
-            return f"{line}, but {datagrams}; if gossip is among them, name its port with --port"
-        return f"{line}: {counted(counters.frames, 'frame')} and no UDP datagram"
+            return f"{line} ({datagrams}); if you expected gossip, specify its port with --port"
+        readable = "readable " if counters.unknown_inside else ""
+        return f"{line}: {counted(counters.frames, 'frame')}, but no {readable}UDP datagrams"
 
 
 def _can_be_read_again(source: Source) -> bool:

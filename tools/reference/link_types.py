@@ -15,11 +15,11 @@ from tests.support.wrapped import links, tunnels
 from tools.reference.markdown import check_keys, code, paragraph, table
 
 LINK_FAMILIES = {
-    "Ethernet, also with VLAN, QinQ, VN-tag, HSR, Cisco metadata, LLC/SNAP or unencrypted MACsec": (1,),
+    "Ethernet, including VLAN, QinQ, VN-tag, HSR, Cisco metadata, LLC/SNAP or unencrypted MACsec": (1,),
     "Linux cooked (`-i any`), NFLOG": (113, 239, 276),
     "Raw IP": (12, 14, 101, 228, 229),
     "BSD, macOS and Solaris: loopback, IPsec, PF log, PKTAP, IPNET": (0, 108, 109, 117, 149, 226, 258),
-    "IEEE 802.11, also with radiotap or Prism headers": (105, 119, 127),
+    "IEEE 802.11, with or without radiotap or Prism headers": (105, 119, 127),
     "PPP, PPPoE, HDLC, frame relay": (9, 50, 51, 104, 107, 112, 166, 204, 205, 206),
     "Juniper": (167, 178, 179, 180, 181),
     "Capture devices: TZSP, PPI, ERF, netANALYZER": (128, 192, 197, 240, 241),
@@ -32,9 +32,9 @@ TUNNEL_FAMILIES = {
     "VXLAN on any port, VXLAN-GPE, Geneve": ("vxlan", "vxlan-gpe", "geneve"),
     "GRE, NVGRE, PPTP": ("gre", "nvgre", "pptp"),
     "Traffic mirrors: ERSPAN I to III, TZSP": ("erspan", "tzsp"),
-    "IPv4, IPv6 or Ethernet in IP, also behind an IPsec AH header": ("ipip", "6in4", "4in6", "ip6ip6", "etherip"),
+    "IPv4, IPv6 or Ethernet in IP, with or without an IPsec AH header": ("ipip", "6in4", "4in6", "ip6ip6", "etherip"),
     "FOU, GUE, GTP-U, Teredo, LISP": ("fou", "gue", "gtp-u", "teredo", "lisp"),
-    "MPLS, also in UDP, in IP and with pseudowires": ("mpls",),
+    "MPLS, including MPLS in UDP, MPLS in IP and pseudowires": ("mpls",),
     "L2TP 2 and 3, PPPoE, PBB": ("l2tp", "pppoe", "pbb"),
 }
 """The names by which the output shows the tunnels of each family."""
@@ -51,18 +51,25 @@ def page() -> Iterator[str]:
     )
     yield "# Link types and tunnels"
     yield paragraph(
-        """All commands that read captures, `read_messages` and `ChitchatSession` find messages behind these link-layer
-        headers and inside these tunnels."""
+        """Use this page to check whether scapy-chitchat can find the messages in your capture. It applies to every
+        command that reads captures, as well as to `read_messages` and `ChitchatSession`. These link-layer headers are
+        supported:"""
     )
     rows = [(family, ", ".join(map(str, numbers))) for family, numbers in LINK_FAMILIES.items()]
     yield table(("headers", "link types"), [*rows, *((name, str(number)) for number, name in others.items())])
     yield paragraph(
-        """Frames of other link types are skipped, and a line at the end of the output names the link type. If a file
-        has only such frames, the exit code is 1. Capture on an interface that carries IP instead, such as the IPoIB
-        device of an InfiniBand card, or a port of a DSA switch."""
+        """Frames with any other link type are skipped, and a line at the end of the output tells you which type it was.
+        If a file contains nothing else, the exit code is 1. In that case, capture on an interface that carries IP, such
+        as an InfiniBand card's IPoIB device or one of a DSA switch's ports."""
     )
+    yield paragraph("Messages are also found inside these tunnels, even if they are nested:")
     yield table(("tunnels", "names in `read -v`"), ((name, code(*shown)) for name, shown in TUNNEL_FAMILIES.items()))
     yield paragraph(
-        """Tunnels may be nested. Wireshark decapsulates packets with its own dissectors. With its default preferences,
-        it misses some tunnels, such as VXLAN on port 8472, FOU and GUE."""
+        """Encrypted tunnels can't be read, but a line at the end of the output counts their packets. This covers IPsec
+        (ESP, on its own or on UDP port 4500) and WireGuard (on port 51820, or Cilium's 51871). To see the gossip,
+        capture it before it is encrypted, for example on the WireGuard interface."""
+    )
+    yield paragraph(
+        """Wireshark uses its own dissectors to decapsulate packets. With its default preferences, it misses some of
+        these tunnels, such as FOU, GUE, and VXLAN on port 8472."""
     )

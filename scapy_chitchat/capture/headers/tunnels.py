@@ -90,11 +90,13 @@ def _l2tp_over_ip(data: bytes, offset: int) -> NextHeader | None:
     return _l2tp_3(data, offset + 4, session) if session else None
 
 
+ESP = "encrypted IPsec (ESP)"
+
 OVER_IPV4: dict[int, Opener] = {
     4: partial(_inner_ip, text="ipip", versions=(4,)),
     41: partial(_inner_ip, text="6in4", versions=(6,)),
     47: gre,
-    50: after(0, unknown, "encrypted IPsec (ESP)"),
+    50: after(0, unknown, ESP),
     97: _ether_ip,
     115: _l2tp_over_ip,
     137: mpls,
@@ -214,7 +216,7 @@ def _l2tp_3(data: bytes, offset: int, session: int) -> NextHeader | None:
         for opener in (ethernet, ppp):
             if leads_to_ip(opener, data, offset + size):
                 return NextHeader(opener, offset + size, f"l2tp {session}")
-    return NextHeader(unknown, offset, "L2TPv3 with a cookie or a payload that is not known")
+    return NextHeader(unknown, offset, "L2TPv3 with an unknown cookie or payload")
 
 
 _GTP_DATA, _GTP_MORE, _GTP_EXTENSION = 0xFF, 0x07, 0x04
@@ -260,6 +262,19 @@ def _wireguard(data: bytes, offset: int) -> NextHeader | None:
     return NextHeader(unknown, offset, "encrypted WireGuard") if data[offset : offset + 4] == b"\4\0\0\0" else None
 
 
+_NAT_TRAVERSAL_PORT = 4500
+_ESP_HEADER_SIZE = 8
+
+
+def is_esp_in_udp(ports: tuple[int, int], data: bytes) -> bool:
+    """Return True if a datagram between these ``ports`` looks like ESP in UDP (RFC 3948).
+
+    IKE shares the port, but starts with four zeros. Almost anything else passes for ESP, even a signed chitchat
+    message, so this port is not in PORTS: only ask about datagrams that have turned out not to be messages.
+    """
+    return _NAT_TRAVERSAL_PORT in ports and len(data) >= _ESP_HEADER_SIZE and any(data[:4])
+
+
 PORTS: dict[int, Opener] = {
     1701: _l2tp,
     2152: _gtp_u,
@@ -276,5 +291,6 @@ PORTS: dict[int, Opener] = {
     8472: _vxlan,
     37008: tzsp,
     51820: _wireguard,
+    51871: _wireguard,  # Cilium
 }
 """Tunnels by UDP port."""

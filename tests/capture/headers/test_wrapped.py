@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import io
 import struct
+from pathlib import Path
 
 import pytest
 from scapy.layers.inet import IP, UDP
@@ -17,6 +18,7 @@ from scapy_chitchat.capture.datagrams import MOST_TUNNELS
 from scapy_chitchat.capture.headers.link_types import LINKS, UNREAD
 from scapy_chitchat.capture.headers.tunnels import OVER_IPV4, PORTS
 from scapy_chitchat.integration.captures import CaptureSocket
+from tests.support.commands import output_of
 from tests.support.wrapped import SYN, Wrapped, inner4, links, outer, over_ip, tunnels
 
 ALL = tunnels() + links()
@@ -76,7 +78,7 @@ def test_tunnels_are_followed_to_a_bounded_depth() -> None:
     counters = Counters()
     assert list(read_messages(io.BytesIO(capture(1, _nested(MOST_TUNNELS + 1))), counters=counters)) == []
     assert counters.too_deep == 1
-    assert "too many tunnels inside each other" in "\n".join(notes(counters))
+    assert "too many nested tunnels" in "\n".join(notes(counters))
     (found,) = read_messages(io.BytesIO(capture(1, _nested(MOST_TUNNELS))))
     assert len(found.tunnel) == MOST_TUNNELS
 
@@ -93,7 +95,42 @@ def test_an_unknown_inside_is_named() -> None:
     strange[IP].proto = 47
     counters = Counters()
     assert list(read_messages(io.BytesIO(capture(1, bytes(strange))), counters=counters)) == []
-    assert list(notes(counters)) == ["1 packet of GRE with protocol 0xffaa, whose inside cannot be read"]
+    assert list(notes(counters)) == ["1 packet skipped: cannot look inside GRE with protocol 0xffaa"]
+
+
+ENCRYPTED = {
+    "WireGuard": (51820, b"\4\0\0\0" + bytes(range(60)), "encrypted WireGuard"),
+    "Cilium's WireGuard": (51871, b"\4\0\0\0" + bytes(range(60)), "encrypted WireGuard"),
+    "ESP in UDP": (4500, b"\xc1\x02\x03\x04\0\0\0\1" + bytes(range(60)), "encrypted IPsec (ESP)"),
+}
+
+
+def _udp_capture(port: int, payload: bytes) -> bytes:
+    return capture(101, bytes(IP(src="10.0.0.1", dst="10.0.0.2") / UDP(sport=40000, dport=port) / Raw(payload)))
+
+
+@pytest.mark.parametrize("jobs", [1, 2])
+@pytest.mark.parametrize("name", ENCRYPTED)
+def test_an_encrypted_tunnel_is_reported_without_advice_about_ports(name: str, jobs: int, tmp_path: Path) -> None:
+    port, payload, tunnel = ENCRYPTED[name]
+    path = tmp_path / "encrypted.pcap"
+    path.write_bytes(_udp_capture(port, payload))
+    said = output_of("read", "--jobs", jobs, path)
+    assert f"1 packet skipped: cannot look inside {tunnel}\n" in said
+    assert "1 frame, but no readable UDP datagrams" in said
+    assert "--port" not in said
+
+
+@pytest.mark.parametrize("payload", [b"\xff", bytes(4) + b"x" * 40], ids=["keepalive", "IKE"])
+def test_other_traffic_on_the_port_of_ipsec_is_not_reported_as_esp(payload: bytes) -> None:
+    counters = Counters()
+    assert list(read_messages(io.BytesIO(_udp_capture(4500, payload)), counters=counters)) == []
+    assert (counters.other, counters.unknown_inside) == (1, {})
+
+
+def test_a_signed_message_on_the_port_of_ipsec_is_still_read() -> None:
+    (found,) = read_messages(io.BytesIO(_udp_capture(4500, b"signature" + SYN)), skip_bytes=9)
+    assert found.data == SYN
 
 
 def test_a_message_to_a_tunnels_port_is_a_message() -> None:
