@@ -99,7 +99,7 @@ def with_different(function: Callable[..., Any]) -> Any:
     @functools.wraps(function)
     def call(*arguments: Any, different: int | None = None, **named: Any) -> Any:
         if different is not None:
-            warn("The argument different", "single_cases")
+            warn("The 'different' argument", "single_cases")
             named["single_cases"] = different
         return function(*arguments, **named)
 

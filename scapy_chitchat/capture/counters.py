@@ -23,48 +23,48 @@ class Counters:
     incomplete: int = 0
     """Datagrams with missing fragments."""
     first_only: int = 0
-    """Datagrams of which only the first fragment was captured, as with a port filter. ``incomplete`` includes them."""
+    """Datagrams with only their first fragment captured, as happens with a port filter. Included in ``incomplete``."""
     datagrams: int = 0
     duplicates: int = 0
-    """Copies of messages that were dropped."""
+    """Duplicate messages that were skipped."""
     other: int = 0
     """Datagrams that aren't chitchat messages."""
     old: int = 0
-    """Datagrams that look like messages of chitchat before 0.8. ``other`` includes them."""
+    """Datagrams that look like messages from a chitchat release older than 0.9. Included in ``other``."""
     strange: int = 0
     """Datagrams on chitchat's own ports that don't look like any version of the protocol. Included in ``other``."""
     magic_at: dict[int, int] = field(default_factory=dict)
-    """The number of strange datagrams with the header of a message, by the bytes before it: perhaps a signature."""
+    """How many ``strange`` datagrams have a message header at each offset. The bytes before it may be a signature."""
     cut: int = 0
     """Messages that were truncated in the capture."""
     short: int = 0
-    """Frames whose headers are cut off or damaged."""
+    """Frames whose headers are truncated or corrupt."""
     unreadable: int = 0
-    """Frames of a link type that is not supported."""
+    """Frames with an unsupported link type."""
     unreadable_links: set[int] = field(default_factory=set)
-    """The link types that are not supported."""
+    """The unsupported link types that were seen."""
     tunnels: int = 0
-    """Packets in tunnels, also in those that could not be opened."""
+    """Tunnelled packets, including those that couldn't be decapsulated."""
     unknown_inside: dict[str, int] = field(default_factory=dict)
-    """Packets in tunnels that cannot be opened, by the kind of tunnel."""
+    """The number of packets that couldn't be decapsulated, for each kind of tunnel."""
     too_deep: int = 0
     """Packets that were skipped because they were nested in too many tunnels."""
     overlapping: int = 0
-    """Datagrams dropped because their fragments overlap: no node accepts them."""
+    """Datagrams that were skipped because their fragments overlap. A node would drop them too."""
     cut_frames: int = 0
-    """Frames that were longer on the wire than in the capture. Those with a whole message are not counted."""
+    """Frames that were longer on the wire than in the capture. Excludes those that still hold a whole message."""
     several_messages: int = 0
-    """Datagrams that hold several messages, though the capture does not show whether Linux joined them."""
+    """Datagrams that hold several messages, where the capture doesn't show whether Linux coalesced them (GRO)."""
     oversized: int = 0
-    """Live messages that were not read, because the budget for decompressed data was used up."""
+    """Messages that a live capture skipped because it had reached its limit on decompressed data."""
     oversized_from: str = ""
-    """The sender of the last one."""
+    """The sender of the most recent ``oversized`` message."""
 
 
 def notes(counters: Counters, *, duplicates: bool = True) -> Iterator[str]:
     """Yield a line for each kind of data that was lost, skipped or unreadable.
 
-    ``duplicates``: False to leave out the line about dropped copies of messages.
+    ``duplicates``: pass False to leave out the line about duplicate messages.
     """
     for number, what, why in _losses(counters):
         if number:
@@ -77,30 +77,30 @@ def _losses(counters: Counters) -> Iterator[tuple[int, str, str]]:
     """Yield a row for each kind of loss: how many, of what, and the rest of the sentence about it."""
     fix = "if the capture had a port filter, append this to it: or (ip[6:2] & 0x1fff != 0)"
     if counters.reassembled:
-        fix = "it has those of other datagrams, so check whether the network drops fragments"
+        fix = "other datagrams were reassembled, so check whether the network drops fragments"
     yield counters.first_only, "datagram", f"whose later fragments are not in the capture: {fix}"
     yield counters.incomplete - counters.first_only, "datagram", "skipped: fragments are missing"
-    yield counters.overlapping, "datagram", "skipped: the fragments overlap, so nodes refuse them, too"
+    yield counters.overlapping, "datagram", "skipped: the fragments overlap, so a node would drop them too"
     if counters.cut_frames:
         why = "by the capture's snap length: capture with -s 0"
     else:
-        why = "on the way to the capture, as by a traffic mirror: raise the packet length of the mirror session"
-    yield counters.cut, "message", f"cut {why}"
-    fix = f"if Linux coalesced them (GRO), capture again after {TURN_OFF}"
+        why = "before reaching the capture, for example by a traffic mirror: raise the mirror session's packet length"
+    yield counters.cut, "message", f"truncated {why}"
+    fix = f"if Linux coalesced them (GRO), run {TURN_OFF} and capture again"
     yield counters.several_messages, "datagram", f"with several messages, of which only the first was read: {fix}"
-    yield counters.short, "frame", "skipped: the headers are cut off or damaged"
+    yield counters.short, "frame", "skipped: the headers are truncated or corrupt"
     links = ", ".join(map(link_name, sorted(counters.unreadable_links)))
     is_or_are = "s {} are" if len(counters.unreadable_links) > 1 else " {} is"
     yield counters.unreadable, "frame", f"skipped: link type{is_or_are.format(links)} not supported"
     for tunnel, count in sorted(counters.unknown_inside.items()):
-        yield count, "packet", f"of {tunnel}, whose inside cannot be read"
-    yield counters.too_deep, "packet", "skipped: too many tunnels inside each other"
-    why = f"too much work after decompression for a live capture; the last came from {counters.oversized_from}"
+        yield count, "packet", f"skipped: cannot look inside {tunnel}"
+    yield counters.too_deep, "packet", "skipped: too many nested tunnels"
+    why = f"too much decompressed data for a live capture; the last one came from {counters.oversized_from}"
     yield counters.oversized, "message", f"not read: {why}"
-    why = "probably of chitchat before 0.8, which is not supported, or encrypted: see --unwrap"
+    why = "probably encrypted (see --unwrap), or from a chitchat older than 0.9, which is not supported"
     yield counters.old, "datagram", f"skipped: {why}"
-    why = "encrypted (see --unwrap), signed (see --skip-bytes), or of another program"
+    why = "possibly encrypted (see --unwrap), signed (see --skip-bytes), or from another program"
     if counters.magic_at:
         at = max(counters.magic_at, key=lambda place: counters.magic_at[place])
-        why = f"a message begins after {at} bytes, so try --skip-bytes {at}"
-    yield counters.strange, "datagram", f"on chitchat's port skipped: {why}"
+        why = f"a message starts after {counted(at, 'byte')}, so try --skip-bytes {at}"
+    yield counters.strange, "datagram", f"skipped on a chitchat port: {why}"

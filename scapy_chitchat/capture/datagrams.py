@@ -36,9 +36,9 @@ class Datagram(NamedTuple):
     """A UDP datagram, reassembled if it was fragmented."""
 
     frame: int
-    """The number of the frame with its last fragment to arrive."""
+    """The number of the frame that completed the datagram."""
     time: int
-    """The time of capture since 1970, in units of 10 to the power of ``-decimals`` seconds."""
+    """The capture time since 1970, in units of 10 to the power of ``-decimals`` seconds."""
     decimals: int
     source: str
     source_port: int
@@ -50,17 +50,17 @@ class Datagram(NamedTuple):
     tunnel: tuple[str, ...] = ()
     """The tunnels around the datagram, outermost first, such as "vxlan 5001 10.0.0.1 > 10.0.0.2"."""
     frames: tuple[Frame, ...] = ()
-    """The frames of its fragments in the order of its bytes, if the reader keeps frames."""
+    """The frames that carried the datagram, ordered by fragment offset. Empty unless the reader keeps frames."""
     capture: int = 0
-    """The number of the capture, from 0, if several are read together."""
+    """The index of the capture that the datagram came from, when several are read together."""
     interface: int = 0
-    """The number of the interface in the capture, from 0; always 0 if the format has none."""
+    """The index of the interface in the capture. Always 0 if the file format doesn't record interfaces."""
     network: str = ""
-    """The VLANs and virtual networks of the datagram, such as "vlan 7". Each has addresses of its own."""
+    """The VLANs and virtual networks that the datagram was on, such as "vlan 7". Each has its own address space."""
 
     @property
     def nanoseconds(self) -> int:
-        """The time of capture in nanoseconds since 1970."""
+        """The capture time in nanoseconds since 1970."""
         return int(self.time * 10**9 // 10**self.decimals)
 
 

@@ -92,7 +92,7 @@ class _SourceFinder:
 
     def _file(self, file: Source) -> Source:
         if not (self._allows_open_files or isinstance(file, (str, PathLike))):
-            raise TypeError(f"{self._argument} cannot be an open file: give its path, or the result of read_messages")
+            raise TypeError(f"{self._argument} cannot be an open file: pass its path, or the result of read_messages")
         self._captures += 1
         return file
 
@@ -201,7 +201,7 @@ def _link_type(packet: Packet, usual_link: int) -> int:
     if linktype != UNKNOWN_LINK:
         return linktype
     if not is_layer(type(packet), "Raw"):
-        raise ValueError(f"it begins with {type(packet).__name__}, but needs a link layer or IP() / UDP() first")
+        raise ValueError(f"it starts with {type(packet).__name__}, but needs a link layer or IP() / UDP() first")
     return _link_type_of_raw(bytes(packet), usual_link)
 
 

@@ -178,7 +178,7 @@ def _is_whole(udp: Packet, captured: bytes) -> bool:
     if not captured:
         return bool(size >= udp.len)
     if _has_message(udp) and size != len(captured):
-        raise ValueError("it was edited, but has only a part of its datagram: sniff with session=ChitchatSession")
+        raise ValueError("it was edited, but holds only part of its datagram: sniff with session=ChitchatSession")
     return False
 
 

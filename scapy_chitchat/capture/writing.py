@@ -84,13 +84,13 @@ class _ReaderGoneError(WriteError, BrokenPipeError):
 
 
 class CaptureWriter:
-    """Writes packets to a pcapng file. A context manager.
+    """Writes packets to a pcapng file. Use it as a context manager.
 
-    ``path``: ``-`` for standard output; what is printed afterwards goes to standard error. It may also be an open
-    file, which stays open. ``linktype``: what the packets begin with. Raises WriteError while writing, but
-    BrokenPipeError if the reader of a pipe is gone.
+    ``path``: a file name, an open file (which is left open), or ``-`` for standard output. With ``-``, anything that
+    you print afterwards goes to standard error. ``linktype``: the link type of the packets. A failed write raises
+    WriteError, or BrokenPipeError if the other end of a pipe has been closed.
 
-    An existing file is replaced when the first packet is written, or by ``begin``. Otherwise it stays as it is.
+    An existing file isn't replaced until you write the first packet or call ``begin``.
     """
 
     def __init__(self, path: FilePath | BinaryIO, linktype: int = RAW_IP) -> None:
@@ -228,7 +228,7 @@ class CaptureWriter:
         self._do(self._file.flush)
 
     def close(self) -> None:
-        """Close the capture file. If writing has failed before, raise no further error."""
+        """Close the capture file. If a write has already failed, this doesn't raise a second error."""
         has_failed = self._failed
         if self._file.closed:
             return

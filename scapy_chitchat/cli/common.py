@@ -60,8 +60,8 @@ def want_extra(feature: str, extra: str, *modules: str) -> None:
     """Raise CommandFailed if ``feature``, such as "an export", lacks the ``modules`` that the ``extra`` installs."""
     if missing := [module for module in modules if find_spec(module) is None]:
         raise CommandFailed(
-            f"{feature} needs {' and '.join(missing)}, from the extra '{extra}': "
-            f"run {shell.install_command(f'.[{extra}]')} in the clone, or {shell.install_command(*missing)}"
+            f"{feature} needs {' and '.join(missing)}, from the '{extra}' extra: "
+            f"run {shell.install_command(f'.[{extra}]')} in the repository, or {shell.install_command(*missing)}"
         )
 
 

@@ -23,8 +23,8 @@ class CaptureSocket(SuperSocket):  # type: ignore[misc,no-any-unimported,unused-
 
         sniff(opened_socket=CaptureSocket("capture.pcapng.zst"), session=ChitchatSession)
 
-    Raises CaptureError if the capture cannot be opened. If it is cut off or damaged, ``sniff`` returns the packets up
-    to the last whole frame, and logs the reason.
+    Raises CaptureError if the capture cannot be opened. If it is truncated or corrupt, ``sniff`` returns the packets
+    up to the last complete frame, and logs the reason.
     """
 
     desc = "frames of a capture file"

@@ -43,23 +43,23 @@ _LONGEST_FRAME = 2**16 + 1024
 """Scapy would cut frames at 65,535 bytes, but on loopback a full datagram and its headers are one longer frame."""
 
 _DROPPED = (
-    "ChitchatSession may lack messages: the kernel dropped packets, because the socket's buffer was full. "
+    "ChitchatSession may have missed messages: the kernel dropped packets, because the socket's buffer was full. "
     "Raise conf.bufsize and the sysctl net.core.rmem_max, or capture with scapy-chitchat sniff -w."
 )
 _DROPPED_BY_LIBPCAP = (
-    "ChitchatSession may lack messages: libpcap dropped packets, because its buffer was full, and conf.bufsize does "
-    "not enlarge it. Sniff without conf.use_pcap, or capture with tcpdump -B or dumpcap -B."
+    "ChitchatSession may have missed messages: libpcap dropped packets, because its buffer was full, and conf.bufsize "
+    "does not enlarge it. Sniff without conf.use_pcap, or capture with tcpdump -B or dumpcap -B."
 )
 _ONLY_FIRST_FRAGMENT = (
     "ChitchatSession got only the first fragment of a large message. The others may have been dropped by the network, "
-    'a full buffer or a port filter. In place of a port filter, use filter="udp" and ChitchatSession(ports=[...]).'
+    'a full buffer or a port filter. Instead of a port filter, use filter="udp" and ChitchatSession(ports=[...]).'
 )
 _CUT = (
-    "ChitchatSession got a message without its end. Any filter of Scapy cuts frames at 65,535 bytes, "
+    "ChitchatSession got a truncated message. Any Scapy filter truncates frames at 65,535 bytes, "
     "so sniff on loopback without a filter."
 )
 _CUT_BY_LIBPCAP = (
-    "ChitchatSession got a message without its end, because Scapy has libpcap truncate frames at 65,535 bytes. "
+    "ChitchatSession got a truncated message, because Scapy has libpcap truncate frames at 65,535 bytes. "
     "On Linux, sniff without conf.use_pcap and without a filter. Otherwise, capture with tcpdump or dumpcap."
 )
 
@@ -108,7 +108,7 @@ class ChitchatSession(DefaultSession):
         _register_links()  # Scapy makes the session before it opens a capture
         keep_messages()  # Scapy may have loaded further link types since the binding
         self.counters: Counters = Counters()
-        """Counts what was read and lost."""
+        """Counts of what the session has read and lost."""
         self._reader = DatagramReader(self.counters)
         self._wanted = MessageFilter(ports, unwrap=unwrap, skip_bytes=skip_bytes)
         self._warned: set[str] = set()

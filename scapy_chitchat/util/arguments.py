@@ -28,5 +28,5 @@ def port_set(ports: Iterable[int] | None) -> frozenset[int]:
     check_type("ports", ports or (), Iterable, "a list of numbers")
     found = frozenset(ports or ())
     for port in found:
-        check_type("each of ports", port, Integral, "a number")
+        check_type("each port in ports", port, Integral, "a number")
     return found

@@ -64,7 +64,9 @@ def parse_duration(text: str) -> float:
     try:
         return float(text.removesuffix(unit)) * _UNITS.get(unit, 1.0)
     except ValueError:
-        raise ValueError(f"{text!r} is not a duration: write seconds, or 500ms, 40s, 10m or 1h") from None
+        raise ValueError(
+            f"{text!r} is not a duration: use a number of seconds, or a value like 500ms, 40s, 10m or 1h"
+        ) from None
 
 
 def without_middle(text: str, most: int) -> str:

@@ -67,8 +67,8 @@ _KILLED = 9
 
 
 def _how_it_ended(code: int | None) -> str:
-    how = f"was killed by signal {-code}" if code is not None and code < 0 else f"ended with exit code {code}"
-    hint = ", as the kernel does where memory runs out: try fewer --jobs" if code == -_KILLED else ""
+    how = f"was killed by signal {-code}" if code is not None and code < 0 else f"exited with code {code}"
+    hint = ", possibly because memory ran out: try fewer --jobs" if code == -_KILLED else ""
     return f"a worker process {how}{hint}"
 
 

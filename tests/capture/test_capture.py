@@ -279,7 +279,7 @@ def test_a_cut_pcapng_says_so(tmp_path: Path) -> None:
 def test_what_is_no_capture_is_refused_with_its_name(tmp_path: Path, content: bytes) -> None:
     path = tmp_path / "strange"
     path.write_bytes(content)
-    with pytest.raises(CaptureError, match="strange: no pcap or pcapng capture"):
+    with pytest.raises(CaptureError, match="strange: not a pcap or pcapng capture"):
         list(read_messages(path))
 
 

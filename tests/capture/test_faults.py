@@ -139,7 +139,7 @@ def test_times_are_those_of_the_interface_in_its_section(name: str, first: str, 
 @pytest.mark.parametrize(
     ("name", "before", "said"),
     [
-        ("ng-badif.pcapng", 1, "a packet of interface 5, which its section does not describe, after frame 1"),
+        ("ng-badif.pcapng", 1, "a packet from undeclared interface 5 after frame 1"),
         ("ng-huge-block.pcapng", 1, "is damaged after frame 1"),
         ("gzip-memory.cap", 0, "interface 99"),
         ("replay-short-frame.cap", 0, "is cut off after frame 15"),
@@ -163,7 +163,7 @@ def told(name: str) -> str:
 
 def test_what_was_lost_is_said() -> None:
     assert told("vlan.pcap") == ""
-    assert told("ng-2if-oneunreadable.pcapng") == "1 frame skipped: the headers are cut off or damaged"
+    assert told("ng-2if-oneunreadable.pcapng") == "1 frame skipped: the headers are truncated or corrupt"
     first_only = told("port-filtered-first-fragments.pcap")
     assert first_only.startswith("2 datagrams whose later fragments are not in the capture")
     assert "or (ip[6:2] & 0x1fff != 0)" in first_only

@@ -109,7 +109,7 @@ def test_fragments_that_overlap_are_dropped_with_their_datagram(
     frames = [(0.0, each) for each in (made(0, 1200), last, made(**liar), made(1200, 1200))]
     found, counters = read(capture(frames))
     assert (found, counters.overlapping, counters.incomplete) == ([], 1, 0)
-    assert list(notes(counters)) == ["1 datagram skipped: the fragments overlap, so nodes refuse them, too"]
+    assert list(notes(counters)) == ["1 datagram skipped: the fragments overlap, so a node would drop them too"]
     later = [(60.0, each) for each in (made(0, 1200), made(1200, 1200), last)]
     assert read(capture([*frames, *later]))[0] == [LARGE]
 
@@ -318,7 +318,7 @@ def test_a_signature_before_the_message_is_told_of_and_can_be_skipped() -> None:
     found, counters = read(data)
     assert found == []
     assert list(notes(counters)) == [
-        "1 datagram on chitchat's port skipped: a message begins after 64 bytes, so try --skip-bytes 64"
+        "1 datagram skipped on a chitchat port: a message starts after 64 bytes, so try --skip-bytes 64"
     ]
     assert read(data, skip_bytes=64)[0] == [SYN]
 
@@ -365,7 +365,7 @@ RUN, PLACE, VERSIONS = bytes(8), b"\x04\x7f\0\0\1\x70\x1c", bytes(16)
 def test_only_what_names_nodes_is_called_an_old_message(data: bytes, said: int) -> None:
     found, counters = read(capture([(0, sealed(10000, data))]))
     assert (found, counters.old) == ([], said)
-    assert ["before 0.8" in line for line in notes(counters)] == [True] * said
+    assert ["older than 0.9" in line for line in notes(counters)] == [True] * said
 
 
 def in_vxlan(snap: int) -> bytes:
@@ -377,11 +377,11 @@ def test_packets_that_a_mirror_cut_are_distinguished_from_a_snap_length() -> Non
     mirrored = in_vxlan(len(FRAME4) - 4)
     _, counters = read(capture([(0, mirrored)]))
     (note,) = notes(counters)
-    assert note.startswith("1 message cut on the way to the capture")
-    assert "packet length of the mirror" in note
+    assert note.startswith("1 message truncated before reaching the capture")
+    assert "mirror session's packet length" in note
     record = struct.pack("<IIII", START, 0, len(mirrored) - 4, len(mirrored))
     _, counters = read(capture([]) + record + mirrored[:-4])
-    assert list(notes(counters)) == ["1 message cut by the capture's snap length: capture with -s 0"]
+    assert list(notes(counters)) == ["1 message truncated by the capture's snap length: capture with -s 0"]
 
 
 @pytest.mark.parametrize("kept", [0, 1, 2, 3])
@@ -389,7 +389,7 @@ def test_datagrams_that_are_cut_before_their_header_are_not_called_encrypted(kep
     packet = sealed(7280, SYN)
     record = struct.pack("<IIII", START, 0, 28 + kept, len(packet))
     _, counters = read(capture([]) + record + packet[: 28 + kept])
-    assert list(notes(counters)) == ["1 message cut by the capture's snap length: capture with -s 0"]
+    assert list(notes(counters)) == ["1 message truncated by the capture's snap length: capture with -s 0"]
 
 
 @pytest.mark.parametrize(

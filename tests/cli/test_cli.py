@@ -111,14 +111,14 @@ def test_tables() -> None:
     ("arguments", "code", "says"),
     [
         (["read", "nowhere.pcap"], 1, "nowhere.pcap: No such file or directory"),
-        (["read", __file__], 1, "no pcap or pcapng capture"),
+        (["read", __file__], 1, "not a pcap or pcapng capture"),
         (["read", "/"], 1, "no captures in this folder"),
-        (["read", ""], 1, "the name of a capture is empty: a variable of the shell may not be set"),
-        (["read", "--type", "Sin", THREE], 2, "there is no type 'Sin'; there are Syn, SynAck, Ack, BadCluster"),
+        (["read", ""], 1, "the capture's file name is empty: check for an unset shell variable"),
+        (["read", "--type", "Sin", THREE], 2, "unknown type 'Sin'; choose from Syn, SynAck, Ack, BadCluster"),
         (["read", "--bogus", THREE], 2, "No such option"),
         (["read", "--json", "-v", THREE], 2, "choose one"),
-        (["read", "--fields", "time,nosuch", THREE], 2, "there is no 'nosuch'; there are frame, time, "),
-        (["read", "--fields", "delta.nosuch", THREE], 2, "there are delta.from_version_excluded, "),
+        (["read", "--fields", "time,nosuch", THREE], 2, "unknown field 'nosuch'; choose from frame, time, "),
+        (["read", "--fields", "delta.nosuch", THREE], 2, "choose from delta.from_version_excluded, "),
         (["reed"], 2, "No such command"),
         (["probe", "127.0.0.1:9", "--cluster", "\udcff"], 2, "cluster_id: 'utf-8' codec can't encode"),
         (["probe", "127.0.0.1:9", "--cluster", "x" * 65536], 2, "cluster_id: 65,536 bytes, at most"),
@@ -145,7 +145,7 @@ def test_odd_standard_streams_are_no_error() -> None:
         )
 
     assert shell(f"read {THREE} >&-").stderr == ""
-    assert shell("read - <&-").stderr == "scapy-chitchat: standard input: no pcap or pcapng capture\n"
+    assert shell("read - <&-").stderr == "scapy-chitchat: standard input: not a pcap or pcapng capture\n"
     assert shell("--version >/dev/full").stderr == "scapy-chitchat: standard output: No space left on device\n"
     tree = shell(f"read -v {THREE} | tail -n 3", PYTHONIOENCODING="ascii")
     assert tree.stderr == ""
@@ -170,7 +170,7 @@ def test_no_messages_are_explained(tmp_path: Path) -> None:
     wrpcap(str(path), [IP() / UDP(sport=53, dport=53) / Raw(b"hello")])
     done = run("read", path)
     assert (done.returncode, done.stdout) == (0, "")
-    assert "1 UDP datagram;" in done.stderr
+    assert "(1 UDP datagram);" in done.stderr
     assert "--port" in done.stderr
 
 
@@ -188,23 +188,23 @@ def test_a_key_and_a_node_are_looked_for_in_one_section() -> None:
 @pytest.mark.parametrize(
     ("options", "line"),
     [
-        (["--node", "x"], "--node x: node ids here are node-0, node-1, node-2"),
-        (["--type", "badcluster"], "--type BadCluster: types here are Ack, Syn, SynAck"),
-        (["--cluster", "x"], "--cluster x: cluster_ids here are prod"),
-        (["--findings"], "--findings: there are no findings here"),
+        (["--node", "x"], "--node x: the node ids seen are node-0, node-1, node-2"),
+        (["--type", "badcluster"], "--type BadCluster: the types seen are Ack, Syn, SynAck"),
+        (["--cluster", "x"], "--cluster x: the cluster_ids seen are prod"),
+        (["--findings"], "--findings: no findings were seen"),
         (
             ["--node", "x", "--key", "k"],
-            "--node x --key k: node ids here are node-0, node-1, node-2; there are no keys of x here",
+            "--node x --key k: the node ids seen are node-0, node-1, node-2; no keys of x were seen",
         ),
-        (["--status", "DeleteAfterTtl", "--type", "Syn"], "--type Syn --status DeleteAfterTtl: types here are Ack"),
-        (["--from", "1.2.3.4"], "--from 1.2.3.4: senders here are 127.0.0.1:"),
-        (["--from", "nobody"], "--from nobody: senders here are node-0, node-1, node-2"),
-        (["--to", "nobody"], "--to nobody: receivers here are node-0, node-1, node-2"),
-        (["--to", "1.2.3.4"], "--to 1.2.3.4: receivers here are 127.0.0.1:"),
-        (["--since", "2100-01-01Z"], "--since 2100-01-01Z: times here are 2026-"),
+        (["--status", "DeleteAfterTtl", "--type", "Syn"], "--type Syn --status DeleteAfterTtl: the types seen are Ack"),
+        (["--from", "1.2.3.4"], "--from 1.2.3.4: the senders seen are 127.0.0.1:"),
+        (["--from", "nobody"], "--from nobody: the senders seen are node-0, node-1, node-2"),
+        (["--to", "nobody"], "--to nobody: the receivers seen are node-0, node-1, node-2"),
+        (["--to", "1.2.3.4"], "--to 1.2.3.4: the receivers seen are 127.0.0.1:"),
+        (["--since", "2100-01-01Z"], "--since 2100-01-01Z: the times seen are 2026-"),
         (
             ["--until", "0", "--node", "*"],
-            "--until 0 --node *: times here are 2026-",
+            "--until 0 --node *: the times seen are 2026-",
         ),
         (["--node", "*"], None),
     ],
@@ -213,7 +213,7 @@ def test_filters_that_nothing_passes_are_explained(options: list[str], line: str
     done = run("read", *options, THREE)
     assert done.returncode == 0
     assert bool(done.stdout) == (line is None)
-    assert done.stderr.startswith("" if line is None else f"scapy-chitchat: 0 of 564 messages pass {line}")
+    assert done.stderr.startswith("" if line is None else f"scapy-chitchat: 0 of 564 messages match {line}")
     assert done.stderr.count("\n") == (line is not None)
 
 
@@ -223,7 +223,7 @@ def test_of_many_names_a_few_are_listed(tmp_path: Path) -> None:
     entries = [NodeDigest(node_id=f"n{index}\x1b" + "x" * 100) for index in range(9)]
     wrpcap(str(path), [frame / ChitchatSyn(digest=entries[:8]), frame / ChitchatSyn(digest=entries)])
     said = run("read", "--node", "x", path).stderr
-    assert said.startswith("scapy-chitchat: 0 of 2 messages pass --node x: node ids here are n0")
+    assert said.startswith("scapy-chitchat: 0 of 2 messages match --node x: the node ids seen are n0")
     assert (said.count(", n"), said.count("x…"), said.endswith(" …\n")) == (7, 8, True)
     assert "\x1b" not in said
 
@@ -254,7 +254,7 @@ def test_tunnels_are_shown_on_request() -> None:
 def test_a_port_with_nothing_on_it_is_explained() -> None:
     done = run("read", "--port", 9, THREE)
     assert (done.returncode, done.stdout) == (0, "")
-    assert "nothing from or to port 9 among 564 UDP datagrams: leave out --port" in done.stderr
+    assert "no traffic to or from port 9 among 564 UDP datagrams: leave out --port" in done.stderr
     assert run("read", "--port", 99999, THREE).returncode == 2
 
 
@@ -290,7 +290,7 @@ def test_a_tree_of_too_many_items_is_cut_with_a_word(tmp_path: Path) -> None:
     path = tmp_path / "many.pcap"
     digest = [NodeDigest(node_id=f"n{number}") for number in range(5)]
     wrpcap(str(path), [IP() / UDP(sport=7280, dport=7280) / Chitchat() / ChitchatSyn(digest=digest)])
-    assert "5 items not printed; --limit 0" in run("read", "-v", "--limit", "4", path).stdout
+    assert "5 items not shown; use --limit 0" in run("read", "-v", "--limit", "4", path).stdout
     for limit in ("5", "0"):
         assert run("read", "-v", "--limit", limit, path).stdout.count("###[ NodeDigest ]###") == 5
 

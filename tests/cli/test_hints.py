@@ -18,7 +18,7 @@ from scapy_chitchat.util import shell
     ],
 )
 def test_a_field_of_wireshark_is_translated(typed, ours):
-    with pytest.raises(ValueError, match=f"here it is {ours}$"):
+    with pytest.raises(ValueError, match=f"use {ours} instead$"):
         columns(typed)
 
 

@@ -135,7 +135,7 @@ def test_no_output_replaces_an_input(call: Run, output: Use, source: Use) -> Non
     for written, read, streams in slips:
         done = call(output.command, *output.option, written, *source.option, read, **streams)
         assert is_refusal(done, output.command), (written, read, done)
-        assert "write another file" in done.stderr
+        assert "choose a different output file" in done.stderr
         assert files() == before
 
 
@@ -146,7 +146,7 @@ def test_two_outputs_are_not_one_file(call: Run, first: Use, second: Use) -> Non
     for one, other in (("new", "./new"), (link, "new"), ("text.txt", "text.txt")):
         done = call(first.command, *first.option, one, *second.option, other)
         assert is_refusal(done, first.command), done
-        assert re.search("both name|needs a folder", done.stderr)
+        assert re.search("both write to|needs a folder", done.stderr)
         assert files() == before
 
 
@@ -351,7 +351,7 @@ def test_text_is_not_appended_to_an_input(call: Run) -> None:
 
 
 def test_a_default_is_an_output_too(call: Run) -> None:
-    assert "both name" in call("fuzz run", "--junit", "findings").stderr
+    assert "both write to" in call("fuzz run", "--junit", "findings").stderr
 
 
 def test_a_device_can_be_named_twice(call: Run, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -71,7 +71,7 @@ def test_the_largest_message_is_read_whole_from_an_interface_and_from_a_file(kin
 @pytest.mark.parametrize(("family", "warnings"), [(AF_PACKET, 1), (socket.AF_INET, 0)])
 def test_only_a_live_capture_is_blamed_for_a_message_without_its_end(warned, family, warnings):
     assert list(ChitchatSession().recv(MockSocket(bytes(ETHER / in_ip())[:-5], family)))
-    assert ["without its end" in line for line in warned] == [True] * warnings
+    assert ["got a truncated message" in line for line in warned] == [True] * warnings
 
 
 @pytest.mark.parametrize("kind", [ChitchatSession, BytesSession])

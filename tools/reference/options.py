@@ -15,7 +15,7 @@ from tools.reference.markdown import code, paragraph, table
 
 COMPLETION = {
     "--install-completion": "Install tab completion for your shell: bash, zsh, fish or PowerShell.",
-    "--show-completion": "Print the script for tab completion.",
+    "--show-completion": "Print the tab completion script.",
 }
 """The help of the options that typer adds. Its own texts depend on its version."""
 
@@ -42,9 +42,9 @@ def page() -> Iterator[str]:
     groups = {heading: _usual_rows(everything, heading) for heading in SHARED}
     yield "# Commands and options"
     yield paragraph(
-        """This page lists every command with its arguments and options. `scapy-chitchat COMMAND -h` prints the same,
-        with examples. Options that take `SECONDS` also take a unit: `500ms`, `40s`, `10m` or `1h`. Groups of options
-        that several commands share are listed [once, at the end](#shared-options)."""
+        """This page lists every command with its arguments and options. `scapy-chitchat COMMAND -h` prints the same
+        information, along with examples. Wherever an option takes `SECONDS`, you can also give a unit, as in `500ms`,
+        `40s`, `10m` or `1h`. Options that several commands share are listed [once, at the end](#shared-options)."""
     )
     yield paragraph(" · ".join(f"[{name}](#{name})" for name in everything if name and " " not in name))
     for name, command in everything.items():

@@ -60,7 +60,9 @@ def check_outputs(files: Sequence[NamedFile]) -> None:
             if identity := _identity(file.path, sys.stdout):
                 first = outputs.setdefault(identity, file)
                 if first is not file:
-                    raise OutputError(f"{first.option} and {file.option} both name {_shown(file)}: give each its own")
+                    raise OutputError(
+                        f"{first.option} and {file.option} both write to {_shown(file)}: give each a different path"
+                    )
             _check_writable(file)
     existing = {key: file for key, file in outputs.items() if isinstance(key, tuple) and file.role in _FILES_WRITTEN}
     if printed := _identity("-", sys.stdout):
@@ -69,11 +71,17 @@ def check_outputs(files: Sequence[NamedFile]) -> None:
         for path in _paths_read(file):
             if output := existing.get(_identity(path, sys.stdin)):
                 if file.option:
-                    raise OutputError(f"{_shown(output)} is read for {file.option}: write another file")
-                raise OutputIsArgument(f"{_shown(output)} is one of the captures to read: write another file")
+                    raise OutputError(
+                        f"{_shown(output)} is the input for {file.option}: choose a different output file"
+                    )
+                raise OutputIsArgument(
+                    f"{_shown(output)} is one of the captures to read: choose a different output file"
+                )
     for file in existing.values():
         if file.role == "result" and is_capture(file.path):  # -o *.pcap, without the name of the output
-            raise OutputError(f"{_shown(file)} is a capture, and {file.option} writes none: write another file")
+            raise OutputError(
+                f"{_shown(file)} is a capture, which {file.option} would overwrite: choose a different output file"
+            )
 
 
 def _shown(output: NamedFile) -> str:
@@ -108,13 +116,13 @@ def _check_writable(file: NamedFile) -> None:
     """Raise OutputError if ``file`` is a result or a folder that cannot be written."""
     if file.role == "result" and file.path != "-":
         if code := _file_error(file.path):
-            raise OutputError(f"no file can be written at {_shown(file)}: {os.strerror(code)}")
+            raise OutputError(f"cannot write to {_shown(file)}: {os.strerror(code)}")
     elif file.role == "folder":
         nearest = next(path for path in (Path(file.path), *Path(file.path).parents) if os.path.lexists(path))
         if not os.path.isdir(nearest):
             raise OutputError(f"{one_line(str(nearest))} is a file: {file.option} needs a folder")
         if not os.access(nearest, os.W_OK):
-            raise OutputError(f"no file can be written in {one_line(str(nearest))}: {os.strerror(errno.EACCES)}")
+            raise OutputError(f"cannot create files in {one_line(str(nearest))}: {os.strerror(errno.EACCES)}")
 
 
 def _file_error(path: str) -> int:

@@ -59,11 +59,11 @@ def pcap_frames(feed: Feed) -> Iterator[Frame]:
 
 def _read_file_header(feed: Feed, buffer: bytes) -> _Layout:
     if len(buffer) < HEADER_SIZE:
-        raise CaptureError(f"{feed.name}: no pcap or pcapng capture")
+        raise CaptureError(f"{feed.name}: not a pcap or pcapng capture")
     order, decimals, header_size = _MAGICS[buffer[:4]]
     version, minor, network = struct.unpack_from(order + "HH12xI", buffer, 4)
     if version < _VERSION:
-        raise CaptureError(f"{feed.name}: a pcap file of version {version}.{minor}, which is not known")
+        raise CaptureError(f"{feed.name}: unknown pcap version {version}.{minor}")
     read_header: Callable[[bytes, int], tuple[int, ...]] = struct.Struct(order + "IIII").unpack_from
 
     def read_old_header(data: bytes, at: int) -> tuple[int, ...]:
@@ -157,7 +157,7 @@ def _records(feed: Feed, buffer: bytes, layout: _Layout, number: int) -> Iterato
             buffer, at = feed.more(buffer[at:], len(_ZEROS)), 0
             size = len(buffer)
             if buffer.startswith(_ZEROS):
-                raise feed.error(number, "holds only zeros")
+                raise feed.error(number, "contains only zeros")
             if buffer[:4] in _MAGICS:  # another capture, after "cat a.pcap b.pcap" or "tcpdump -w - >> a.pcap"
                 read_header, head, decimals, linktype = _read_file_header(feed, buffer)
                 unit, at = 10**decimals, HEADER_SIZE

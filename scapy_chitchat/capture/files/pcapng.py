@@ -57,7 +57,7 @@ def pcapng_frames(feed: Feed) -> Iterator[Frame]:
     """
     buffer = feed.more(feed.start, _SECTION_HEADER)
     if len(buffer) < _SECTION_HEADER or buffer[8:12] not in _ORDERS:
-        raise CaptureError(f"{feed.name}: no pcap or pcapng capture")
+        raise CaptureError(f"{feed.name}: not a pcap or pcapng capture")
     return _BlockReader(feed).frames(buffer)
 
 
@@ -134,7 +134,7 @@ class _BlockReader:
         self._order = _ORDERS[start[:4]]
         version = struct.unpack_from(self._order + "HH", start, 4)
         if version not in _VERSIONS:
-            what = "continues in version {}.{} of pcapng, which is not known,".format(*version)
+            what = "switches to unknown pcapng version {}.{}".format(*version)
             raise self._feed.error(self._number, what)
         self._interfaces = []
         self._processes = Processes()
@@ -184,7 +184,7 @@ class _BlockReader:
         try:
             linktype, _, decimals, shift, offset, remarks = self._interfaces[index]
         except IndexError:
-            what = f"has a packet of interface {index}, which its section does not describe,"
+            what = f"has a packet from undeclared interface {index}"
             raise self._feed.error(self._number, what) from None
         self._number += 1
         if ticks is None:

@@ -108,7 +108,7 @@ def _skip_text(feed: Feed) -> None:
 
 def _why_no_capture(feed: Feed) -> str:
     """Return text that says what a file is instead of a capture, and what to do."""
-    start, none = feed.start, "no pcap or pcapng capture"
+    start, none = feed.start, "not a pcap or pcapng capture"
     if feed.size == 0:
         return f"{none}: the file is empty"
     if start.startswith(_PCAPNG.replace(b"\n", b"\r\n")):
@@ -116,12 +116,12 @@ def _why_no_capture(feed: Feed) -> str:
     if start.startswith((b"\xff\xfe", "\N{REPLACEMENT CHARACTER}".encode())):
         return "this capture was saved as text, which corrupted it (> in PowerShell): use > in cmd, or tcpdump -w"
     if start.startswith(_ARCHIVES) or start.startswith(_TAR, _TAR_AT):
-        return f"{none}, but an archive: unpack it first"
+        return f"{none}: this is an archive, so unpack it first"
     if _TEXT.fullmatch(start):
-        return f"{none}, but text: let tcpdump or tshark write one with -w"
+        return f"{none}: this is text; use -w to make tcpdump or tshark save a capture"
     if not start:
         return f"{none}: the compressed file {feed.trouble}" if feed.trouble else none
-    return f"{none}; editcap converts other formats"
+    return f"{none}; if it is in another capture format, convert it with editcap"
 
 
 def in_time(

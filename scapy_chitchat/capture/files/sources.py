@@ -172,11 +172,11 @@ class Feed:
             except ImportError:
                 self.close()
                 raise CaptureError(
-                    f"{self.name}: the capture is compressed with lz4: {install_command('lz4')} to read it"
+                    f"{self.name}: the capture is compressed with lz4: run {install_command('lz4')} to read it"
                 ) from None
         if magic_of(self.start):
             self.close()
-            raise CaptureError(f"{self.name}: compressed more than {MOST_PACKINGS} times over")
+            raise CaptureError(f"{self.name}: the file has more than {MOST_PACKINGS} layers of compression")
 
     def more(self, rest: bytes, needed: int) -> bytes:
         """Return ``rest``, the caller's unused bytes, and the next: at least ``needed`` in all, fewer at the end."""
@@ -249,7 +249,7 @@ def expand(names: Iterable[str]) -> list[str]:
     found: list[str] = []
     for name in names:
         if not name:
-            raise CaptureError("the name of a capture is empty: a variable of the shell may not be set")
+            raise CaptureError("the capture's file name is empty: check for an unset shell variable")
         missing = "no file matches"
         if is_remote(name):
             try:

@@ -53,7 +53,9 @@ def commands(
     options = ["-w", "-", *([] if promiscuous and [*interfaces] != [ANY] else ["-p"])]  # any has no such mode
     if name == "tcpdump":
         if len(interfaces) > 1:
-            raise CaptureError("tcpdump takes one interface: name one, or install Wireshark's dumpcap")
+            raise CaptureError(
+                "tcpdump can only capture on one interface: specify just one, or install Wireshark's dumpcap"
+            )
         return [[path, *options, "-U", "-n", "-B", str(BUFFER_MIB * 1024), "-i", interfaces[0], expression]]
     each = [word for interface in interfaces for word in ("-i", interface)]
     if len(interfaces) > 1:  # it then queues the frames of its threads, by default only 1,000
@@ -116,14 +118,14 @@ class CapturingProgram:
                 until = min(until, time.monotonic() + 1)
             time.sleep(POLL_SECONDS)
         if self.linktype is None and not self._is_listening:
-            raise CaptureError(f"{self.program} has not begun to capture after {PATIENCE:g} s")
+            raise CaptureError(f"{self.program} did not start capturing within {PATIENCE:g} s")
         until = time.monotonic() + 0.5  # it has printed that line by now, but another thread reads it
         while self.program == "dumpcap" and not self.taken and time.monotonic() < until:
             time.sleep(POLL_SECONDS)
 
     def _failure(self) -> CaptureError:
         self.close()
-        said = " ".join(self.news()[:2]) or self._trouble or f"{self.program} ended without an error message"
+        said = " ".join(self.news()[:2]) or self._trouble or f"{self.program} exited without an error message"
         return CaptureError(said)
 
     def _read_frames(self) -> None:
@@ -141,7 +143,7 @@ class CapturingProgram:
                 self._read_bytes += len(frame.data) + _FRAME_COST
                 self._frames.append(frame)
         except CaptureError:
-            self._trouble = f"{self.program} wrote no whole capture"
+            self._trouble = f"{self.program} did not write a complete capture"
 
     def _read_lines(self) -> None:
         for raw in cast("IO[bytes]", self._process.stderr):

@@ -76,7 +76,8 @@ class LiveSource:
             if self._recording:
                 self._recording.begin(self._backend.linktype, self.names)
                 if earlier := self._recording.earlier:
-                    say(f"{counted(len(earlier), 'file')} of an earlier run will stay until reused: {earlier[0]} …")
+                    files = counted(len(earlier), "file")
+                    say(f"{files} from an earlier run will be kept until overwritten: {earlier[0]} …")
             self._deadline = CaptureDeadline(settings.seconds)
             opened.enter_context(on_ctrl_c(self._interrupted))
             opened.enter_context(on_signals(["SIGUSR1", "SIGINFO"], self._timer.counts_requested))
@@ -208,10 +209,12 @@ class LiveSource:
         lines = []
         if dropped := self.dropped():
             where = f"the kernel or {self._backend.program}'s pipe" if self._backend.program else "the kernel"
-            lines.append(f"{where} dropped {counted(dropped, 'frame')}: they came faster than they could be read")
+            lines.append(f"{where} dropped {counted(dropped, 'frame')}: traffic arrived faster than it could be read")
         if self.unread:
             saved = "saved, but " if self._recording else ""
-            lines.append(f"{counted(self.unread, 'frame')} {saved}not read: they came faster than they could be shown")
+            lines.append(
+                f"{counted(self.unread, 'frame')} {saved}not read: traffic arrived faster than it could be shown"
+            )
         return lines
 
     def _report_losses(self, clock: float) -> None:

@@ -209,9 +209,9 @@ def _hardware(name: str) -> int:
         socket.if_nametoindex(name)  # the ioctl would cut a long name
         return hardware(name)
     except OSError:
-        raise CaptureError(f"{name}: no such interface; there are {interface_names()}") from None
+        raise CaptureError(f"{name}: no such interface; choose from {interface_names()}") from None
 
 
 def interface_names() -> str:
     """Return the names of this machine's interfaces as part of a sentence, such as "eth0, lo, and any for all"."""
-    return f"{', '.join(sorted(name for _, name in socket.if_nameindex()))}, and {ANY} for all"
+    return f"{', '.join(sorted(name for _, name in socket.if_nameindex()))}, or {ANY} for all"

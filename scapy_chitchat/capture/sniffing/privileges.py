@@ -42,7 +42,7 @@ def account_for(user: str) -> Account | None:
     """
     if not is_root():
         if user and (not hasattr(os, "geteuid") or _account(user).uid != os.geteuid()):
-            raise CaptureError("--user works for root only")
+            raise CaptureError("--user only works when you run as root")
         return None
     sudo = os.environ.get("SUDO_UID", "")
     account = _account(user or (sudo if sudo.isdecimal() else "nobody"))
@@ -62,11 +62,11 @@ def _account(user: str) -> Account:
         uid, gid, groups = entry.pw_uid, entry.pw_gid, os.getgrouplist(entry.pw_name, entry.pw_gid)
     except (KeyError, OverflowError):
         if not (name.isdecimal() or name == "nobody"):
-            raise CaptureError(f"there is no user {user}: name one with --user") from None
+            raise CaptureError(f"there is no user {user}: specify one with --user") from None
         uid = gid = int(name) if name.isdecimal() else _NOBODY  # containers often have no entry for their user
         groups = [gid]
     if (group and not group.isdecimal()) or max(uid, int(group or 0)) >= 2**32 - 1:
-        raise CaptureError(f"--user {user}: write a name, UID or UID:GID")
+        raise CaptureError(f"--user {user}: expected a name, UID or UID:GID")
     return Account(name, uid, int(group), [int(group)]) if group else Account(name, uid, gid, groups)
 
 
@@ -90,7 +90,9 @@ def _changing() -> Iterator[None]:
         yield
     except OSError as error:
         why = f"cannot drop root privileges ({error.strerror})"
-        raise CaptureError(f"{why}: --user root keeps them, as in a container without CAP_SETUID") from None
+        raise CaptureError(
+            f"{why}: use --user root to keep them, for example in a container without CAP_SETUID"
+        ) from None
 
 
 @contextmanager
@@ -132,7 +134,9 @@ def drop(account: Account | None) -> str:
     advice = f"the user {account.name if account else os.environ.get('USER', '')} cannot read {unreadable}"
     if not _keep_capabilities(1 << _CAP_DAC_READ_SEARCH if unreadable else 0):
         raise CaptureError(f"{advice}: make it readable with chmod -R o+rX, or add --user root")
-    return unreadable and f"{advice}, so the process keeps the right to read all files; chmod -R o+rX avoids that"
+    return (
+        unreadable and f"{advice}, so the process keeps permission to read all files; use chmod -R o+rX to avoid that"
+    )
 
 
 def _search_paths() -> list[list[str]]:
@@ -192,11 +196,13 @@ def how_to_get_the_right(*, on_any: bool = False) -> str:
         return "install Wireshark with Npcap"
     if is_root():
         if sum(map(len, _user_ids())) < 2**32 - 1:
-            return "root of a user namespace may capture only in a network namespace of its own: capture on the host"
-        return "this root lacks CAP_NET_RAW: add it to the container, as with docker run --cap-add NET_RAW"
+            return "root in a user namespace can only capture in its own network namespace: capture on the host"
+        return (
+            "root doesn't have CAP_NET_RAW here: add it to the container, for example with docker run --cap-add NET_RAW"
+        )
     as_root = f"run sudo {shlex.join(sys.argv)}" if shutil.which("sudo") else "run it as root"
     if sys.platform == "darwin":
         # for any, libpcap creates an interface, which only root may (Apple's libpcap, pcap-darwin.c)
-        one_interface = " and name one interface, such as en0" if on_any else ""
+        one_interface = " and specify one interface, such as en0" if on_any else ""
         return f"{as_root}, or install Wireshark with ChmodBPF{one_interface}"
-    return f"{as_root}, or install Wireshark and join the group wireshark, whose members may run dumpcap"
+    return f"{as_root}, or install Wireshark and join the wireshark group, whose members can run dumpcap"

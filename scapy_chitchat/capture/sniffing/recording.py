@@ -34,7 +34,7 @@ class Recording:
             if size and not files and not _may_write(self._name(1)):
                 raise CaptureError(
                     f"{self._name(1)} could not be created after dropping privileges: add -W, or choose a folder "
-                    "that the user may write in"
+                    "that the user can write to"
                 )
             writer = None
             with suppress(PermissionError):

@@ -96,10 +96,12 @@ def _flush(writer: CaptureWriter) -> None:
 COMMAND = Command(
     read,
     more="""
-FILE is a pcap or pcapng capture, also compressed with gzip, zstd, xz, lz4 or bzip2; a folder of captures; or - for
-standard input. Several files are merged by time. Messages are found on any UDP port, in IP fragments and in tunnels.
+FILE can be a pcap or pcapng capture, a folder of captures, or - for standard input. Captures may be compressed with
+gzip, zstd, xz, lz4 or bzip2. If you give several, they are merged in time order. Messages are detected on any UDP port,
+even if they are fragmented or inside a tunnel.
 
-With filters, only matching messages are printed. -w also saves their packets, as they were captured.
+Use filters to print only the messages you're interested in. Add -w to save the original packets of those messages to a
+new capture.
 """,
     examples=(
         "scapy-chitchat read capture.pcap",

@@ -30,12 +30,12 @@ def columns(names: str) -> tuple[str, ...]:
     for name in columns:
         first, dot, rest = name.partition(".")
         if first not in known and (ours := _in_place_of_filter(name, known)):
-            raise ValueError(f"{name!r} is a name of Wireshark; here it is {ours}")
+            raise ValueError(f"{name!r} is a Wireshark field name; use {ours} instead")
         if first not in known:
-            raise ValueError(f"there is no {name!r}; there are {', '.join(known)}")
+            raise ValueError(f"unknown field {name!r}; choose from {', '.join(known)}")
         if dot and rest not in known[first]:
             below = ", ".join(f"{first}.{field}" for field in sorted(known[first]))
-            raise ValueError(f"there is no {name!r}; there are {below or first}")
+            raise ValueError(f"unknown field {name!r}; " + (f"choose from {below}" if below else f"use {first}"))
     return columns
 
 

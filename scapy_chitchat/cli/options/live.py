@@ -37,13 +37,13 @@ _ONLY_PORTS = re.compile(r"(udp (and )?)?port \d+( or (udp )?(port )?\d+)*|udp a
 def _instead_of_filter(expression: str, interfaces: Sequence[str], reads_pipe: str) -> str:
     """Return the advice for a filter expression: the options that select the same, or else a pipe from tcpdump."""
     if expression == "udp":
-        return "instead of this filter expression, write --any-port"
+        return "use --any-port instead of this filter expression"
     if _ONLY_PORTS.fullmatch(expression):
         ports = " ".join(f"--port {port}" for port in re.findall(r"\d+", expression))
-        return f"instead of this filter expression, write {ports}, which also keeps the fragments of large messages"
-    lacking = "no option selects the same as this filter expression"
+        return f"use {ports} instead of this filter expression; that also keeps the fragments of large messages"
+    lacking = "no option is equivalent to this filter expression"
     if "port" in expression:
-        lacking += " (--any-port takes all ports, and unlike a filter on ports it keeps IP fragments)"
+        lacking += " (--any-port captures all ports and, unlike a port filter, keeps IP fragments)"
     interface, quoted = shell.quote(interfaces[0] if len(interfaces) == 1 else "any"), shell.quote(expression)
     if sys.platform == "win32":  # which has no tcpdump, and whose PowerShell damages binary data in pipes
         chosen = interface if len(interfaces) == 1 else "INTERFACE"
@@ -66,7 +66,7 @@ class LiveOptions:
         Sequence[str],
         Option(
             "-i, --interface IFACE",
-            "Network interface, such as eth0; any to capture on all; can be repeated.",
+            "The interface to capture on, such as eth0, or 'any' for all of them. Can be repeated.",
             callback=lambda names: [*filter(None, names)],
             show_default=False,
         ),
@@ -75,7 +75,7 @@ class LiveOptions:
     write: Write = ""
     file_size: Annotated[
         float,
-        Option("-C, --file-size MB", "With -w: begin a new file after this many million bytes.", min=0, max=MOST),
+        Option("-C, --file-size MB", "With -w: start a new file after this many million bytes.", min=0, max=MOST),
     ] = 0.0
     file_count: Annotated[
         int, Option("-W, --file-count N", "With -C: rotate through N files, FILE0, FILE1, ….", min=0, max=_MOST_FILES)
@@ -89,37 +89,43 @@ class LiveOptions:
         str,
         Option(
             "--user, -Z NAME",
-            "When started as root, continue as this user or UID; by default as the one who called sudo, or as nobody.",
+            "When started as root, switch to this user or UID. The default is the user who ran sudo, or nobody.",
         ),
     ] = ""
     no_promiscuous_mode: Annotated[
         bool,
         Option(
             "-p, --no-promiscuous-mode",
-            "Do not put the interface into promiscuous mode, which is only needed at a mirror port.",
+            "Don't put the interface into promiscuous mode. You only need that mode on a mirror port.",
         ),
     ] = False
     capture_with: Annotated[
         str,
         Option(
             "--capture-with WAY",
-            f"One of {', '.join(WAYS[1:])}; auto takes the first that works. Only Linux has the socket.",
+            f"How to capture: {', '.join(WAYS[1:])}, or auto for the first that works. socket is Linux only.",
             callback=_check_way,
             autocompletion=list(WAYS).copy,
         ),
     ] = "auto"
     numeric: Annotated[bool, Option("-n", "No effect: names are never looked up.", panel=_HABITS)] = False
-    line_buffered: Annotated[bool, Option("-l", "No effect: lines are printed at once.", panel=_HABITS)] = False
-    packet_buffered: Annotated[bool, Option("-U", "No effect: packets are saved at once.", panel=_HABITS)] = False
-    snap_length: Annotated[int, Option("-s 0", "No effect: whole packets are captured.", min=0, panel=_HABITS)] = 0
+    line_buffered: Annotated[bool, Option("-l", "No effect: lines are always printed immediately.", panel=_HABITS)] = (
+        False
+    )
+    packet_buffered: Annotated[
+        bool, Option("-U", "No effect: packets are always saved immediately.", panel=_HABITS)
+    ] = False
+    snap_length: Annotated[
+        int, Option("-s 0", "No effect: packets are always captured in full.", min=0, panel=_HABITS)
+    ] = 0
 
     def __post_init__(self) -> None:
         if 0 < self.snap_length < _WHOLE_PACKET:
-            raise WrongUsage(f"-s {self.snap_length} would cut messages off: leave it out, or write -s 0")
+            raise WrongUsage(f"-s {self.snap_length} would truncate messages: leave it out, or use -s 0")
         if (self.file_size and not self.write) or (self.file_count and not self.file_size):
             raise WrongUsage("-C needs -w, and -W needs -C, as in -w gossip.pcapng -C 100 -W 24")
         if self.file_size and is_stream(self.write):
-            raise WrongUsage("-C rotates files, not a pipe or a device")
+            raise WrongUsage("-C can only rotate files, not a pipe or a device")
 
     def lists_interfaces(self) -> bool:
         """Print the interfaces if ``-D`` asks for them. Return True if so, because the command is then done."""
@@ -139,15 +145,15 @@ class LiveOptions:
         if (self.interface or not takes_files) and _EXPRESSION.match(text):
             raise WrongUsage(_instead_of_filter(text, self.interface, reads_pipe))
         if not takes_files and words:
-            what = "leave this out" if self.interface else "name an interface with -i"
+            what = "leave this out" if self.interface else "specify an interface with -i"
             raise WrongUsage(f"{text}: {what}, or read files with 'scapy-chitchat read'")
         if not takes_files and not self.interface:
             known = interface_names() if hasattr(socket, "AF_PACKET") else "-D lists them"
-            raise WrongUsage(f"name an interface with -i: {known}")
+            raise WrongUsage(f"specify an interface with -i: {known}")
         if takes_files and bool(words) == bool(self.interface):
-            raise WrongUsage("name files, or an interface with -i")
+            raise WrongUsage("specify either capture files or an interface with -i")
         if words and self.write:
-            raise WrongUsage("-w saves what -i captures, and cannot be used with files")
+            raise WrongUsage("-w saves a live capture, so it needs -i and cannot be used with files")
 
     def open(self, reading: ReadingOptions, say: Callable[[str], None] = complain) -> LiveSource:
         """Begin to capture on the ports of ``reading``, and drop privileges. ``say``: gets lines for the user."""

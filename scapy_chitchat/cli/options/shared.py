@@ -49,7 +49,7 @@ def check_names(noun: str, names: Iterable[str]) -> Callable[[list[str] | None],
         given = [name.strip() for value in values or () for name in value.split(",") if name.strip()]
         for name in given:
             if name.lower() not in known:
-                raise ValueError(f"there is no {noun} {name!r}; there are {', '.join(known.values())}")
+                raise ValueError(f"unknown {noun} {name!r}; choose from {', '.join(known.values())}")
         return [known[name.lower()] for name in given]
 
     return check
@@ -83,7 +83,7 @@ def check_function(value: str) -> str:
     """Return the value of ``--unwrap`` unchanged. Raises ValueError if it is not ``MODULE:FUNCTION``."""
     module, _, function = value.partition(":")
     if value and not (function.isidentifier() and all(map(str.isidentifier, module.split(".")))):
-        raise ValueError(f"{value!r} is not MODULE:FUNCTION, as in sealed:opened")
+        raise ValueError(f"{value!r} is not in the form MODULE:FUNCTION, such as sealed:opened")
     return value
 
 
@@ -99,9 +99,11 @@ def check_fields(value: str) -> str:
 def check_output(path: str) -> str:
     """Return ``path``, a capture to write. Raises ValueError if it is the terminal, or also gets standard error."""
     if sys.stdout.isatty() and is_standard_output(path):
-        raise ValueError("standard output is a terminal: add > FILE, or | and a program that reads captures")
+        raise ValueError(
+            "standard output is a terminal: redirect it to a file, or pipe it to a program that reads captures"
+        )
     if path and is_same(sys.stdout.fileno() if path == "-" else path, sys.stderr):
-        raise ValueError("standard error goes to the same place and would damage the capture: redirect it elsewhere")
+        raise ValueError("standard error goes to the same place and would corrupt the capture: redirect it elsewhere")
     return path
 
 
@@ -137,57 +139,57 @@ def target_address(target: str, allow_remote: bool) -> Address:
 
 # --- single options ---
 
-Files = Annotated[list[str], Argument("FILE", "Capture files or folders; - for standard input.", role="captures")]
-_WRITE_HELP = "Save the packets to this pcapng file; - for standard output."
+Files = Annotated[list[str], Argument("FILE", "Capture files or folders, or - for standard input.", role="captures")]
+_WRITE_HELP = "Save the packets to this pcapng file, or - for standard output."
 Write = Annotated[str, Option("-w, --write FILE", _WRITE_HELP, callback=check_output, role="output")]
 Count = Annotated[int, Option("-c, --count N", "Stop after N messages.", min=0, max=MOST)]
-Seconds = Annotated[float, Option("--seconds SECONDS", "Stop after this time.", min=0, max=MOST)]
+Seconds = Annotated[float, Option("--seconds SECONDS", "Stop after this many seconds.", min=0, max=MOST)]
 Json = Annotated[bool, Option("--json", "Print one JSON object per line.", panel=OUTPUT)]
 AsGiven = Annotated[bool, Option("--as-given", "Read the files one after the other instead of merging them by time.")]
 Jobs = Annotated[
-    int, Option("--jobs N", "Use N processes; auto for one per CPU.", parser=job_count, show_default=False)
+    int, Option("--jobs N", "Use N processes, or auto for one per CPU.", parser=job_count, show_default=False)
 ]
-Speed = Annotated[float, Option("--speed N", "Play N times as fast as captured.", min=0.001, max=MOST)]
+Speed = Annotated[float, Option("--speed N", "Play back at N times the original speed.", min=0.001, max=MOST)]
 
-To = Annotated[str, Option("--to HOST:PORT", "Gossip address of the node; the default port is 7280.")]
-AllowRemote = Annotated[bool, Option("--allow-remote", "Also allow sending to other machines.")]
+To = Annotated[str, Option("--to HOST:PORT", "The node's gossip address. The port defaults to 7280.")]
+AllowRemote = Annotated[bool, Option("--allow-remote", "Allow sending to other machines.")]
 CLUSTER_ID = Option(
     "--cluster-id, --cluster ID",
-    "The cluster_id in the messages; a node accepts only its own.",
+    "The cluster ID to put in the messages. A node only accepts its own.",
     callback=check_cluster_id,
 )
 """Declares ``--cluster-id`` of the commands that send. Some require a value, others have None as the default."""
 SINCE = Option(
     "--since TIME",
-    "Only from this time on: +12.5 or +10m (after the first message), -10m (before now), 15:04:00 (UTC), a date "
-    "(local time if it has no zone), or seconds since 1970. Z or UTC may follow a time.",
+    "Start at this time: +12.5 or +10m (after the first message), -10m (before now), 15:04:00 (UTC), a date "
+    "(local time unless it has a time zone), or seconds since 1970. You can add Z or UTC after a time.",
     callback=check_moment,
 )
 """Declares ``--since``, which has a former name in ``timeline``."""
-UNTIL = Option("--until TIME", "Only up to this time; as for --since.", callback=check_moment)
+UNTIL = Option("--until TIME", "Stop at this time, in any format that --since accepts.", callback=check_moment)
 """Declares ``--until``, likewise."""
 
 
 def filter_option(usage: str, sentence: str, *, wildcards: bool = True) -> Option:
     """Return a filter whose values add up if it is repeated. An empty value, as of an unset variable, is no value."""
-    rest = "; * and ? are wildcards" if wildcards else ""
-    help = f"{sentence}{rest}; can be repeated."
+    rest = " Accepts * and ? as wildcards." if wildcards else ""
+    help = f"{sentence}.{rest} Can be repeated."
     return Option(usage, help, callback=lambda values: [*filter(None, values)], panel=FILTERS, show_default=False)
 
 
-Observer = Annotated[Sequence[str], filter_option("--observer ID", "Only as seen by this node")]
-Node = Annotated[Sequence[str], filter_option("--node ID", "Only about this node_id")]
+Observer = Annotated[Sequence[str], filter_option("--observer ID", "Show only this node's view")]
+Node = Annotated[Sequence[str], filter_option("--node ID", "Filter by node ID")]
 ClusterId = Annotated[
-    Sequence[str], filter_option("--cluster-id, --cluster ID", "Only this cluster_id", wildcards=False)
+    Sequence[str], filter_option("--cluster-id, --cluster ID", "Filter by cluster ID", wildcards=False)
 ]
-Key = Annotated[Sequence[str], filter_option("--key KEY", "Only about this key")]
-Sender = Annotated[Sequence[str], filter_option("--from WHO", "Only from this IP address, IP:PORT or node_id")]
-Receiver = Annotated[Sequence[str], filter_option("--to WHO", "Only to this IP address, IP:PORT or node_id")]
+Key = Annotated[Sequence[str], filter_option("--key KEY", "Filter by key")]
+Sender = Annotated[Sequence[str], filter_option("--from WHO", "Filter by sender: an IP address, IP:PORT or node ID")]
+Receiver = Annotated[Sequence[str], filter_option("--to WHO", "Filter by receiver: an IP address, IP:PORT or node ID")]
 Ports = Annotated[
     list[int],
     Option(
         "--port PORT",
-        "Read all datagrams from or to this UDP port, and no others; can be repeated.",
+        "Treat all datagrams to or from this UDP port as messages, and ignore the rest. Can be repeated.",
         min=1,
         max=65535,
         panel=FILTERS,
@@ -197,7 +199,7 @@ Types = Annotated[
     list[str],
     Option(
         "--type TYPE,...",
-        f"Only these message types: {', '.join(_TYPES)}.",
+        f"Filter by message type: {', '.join(_TYPES)}.",
         callback=check_names("type", _TYPES),
         autocompletion=_TYPES.copy,
         panel=FILTERS,
@@ -218,7 +220,7 @@ class ReadingOptions:
         bool,
         Option(
             "--dedup",
-            "Skip duplicates of messages that were captured several times, as with -i any. "
+            "Skip the extra copies of messages that were captured more than once, as can happen with -i any. "
             "Cluster states, events and diagnoses ignore duplicates even without this option.",
         ),
     ] = False
@@ -230,7 +232,7 @@ class ReadingOptions:
         str,
         Option(
             "--unwrap MODULE:FUNCTION",
-            "Call this Python function to take the message out of each datagram. Runs the code of the module.",
+            "Call this Python function to extract the message from each datagram. This runs the module's code.",
             callback=check_function,
             role="module",
         ),
@@ -289,7 +291,7 @@ class MessageSubjects(Subjects):
         list[str],
         Option(
             "--status STATUS,...",
-            f"Only with key-values of this status: {', '.join(_STATUSES)}.",
+            f"Filter by the status of a key change: {', '.join(_STATUSES)}.",
             callback=check_names("status", _STATUSES),
             autocompletion=_STATUSES.copy,
         ),
@@ -323,7 +325,7 @@ class PrintingOptions:
         int,
         Option(
             "--limit N",
-            "With -v: print no fields of messages with more than N items; 0: no limit.",
+            "With -v: don't expand messages that have more than N items. Use 0 for no limit.",
             min=0,
             max=MOST,
         ),
@@ -333,32 +335,34 @@ class PrintingOptions:
         str,
         Option(
             "--fields NAME,...",
-            "Print only these fields of the JSON, separated by tabs, as in time,type,delta.key.",
+            "Print only these JSON fields, such as time,type,delta.key, in tab-separated columns.",
             callback=check_fields,
         ),
     ] = ""
     rows: Annotated[
-        bool, Option("--rows", "With --fields: print one row per list entry, as in delta.key,delta.value.")
+        bool, Option("--rows", "With --fields: print one row per list entry, for fields such as delta.key,delta.value.")
     ] = False
     summary: Annotated[
         bool,
         Option(
             "--summary",
-            "Print counts and sizes instead of messages: by type, cluster, pair of addresses and finding. "
+            "Instead of the messages, print counts and sizes by type, cluster, address pair and finding. "
             "With --json, the messages are still printed, and the counts go to standard error.",
         ),
     ] = False
-    stats: Annotated[bool, Option("--stats", "Print counts and speed in place of the messages.")] = False
+    stats: Annotated[bool, Option("--stats", "Instead of the messages, print packet counts and the reading speed.")] = (
+        False
+    )
     types: Types = field(default_factory=list)
     findings: Annotated[
-        bool, Option("--findings", "Only messages that are refused or unusual, with the reasons.", panel=FILTERS)
+        bool, Option("--findings", "Show only invalid or unusual messages, and explain why.", panel=FILTERS)
     ] = False
 
     def __post_init__(self) -> None:
         if self.json + self.verbose + bool(self.fields) > 1:
             raise WrongUsage("choose one of --json, -v and --fields")
         if self.rows and len(self.lists) != 1:
-            raise WrongUsage("--rows needs --fields with columns of one list, such as delta.key,delta.value")
+            raise WrongUsage("--rows needs --fields with fields from exactly one list, such as delta.key,delta.value")
 
     @property
     def lists(self) -> set[str]:

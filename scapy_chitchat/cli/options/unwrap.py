@@ -27,7 +27,7 @@ class Unwrapper:
         try:
             self._function = getattr(import_module(module), function)
         except ImportError as error:
-            raise self._failure(f"{error}; the module must be in this folder or installed") from None
+            raise self._failure(f"{error}; the module must be installed or in the current folder") from None
         except AttributeError as error:
             raise self._failure(str(error)) from None
         except Exception as error:
@@ -41,7 +41,7 @@ class Unwrapper:
         try:
             message = self._function(data)
         except Exception as error:
-            advice = "it must return None for datagrams that it cannot open"
+            advice = "it must return None for datagrams that it cannot unwrap"
             raise self._failure(f"the function raised {error!r}; {advice}") from None
         if message is None or isinstance(message, bytes):
             return message

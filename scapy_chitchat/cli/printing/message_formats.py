@@ -183,7 +183,7 @@ class LinePrinter(Printer):
         values = captured.values()
         items = len(values.get("digest", ())) + len(values.get("delta", ()))
         if 0 < self.options.limit < items:
-            print(f"        {items:,} items not printed; --limit 0 or --json prints them")
+            print(f"        {items:,} items not shown; use --limit 0 or --json to see them")
         else:
             Chitchat(captured.data).show()
 

@@ -66,7 +66,7 @@ class Unmatched:
                 values.append(value)
 
     def line(self, messages: int) -> str | None:
-        """Return the hint, such as ``0 of 12 messages pass --node a: node ids here are b, c``.
+        """Return the hint, such as ``0 of 12 messages match --node a: the node ids seen are b, c``.
 
         ``messages``: how many were read. Return None if there were none, if one has passed, or if there are no filters.
         """
@@ -74,17 +74,17 @@ class Unmatched:
             return None
         given = " ".join(words_of(self._options, [name for each in self._filters for name in each.fields]))
         hints = "; ".join(map(self._hint, self._filters))
-        passes = "passes" if messages == 1 else "pass"
-        return f"0 of {counted(messages, 'message')} {passes} {printable(given)}: {hints}"
+        matches = "matches" if messages == 1 else "match"
+        return f"0 of {counted(messages, 'message')} {matches} {printable(given)}: {hints}"
 
     def _hint(self, of: Filter) -> str:
         noun, values = of.noun, sorted(self.met.values.get(of.noun, ()))
         if "key" in of.fields and self._options.node:
             noun = f"keys of {printable(' or '.join(self._options.node))}"
         if not values:
-            return f"there are no {noun} here"
+            return f"no {noun} were seen"
         if of is PERIOD:
             first, last = values[0], values[-1]
-            return f"{noun} here are {date_text(first)} to {date_text(last)} (+{(last - first) / SECOND:.1f})"
+            return f"the {noun} seen are {date_text(first)} to {date_text(last)} (+{(last - first) / SECOND:.1f})"
         short = [name if len(name) <= _LONGEST_NAME else f"{name[:_LONGEST_NAME]}…" for name in values[:_MOST_NAMES]]
-        return f"{noun} here are {', '.join(map(printable, short))}{' …' if len(values) > _MOST_NAMES else ''}"
+        return f"the {noun} seen are {', '.join(map(printable, short))}{' …' if len(values) > _MOST_NAMES else ''}"

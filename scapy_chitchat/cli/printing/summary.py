@@ -59,7 +59,7 @@ class Summary:
         """Count a message."""
         message, size = captured.message, captured.wire_length
         header = {"type": message.type, "version": message.version} if message else captured.values()
-        version = "refused" if captured.error else f"V{header.get('version', '?')}"
+        version = "invalid" if captured.error else f"V{header.get('version', '?')}"
         self.types.setdefault((str(header.get("type", "?")), version), _Sizes()).add(size, captured.frame)
         self.pairs.setdefault((captured.source, captured.destination), _Sizes()).add(size, captured.frame)
         if message and message.type == "Syn":
@@ -129,19 +129,19 @@ def print_stats(
     """
     rows = [
         ["messages", f"{messages:,}"],
-        ["messages a second", f"{messages / seconds:,.0f}" if seconds else "-"],
-        ["undecodable: a node refuses them", f"{refused:,}"],
+        ["messages per second", f"{messages / seconds:,.0f}" if seconds else "-"],
+        ["invalid: a node would drop them", f"{refused:,}"],
         ["frames", f"{counters.frames:,}"],
         ["bytes captured", f"{counters.bytes:,}"],
         ["UDP datagrams", f"{counters.datagrams:,}"],
-        ["of these not chitchat", f"{counters.other:,}"],
+        ["of which not chitchat", f"{counters.other:,}"],
         ["IP fragments", f"{counters.fragments:,}"],
         ["datagrams reassembled", f"{counters.reassembled:,}"],
         ["lost: fragments missing", f"{counters.incomplete:,}"],
         ["duplicates dropped", f"{counters.duplicates:,}"],
     ]
     if dropped is not None:
-        rows.append(["lost: frames that the kernel dropped", f"{dropped:,}"])
+        rows.append(["lost: frames dropped by the kernel", f"{dropped:,}"])
     print_fitted(console(stderr=stderr), table("Reading", ["what"], ["count"], rows))
 
 

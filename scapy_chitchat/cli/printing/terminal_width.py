@@ -143,7 +143,7 @@ class _NarrowTable:
         if self.hidden:
             losses.append(f"{counted(len(self.hidden), 'column is', 'columns are')} hidden")
         if widths != whole:
-            losses.append("text is cut")
+            losses.append("text is truncated")
         if losses or max(map(_columns, lines)) > self.out.width:
             what = " and ".join(losses).capitalize() if losses else "Rows are wrapped"
             redirection = "2>&1 " if self.out.stderr else ""

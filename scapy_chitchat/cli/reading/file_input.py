@@ -97,4 +97,4 @@ def _unknown_nodes(reader: EngineReader, asked: Sequence[str]) -> str:
     unknown = [name for name in asked if not any(matches(name, node_id) for node_id in known)]
     if not (known and unknown):
         return ""
-    return f"; there is no node {either(unknown)}, but there are {names(known, _MOST_NAMES)}"
+    return f"; there is no node {either(unknown)}: the nodes seen are {names(known, _MOST_NAMES)}"

@@ -34,7 +34,9 @@ def closing_lines(source: LiveSource) -> list[str]:
     """Return why a live capture has failed, what it has lost, and a hint if it looked for tunnels in vain."""
     lines = [*filter(None, [source.failure]), *source.losses()]
     if source.settings.tunnels and not source.counters.tunnels:
-        lines.append(f"no tunnels on {source.place}: they pass the interface with the hosts' own addresses")
+        lines.append(
+            f"no tunnel traffic on {source.place}: look for it on the interface that has the host's own address"
+        )
     return lines
 
 
@@ -42,6 +44,8 @@ def nothing_seen(source: LiveSource) -> str:
     """Return the line to print if a live capture had no message. It names options that may help."""
     line, ports = f"no chitchat messages on {source.place}", ", ".join(map(str, sorted(source.settings.ports)))
     if not ports:
-        return f"{line}, in {counted(source.counters.datagrams, 'UDP datagram')}"
-    more = "" if source.settings.tunnels else ", --tunnels into tunnels"
-    return f"{line} from or to UDP port {ports}; --port names another, --any-port looks at all{more}"
+        return f"{line} among {counted(source.counters.datagrams, 'UDP datagram')}"
+    advice = "use --port for another port, or --any-port for all ports"
+    if not source.settings.tunnels:
+        advice += "; add --tunnels to look inside tunnels"
+    return f"{line} to or from UDP port {ports}; {advice}"

@@ -49,7 +49,7 @@ def test_old_pcap_files_have_their_lengths_the_other_way_round(
 def test_a_pcap_file_of_no_known_version_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "damaged.pcap"
     path.write_bytes(pcap(1, 4, 4, 4))
-    with pytest.raises(CaptureError, match=r"version 1\.4, which is not known"):
+    with pytest.raises(CaptureError, match=r"unknown pcap version 1\.4"):
         CaptureFile(path)
 
 

@@ -91,7 +91,7 @@ PACKINGS: list[Callable[[bytes], bytes]] = [
 def test_zeros_are_refused_before_they_are_unpacked(pack: Callable[[bytes], bytes], start: bytes) -> None:
     packed = io.BytesIO(pack(start + bytes(8 << 20)))
     found: list[Frame] = []
-    with pytest.raises(CaptureError, match=r"no pcap or pcapng capture|holds only zeros after frame"):
+    with pytest.raises(CaptureError, match=r"not a pcap or pcapng capture|contains only zeros after frame"):
         found.extend(CaptureFile(packed))
     assert len(found) == (2 if b"one" in start else 0)
 
@@ -99,7 +99,7 @@ def test_zeros_are_refused_before_they_are_unpacked(pack: Callable[[bytes], byte
 @pytest.mark.parametrize("pack", PACKINGS[1:], ids=["gzip", "zstd", "xz", "lz4", "bzip2"])
 def test_a_damaged_compressed_file_is_not_called_cut_off(pack: Callable[[bytes], bytes]) -> None:
     damaged = io.BytesIO(pack(pcap(b"one"))[:6] + b"\xff" * 100)
-    with pytest.raises(CaptureError, match=r"no pcap or pcapng capture: the compressed file is damaged$"):
+    with pytest.raises(CaptureError, match=r"not a pcap or pcapng capture: the compressed file is damaged$"):
         CaptureFile(damaged)
 
 
@@ -116,7 +116,7 @@ def test_captures_that_were_joined_byte_by_byte_are_read_one_behind_the_other() 
 def test_without_lz4_one_sentence_says_what_to_install(monkeypatch: pytest.MonkeyPatch) -> None:
     packed = io.BytesIO(lz4.frame.compress(pcap(b"one")))
     monkeypatch.setitem(sys.modules, "lz4.frame", None)
-    with pytest.raises(CaptureError, match=r"the capture is compressed with lz4: .*pip install .*lz4 to read it$"):
+    with pytest.raises(CaptureError, match=r"the capture is compressed with lz4: run .*pip install .*lz4 to read it$"):
         CaptureFile(packed)
 
 
@@ -139,12 +139,12 @@ def _tar() -> bytes:
     [
         ("╘├▓í\x02".encode("utf-16"), "PowerShell"),
         (pcap(b"one").decode("utf-8", "replace").encode(), "PowerShell"),
-        (b"12:00:01.123456 IP 10.0.0.1.7280 > 10.0.0.2.7280: UDP, length 60\n", "but text: .* -w"),
-        (b'[{"_index": "packets-2026-11-25"}]\n', "but text: .* -w"),
-        (_tar(), "but an archive: unpack it first"),
-        (gzip.compress(_tar()), "but an archive: unpack it first"),
-        (b"PK\x03\x04\x14\0\0\0", "but an archive: unpack it first"),
-        (b"snoop\0\0\0\0\0\0\2", "editcap converts other formats"),
+        (b"12:00:01.123456 IP 10.0.0.1.7280 > 10.0.0.2.7280: UDP, length 60\n", "this is text; use -w"),
+        (b'[{"_index": "packets-2026-11-25"}]\n', "this is text; use -w"),
+        (_tar(), "this is an archive, so unpack it first"),
+        (gzip.compress(_tar()), "this is an archive, so unpack it first"),
+        (b"PK\x03\x04\x14\0\0\0", "this is an archive, so unpack it first"),
+        (b"snoop\0\0\0\0\0\0\2", "convert it with editcap"),
     ],
     ids=["utf-16", "utf-8", "tcpdump's text", "json", "tar", "tar.gz", "zip", "snoop"],
 )

@@ -34,7 +34,7 @@ def notes_about(packet: Packet, cut: int = 0) -> str:
 def test_only_a_missing_payload_is_damage(name: str) -> None:
     outer, header = HEADERS[name]
     assert notes_about(outer / bytes.fromhex(header)) == ""
-    assert "cut off or damaged" in notes_about(outer / (bytes.fromhex(header) + bytes(40)), cut=40)
+    assert "truncated or corrupt" in notes_about(outer / (bytes.fromhex(header) + bytes(40)), cut=40)
 
 
 def test_a_gre_keepalive_and_its_answer_get_no_note() -> None:

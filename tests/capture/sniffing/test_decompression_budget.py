@@ -33,7 +33,7 @@ def test_messages_with_far_more_operations_than_nodes_send_are_counted_and_not_r
     found, counters = remaining(dense_ack(1, blocks), ack(), dense_ack(2, blocks))
     assert found == [ack()]
     assert list(notes(counters)) == [
-        "2 messages not read: too much work after decompression for a live capture; the last came from 10.0.0.1:4000"
+        "2 messages not read: too much decompressed data for a live capture; the last one came from 10.0.0.1:4000"
     ]
 
 

@@ -190,7 +190,7 @@ def test_nothing_fails_for_an_import_after_the_drop(lab: Lab, command: str, file
     running.end()
     assert re.search(r"Uid:\t65534\t65534\t65534", status)
     assert int(re.findall(r"CapPrm:\t(\w+)", status)[0], 16) == (0 if files == 0o644 else 4)
-    assert ("keeps the right to read" in running.said) == (files == 0o600)
+    assert ("keeps permission to read" in running.said) == (files == 0o600)
 
 
 def test_a_user_may_be_a_number(lab: Lab, command: str) -> None:
@@ -216,7 +216,7 @@ def test_root_without_the_capability_is_told_so(lab: Lab, command: str) -> None:
 def test_a_filter_expression_is_answered_with_the_option(lab: Lab, command: str) -> None:
     refused = lab.start(command, "-i e1 udp port 7281", wait=False)
     assert refused.process.wait(PATIENCE) == 2
-    assert "write --port 7281" in refused.said
+    assert "use --port 7281 instead" in refused.said
     listing = subprocess.run([*lab.host, *SNIFF[:-1], *command.split(), "-D"], capture_output=True, text=True)
     assert re.search(r"(?m)^\d+\. e2$", listing.stdout)
 

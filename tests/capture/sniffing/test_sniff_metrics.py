@@ -127,8 +127,8 @@ def test_a_port_that_is_taken_is_said() -> None:
 def test_without_the_extra_a_line_says_how_to_get_it() -> None:
     said = failing("--metrics", "9117", program=WITHOUT)
     assert said == (
-        "scapy-chitchat: --metrics needs prometheus_client, from the extra 'metrics': "
-        "run pip install '.[metrics]' in the clone, or pip install prometheus_client\n"
+        "scapy-chitchat: --metrics needs prometheus_client, from the 'metrics' extra: "
+        "run pip install '.[metrics]' in the repository, or pip install prometheus_client\n"
     )
 
 

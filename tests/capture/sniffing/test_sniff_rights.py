@@ -99,7 +99,7 @@ def test_root_keeps_a_capture_in_its_own_folder(command: str, tmp_path: Path) ->
     ("arguments", "says"),
     [
         (["-w", "/nowhere/kept.pcapng"], "/nowhere/kept.pcapng: No such file or directory"),
-        (["--user", "no-such-user"], "there is no user no-such-user: name one with --user"),
+        (["--user", "no-such-user"], "there is no user no-such-user: specify one with --user"),
     ],
 )
 def test_what_cannot_be_is_one_line(arguments: list[str], says: str) -> None:
@@ -124,7 +124,7 @@ def test_without_privileges_there_is_one_line() -> None:
     ("system", "has_sudo", "remedy"),
     [
         ("linux", True, "run sudo "),
-        ("linux", False, "run it as root, or install Wireshark and join the group wireshark"),
+        ("linux", False, "run it as root, or install Wireshark and join the wireshark group"),
         ("darwin", True, "ChmodBPF"),
         ("win32", False, "Npcap"),
     ],

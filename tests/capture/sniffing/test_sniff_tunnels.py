@@ -76,7 +76,7 @@ def test_it_is_said_that_there_were_no_tunnels(frames: list[bytes]) -> None:
     with on_link("--tunnels", "-c", "1") as (here, process):
         put_on_wire(here, frames)
         _, said = process.communicate(timeout=PATIENCE)
-    assert ("no tunnels on gossip" in said) == (frames == [PLAIN])
+    assert ("no tunnel traffic on gossip" in said) == (frames == [PLAIN])
 
 
 @pytest.mark.usefixtures("namespaces")

@@ -71,7 +71,7 @@ def test_every_filter_takes_effect_and_is_named_in_the_hint(option: str, tmp_pat
     given = f"{option} {EXCLUDING[option]}".strip()
     done = run("read", *given.split(), tmp_path / "one.pcapng")
     assert (done.returncode, done.stdout) == (0, "")
-    assert ("port 1" if option == "--port" else f"0 of 1 message passes {given}: ") in done.stderr
+    assert ("port 1" if option == "--port" else f"0 of 1 message matches {given}: ") in done.stderr
 
 
 # --- when ---
@@ -157,7 +157,7 @@ def test_a_status_is_chosen_in_any_case() -> None:
     kept = messages("--status", "delete", RESETS)
     assert [message["frame"] for message in kept] == list(dict.fromkeys(frame for frame, _ in found))
     done = run("read", "--status", "Deleted", RESETS)
-    assert "there is no status 'Deleted'; there are Set, Delete, DeleteAfterTtl" in done.stderr
+    assert "unknown status 'Deleted'; choose from Set, Delete, DeleteAfterTtl" in done.stderr
 
 
 def test_key_node_and_status_are_of_one_row() -> None:
@@ -197,7 +197,7 @@ def test_joined_values_can_be_taken_apart() -> None:
 def test_rows_want_one_list(fields: list[str]) -> None:
     done = run("read", "--rows", *fields, THREE)
     assert (done.returncode, done.stdout) == (2, "")
-    assert "columns of one list" in done.stderr
+    assert "fields from exactly one list" in done.stderr
 
 
 # --- written as they were ---
@@ -269,7 +269,7 @@ def test_what_is_read_is_not_written_over(tmp_path: Path) -> None:
     capture.write_bytes(THREE.read_bytes())
     done = run("read", "-w", capture, tmp_path)
     assert (done.returncode, done.stdout, done.stderr.count("\n")) == (1, "", 1)
-    assert "write another file" in done.stderr
+    assert "choose a different output file" in done.stderr
     assert capture.read_bytes() == THREE.read_bytes()
 
 

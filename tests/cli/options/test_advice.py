@@ -33,7 +33,7 @@ def advice(expression, command="sniff"):
     ],
 )
 def test_an_option_is_named_if_it_does_the_same(expression, options):
-    assert re.search(f"write {options}[,;]", advice(expression))
+    assert re.search(f"use {options} instead of", advice(expression))
 
 
 OTHERS = [
@@ -69,4 +69,4 @@ def test_a_kind_of_problem_leads_to_diagnose(kind):
 
 
 def test_another_unknown_kind_lists_the_kinds_of_events():
-    assert "there are joined, " in run("timeline", "--kind", "nonsense", SEVERAL_PORTS).stderr
+    assert "choose from joined, " in run("timeline", "--kind", "nonsense", SEVERAL_PORTS).stderr

@@ -21,7 +21,7 @@ def test_seconds_can_have_a_unit(use: Use) -> None:
     assert isinstance(declared, Option)
     assert {text: replace(declared, min=0).value_of(text, float) for text in DURATIONS} == DURATIONS
     done = run(*use.command.split(), *use.option, "10x")
-    assert (done.returncode, "'10x' is not a duration: write" in done.stderr) == (2, True)
+    assert (done.returncode, "'10x' is not a duration: use" in done.stderr) == (2, True)
 
 
 def test_the_bounds_of_a_duration_are_checked() -> None:

@@ -38,7 +38,7 @@ def test_messages_are_what_the_function_returns() -> None:
 @pytest.mark.parametrize(
     ("name", "says"),
     [
-        ("missing:opened", "No module named 'missing'; the module must be in this folder or installed"),
+        ("missing:opened", "No module named 'missing'; the module must be installed or in the current folder"),
         ("opening:missing", "module 'opening' has no attribute 'missing'"),
         ("broken:opened", "the module cannot be imported: SyntaxError("),
         ("opening:text", "the function returned str; it must return bytes or None"),
@@ -58,7 +58,7 @@ def test_only_one_way_to_find_the_message_can_be_named() -> None:
     done = run("read", CAPTURE, "--unwrap", "opening:unchanged", "--skip-bytes", "1")
     assert done.returncode == 2
     assert "choose one of --skip-bytes and --unwrap" in done.stderr
-    assert "'opening' is not MODULE:FUNCTION" in run("read", CAPTURE, "--unwrap", "opening").stderr
+    assert "'opening' is not in the form MODULE:FUNCTION" in run("read", CAPTURE, "--unwrap", "opening").stderr
 
 
 def test_other_processes_import_the_function_again() -> None:

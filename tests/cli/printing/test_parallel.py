@@ -152,8 +152,7 @@ def test_a_worker_that_is_killed_is_told_in_a_line(reading: subprocess.Popen[byt
     _, told = reading.communicate(timeout=20)
     assert reading.returncode == 1
     assert told.decode() == (
-        "scapy-chitchat: a worker process was killed by signal 9, as the kernel does where memory runs out: "
-        "try fewer --jobs\n"
+        "scapy-chitchat: a worker process was killed by signal 9, possibly because memory ran out: try fewer --jobs\n"
     )
     assert _are_gone(workers)
 
@@ -199,7 +198,7 @@ def test_answers_come_in_order_and_errors_as_they_are() -> None:
         assert list(workers.in_order(tasks)) == list(range(20))
         with pytest.raises(ValueError, match="as asked"):
             list(workers.in_order([lambda worker: worker.ask("fail")]))
-        with pytest.raises(WorkerDied, match="ended with exit code 3"):
+        with pytest.raises(WorkerDied, match="exited with code 3"):
             list(workers.in_order([lambda worker: worker.ask("end")]))
 
 

@@ -41,5 +41,5 @@ def test_a_terminal_gets_no_capture() -> None:
     os.close(theirs)
     os.close(ours)
     assert done.returncode == 2
-    assert "standard output is a terminal: add > FILE" in done.stderr
+    assert "standard output is a terminal: redirect it to a file" in done.stderr
     assert done.stderr.count("\n") == 1

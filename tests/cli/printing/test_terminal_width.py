@@ -165,7 +165,7 @@ def test_a_long_key_loses_its_middle_and_a_long_value_its_end(columns: int, lett
     text = probe(columns, told)
     assert_fits(text, probe(0, told), columns)
     assert re.fullmatch(rf" {POD} first{letter}+ ?… ?{letter}*last begin{letter}+ ?…", rows(text)[-1])
-    assert f"3 columns are hidden and text is cut. {HINT}{PAGER}\n" in text
+    assert f"3 columns are hidden and text is truncated. {HINT}{PAGER}\n" in text
 
 
 def test_hidden_columns_do_not_hide_that_a_key_is_deleted_or_a_generation_replaced() -> None:

@@ -13,7 +13,7 @@ from tests.support import PCAPS
 from tests.support.commands import run
 
 CAPTURES = (PCAPS / "v0-three-nodes.pcap", PCAPS / "v1-five-nodes.pcap")
-BLAME = re.compile(r"\b(None|UNSET|undefined)\b|refused|could not be decoded")
+BLAME = re.compile(r"\b(None|UNSET|undefined)\b|refused|invalid|could not be decoded")
 COMMANDS = (
     "read",
     "read --summary",
@@ -46,7 +46,7 @@ def test_no_command_blames_a_message_or_prints_a_missing_value(pair):
     for command in COMMANDS:
         done = run(*command.split(), pair[1])
         assert not BLAME.search(done.stdout + done.stderr), command
-        assert "cut" in done.stderr, command
+        assert "truncated by the capture" in done.stderr, command
 
 
 def test_sizes_are_those_on_the_wire_and_counts_are_lower_bounds(pair):
