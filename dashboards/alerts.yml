@@ -13,7 +13,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The network splits {{ or $labels.exported_cluster $labels.cluster }} into groups of nodes that do not hear each other. Do not restart nodes: look for the firewall, route or link between the groups. scapy-chitchat diagnose names the nodes of each group."
+          summary: "The network has partitioned {{ or $labels.exported_cluster $labels.cluster }} into groups of nodes that cannot reach each other. Do not restart any nodes: check the firewalls, routes and links between the groups. Run scapy-chitchat diagnose to see which nodes are in each group."
       - alert: ChitchatMembersLost
         # Only a warning: a large scale-down looks the same.
         expr: >-
@@ -24,7 +24,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Only {{ $value }} nodes of {{ or $labels.exported_cluster $labels.cluster }} are alive, less than 70 % of those within the last hour. If you did not remove them, look for what they have in common: a host, a zone, an update."
+          summary: "Only {{ $value }} nodes in {{ or $labels.exported_cluster $labels.cluster }} are alive, which is less than 70% of the peak in the last hour. If you did not remove the others, look for something they have in common, such as a host, a zone or an update."
       - alert: ChitchatMemberDead
         expr: >-
           max by (cluster, exported_cluster) (chitchat_problems{kind=~"dead|unreachable"}) > 0
@@ -33,7 +33,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "At least one node of {{ or $labels.exported_cluster $labels.cluster }} is dead to its peers: it has crashed, is cut off, was scaled down, or is being ignored because it restarted with the same generation ID. scapy-chitchat diagnose names it: restart it if it has stopped, and check its network and its generation ID if it is running. If you removed it, silence this alert until the others forget the node."
+          summary: "At least one node in {{ or $labels.exported_cluster $labels.cluster }} is considered dead by its peers. It has crashed, is unreachable, was scaled down, or is being ignored because it restarted with the same generation ID. Run scapy-chitchat diagnose to find it. If it has stopped, restart it; if it is running, check its network and its generation ID. If you removed it, silence this alert until the others forget it."
       - alert: ChitchatMemberStaysDead
         # What may be the scale-down of a StatefulSet has the severity "warning". A restarted pod is back within 5 minutes.
         expr: >-
@@ -44,7 +44,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "At least one node of {{ or $labels.exported_cluster $labels.cluster }} has been dead to its peers for 5 minutes, and it does not look like a scale-down. Without a metastore, no node is ready. scapy-chitchat diagnose names the node: check its process, its host and its network. If it is running but ignored, restart it with a higher generation ID."
+          summary: "At least one node in {{ or $labels.exported_cluster $labels.cluster }} has been considered dead for 5 minutes, and it does not look like a scale-down. If no metastore is left, the nodes that depend on it are not ready either. Run scapy-chitchat diagnose to find the node, then check its process, its host and its network. If it is running but being ignored, restart it with a higher generation ID."
       - alert: ChitchatNotReady
         expr: >-
           max by (cluster, exported_cluster) (chitchat_problems{kind="not-ready"}) > 0
@@ -54,31 +54,31 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Nodes of {{ or $labels.exported_cluster $labels.cluster }} gossip, but stay NOT_READY, so they get no requests. scapy-chitchat diagnose names them: check the metastore and its database, then their logs."
+          summary: "Some nodes in {{ or $labels.exported_cluster $labels.cluster }} are gossiping but remain NOT_READY, so they receive no requests. Run scapy-chitchat diagnose to find them. Check the metastore and its database first, then the nodes' logs."
       - alert: ChitchatFlapping
         expr: max by (cluster, exported_cluster) (chitchat_problems{kind="paused"}) > 0
         labels:
           severity: warning
         annotations:
-          summary: "A node of {{ or $labels.exported_cluster $labels.cluster }} stops and goes on again and again, so the others consider it dead each time. scapy-chitchat diagnose names it: check its CPU limits and its memory."
+          summary: "A node in {{ or $labels.exported_cluster $labels.cluster }} keeps stalling and resuming, and the others consider it dead each time. Run scapy-chitchat diagnose to find it, then check its CPU limits and its memory."
       - alert: ChitchatRestarting
         expr: max by (cluster, exported_cluster) (chitchat_problems{kind=~"restarted|removed"}) > 0
         labels:
           severity: warning
         annotations:
-          summary: "A node of {{ or $labels.exported_cluster $labels.cluster }} restarts again and again. scapy-chitchat diagnose names it: read the log of its last run."
+          summary: "A node in {{ or $labels.exported_cluster $labels.cluster }} keeps restarting. Run scapy-chitchat diagnose to find it, then read the log from its previous run."
       - alert: ChitchatSameName
         expr: max by (cluster, exported_cluster) (chitchat_problems{kind="same-name"}) > 0
         labels:
           severity: critical
         annotations:
-          summary: "Two running nodes of {{ or $labels.exported_cluster $labels.cluster }} have the same node_id, so the others mix up their states. scapy-chitchat diagnose names both: give one of them another node_id, and restart it."
+          summary: "Two running nodes in {{ or $labels.exported_cluster $labels.cluster }} have the same node_id, so the others mix up their states. Run scapy-chitchat diagnose to find them, then give one of them a different node_id and restart it."
       - alert: ChitchatStuck
         expr: max by (cluster, exported_cluster) (chitchat_problems{kind="stuck"}) > 0
         labels:
           severity: critical
         annotations:
-          summary: "A node of {{ or $labels.exported_cluster $labels.cluster }} has a key-value that is too large for a datagram, so the others get no further changes of this node. scapy-chitchat diagnose names the node: make the value smaller or delete it."
+          summary: "A node in {{ or $labels.exported_cluster $labels.cluster }} has a value that is too large to fit in a datagram, so the others no longer receive any of its changes. Run scapy-chitchat diagnose to find the node, then shrink or delete the value."
       - alert: ChitchatDigestNearLimit
         # Beyond the limit nodes send no digests, so the largest one of the last hour counts.
         expr: >-
@@ -87,26 +87,26 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A digest of {{ or $labels.exported_cluster $labels.cluster }} takes {{ $value }} bytes. If it grows beyond 65,403 bytes, nodes panic, and do not gossip until they are restarted. Each restart adds an entry, so restart only a few nodes at a time; shorten the node_ids, or set all nodes to protocol V1 if they can read it (chitchat 0.12; docs/protocol.md names Quickwit's versions)."
+          summary: "A digest in {{ or $labels.exported_cluster $labels.cluster }} has reached {{ $value }} bytes. If it grows beyond 65,403 bytes, nodes panic and stop gossiping until they are restarted. Each restart adds an entry, so only restart a few nodes at a time. Shorten the node_ids, or switch all nodes to protocol V1 if they can read it (chitchat 0.12 or later; docs/protocol.md lists the Quickwit versions)."
       - alert: ChitchatBadAddress
         expr: max by (cluster, exported_cluster) (chitchat_problems{kind="bad-address"}) > 0
         labels:
           severity: warning
         annotations:
-          summary: "A node of {{ or $labels.exported_cluster $labels.cluster }} advertises an address at which the others cannot reach it. scapy-chitchat diagnose names the node and the address: correct its advertise address, and restart it."
+          summary: "A node in {{ or $labels.exported_cluster $labels.cluster }} is advertising an address that the others cannot reach. Run scapy-chitchat diagnose to find the node and the address, then correct its advertise address and restart it."
       - alert: ChitchatBadCluster
         expr: max by (cluster, exported_cluster) (max_over_time(chitchat_problems{kind="other-cluster"}[5m])) > 0
         labels:
           severity: warning
         annotations:
-          summary: "A node of {{ or $labels.exported_cluster $labels.cluster }} asks nodes of another cluster, and they refuse it. scapy-chitchat diagnose names it: correct its cluster_id or its seeds."
+          summary: "A node in {{ or $labels.exported_cluster $labels.cluster }} is contacting nodes from another cluster, which reject it. Run scapy-chitchat diagnose to find it, then correct its cluster_id or its seeds."
       - alert: ChitchatSlow
         expr: max by (cluster, exported_cluster) (chitchat_problems{kind="slow"}) > 0
         for: 2m
         labels:
           severity: warning
         annotations:
-          summary: "A node or a link of {{ or $labels.exported_cluster $labels.cluster }} answers slowly, always or again and again. scapy-chitchat diagnose names it: check the CPU of the node and the network to it."
+          summary: "A node or link in {{ or $labels.exported_cluster $labels.cluster }} is constantly or repeatedly slow to respond. Run scapy-chitchat diagnose to find it, then check the node's CPU and its network connection."
       - alert: ChitchatNotRead
         # The second part is about losses that are spread over all links.
         expr: >-
@@ -117,35 +117,35 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Messages between live nodes of {{ or $labels.exported_cluster $labels.cluster }} are lost, or the receivers are too busy to read them. Find the nodes with scapy-chitchat diagnose, or with timeline --kind not-read if they are many: check the firewalls and the MTU between them, and the CPU of the receivers."
+          summary: "Messages between live nodes in {{ or $labels.exported_cluster $labels.cluster }} are being lost, or the receivers are too busy to read them. Find the nodes with scapy-chitchat diagnose, or with timeline --kind not-read if there are many. Check the firewalls and the MTU between them, and the receivers' CPU."
       - alert: ChitchatIgnored
         expr: max by (cluster, exported_cluster) (chitchat_problems{kind="ignored"}) > 0
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "Nodes of {{ or $labels.exported_cluster $labels.cluster }} do not answer others, because they cannot read protocol V1. scapy-chitchat diagnose names them: update them to chitchat 0.12 or later, or set the other nodes to V0 until then."
+          summary: "Some nodes in {{ or $labels.exported_cluster $labels.cluster }} are not answering the others, because they cannot read protocol V1. Run scapy-chitchat diagnose to find them, then upgrade them to chitchat 0.12 or later, or switch the other nodes to V0 until you can."
       - alert: ChitchatAlone
         expr: max by (cluster, exported_cluster) (chitchat_problems{kind="alone"}) > 0
         for: 2m
         labels:
           severity: warning
         annotations:
-          summary: "A node of {{ or $labels.exported_cluster $labels.cluster }} knows no other node: its seeds do not answer, or are the node itself. scapy-chitchat diagnose names the node and its seeds: correct them, or check the network to them."
+          summary: "A node in {{ or $labels.exported_cluster $labels.cluster }} has not found any other nodes: its seeds are not answering, or they point to the node itself. Run scapy-chitchat diagnose to find the node and its seeds, then correct the seeds or check that they are reachable."
       - alert: ChitchatApart
         expr: max by (cluster, exported_cluster) (chitchat_problems{kind="apart"}) > 0
         for: 2m
         labels:
           severity: warning
         annotations:
-          summary: "Several clusters have the cluster_id {{ or $labels.exported_cluster $labels.cluster }}, and their nodes do not know each other. scapy-chitchat diagnose names the nodes of each: add a seed of the other cluster if they belong together, or else change one cluster_id."
+          summary: "Several separate clusters are using the cluster_id {{ or $labels.exported_cluster $labels.cluster }}, and their nodes do not know about each other. Run scapy-chitchat diagnose to see which nodes are in each. If they belong together, add a seed from the other cluster; otherwise, change one of the cluster_ids."
       - alert: ChitchatBehind
         expr: max by (cluster, exported_cluster) (chitchat_problems{kind="behind"}) > 0
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: "A node of {{ or $labels.exported_cluster $labels.cluster }} changes its keys faster than gossip spreads them, so the other nodes have old values. scapy-chitchat diagnose names it: let it change its keys less often."
+          summary: "A node in {{ or $labels.exported_cluster $labels.cluster }} is changing its keys faster than gossip can spread them, so the other nodes have stale values. Run scapy-chitchat diagnose to find it, then make it change its keys less often."
   - name: chitchat-gossip
     # Measurements that no single problem explains.
     rules:
@@ -156,19 +156,19 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Of the changes in {{ or $labels.exported_cluster $labels.cluster }}, 5 % take more than 30 seconds to reach all nodes. Find the node that gets them late with scapy-chitchat follow."
+          summary: "In {{ or $labels.exported_cluster $labels.cluster }}, 5% of changes take more than 30 seconds to reach all nodes. Run scapy-chitchat follow to find out which node receives them late."
       - alert: ChitchatResets
         expr: max by (cluster, exported_cluster) (sum by (cluster, exported_cluster, job, instance) (increase(chitchat_resets_total[15m]))) > 2 * max by (cluster, exported_cluster) (chitchat_observers)
         labels:
           severity: warning
         annotations:
-          summary: "Nodes of {{ or $labels.exported_cluster $labels.cluster }} discard their copies of other nodes' states and fetch them again: they were away for longer than deleted keys are kept, or keys are deleted faster than changes spread. Find them with scapy-chitchat timeline --kind reset."
+          summary: "Nodes in {{ or $labels.exported_cluster $labels.cluster }} are discarding their copies of other nodes' states and fetching them again. Either they were away for longer than deleted keys are kept, or keys are being deleted faster than changes spread. Run scapy-chitchat timeline --kind reset to find them."
       - alert: ChitchatRefused
         expr: sum by (instance, code) (increase(chitchat_refused_total[15m])) > 0
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} sees messages that nodes refuse ({{ $labels.code }}): another program sends to the port, or a node has a newer version of the protocol. Find the sender with scapy-chitchat sniff --findings."
+          summary: "{{ $labels.instance }} is seeing invalid messages that nodes drop ({{ $labels.code }}). Either another program is sending to the port, or a node uses a newer version of the protocol. Run scapy-chitchat sniff --findings to find the sender."
   - name: chitchat-exporter
     rules:
       - alert: ChitchatExporterGone
@@ -181,7 +181,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Prometheus reaches no chitchat exporter, so no other alert can fire. Check the process of scapy-chitchat sniff --metrics, and the scrape configuration."
+          summary: "Prometheus cannot reach any chitchat exporter, so no other alert can fire. Check that scapy-chitchat sniff --metrics is running, and check the scrape configuration."
       - alert: ChitchatSilent
         # One host of many may have no node, so one exporter that gets messages is enough. Before the first message the time stamp is 0.
         expr: time() - max by (job, cluster) (chitchat_last_message_timestamp_seconds) > 60
@@ -189,14 +189,14 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "No exporter of the job {{ $labels.job }} has seen a chitchat message for a minute: all nodes are down, or the exporters listen on the wrong interface or port. Check the nodes first, then the options -i and --port."
+          summary: "No exporter in the {{ $labels.job }} job has seen a chitchat message for a minute. Either all nodes are down, or the exporters are listening on the wrong interface or port. Check the nodes first, then the -i and --port options."
       - alert: ChitchatExporterLoses
         expr: sum by (instance) (rate(chitchat_lost_total{reason=~"kernel|fragments"}[5m])) > 0
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "The exporter {{ $labels.instance }} loses frames, so its figures are too low: give it more CPU."
+          summary: "The exporter {{ $labels.instance }} is dropping frames, so its figures are too low. Give it more CPU."
       - alert: ChitchatExporterBlind
         # What nodes on other hosts send to each other does not count.
         expr: min by (cluster, exported_cluster, instance) (chitchat_captured_ratio) < 0.9
@@ -204,10 +204,10 @@ groups:
         labels:
           severity: info
         annotations:
-          summary: "The exporter {{ $labels.instance }} sees only {{ $value | humanizePercentage }} of the messages from and to its nodes of {{ or $labels.exported_cluster $labels.cluster }}, so its figures are too low. Let it listen on all interfaces that the messages pass (-i any), and check whether a mirror port drops frames."
+          summary: "The exporter {{ $labels.instance }} only sees {{ $value | humanizePercentage }} of the messages to and from its nodes in {{ or $labels.exported_cluster $labels.cluster }}, so its figures are too low. Make it listen on every interface that carries the messages (-i any), and check whether a mirror port is dropping frames."
       - alert: ChitchatExporterFlooded
         expr: increase(chitchat_begun_anew_total[1h]) > 0 or chitchat_clusters > 16
         labels:
           severity: warning
         annotations:
-          summary: "The exporter {{ $labels.instance }} sees more clusters or nodes than it can remember: somebody sends invented messages, or nodes have restarted tens of thousands of times. Find the senders with scapy-chitchat sniff."
+          summary: "The exporter {{ $labels.instance }} is seeing more clusters or nodes than it can keep track of. Either someone is sending fake messages, or nodes have restarted tens of thousands of times. Run scapy-chitchat sniff to find the senders."

@@ -19,14 +19,22 @@ _CLUSTER = ("cluster",)
 
 _METRICS = (
     # counted message by message
-    Metric("chitchat_messages_total", "counter", ("type",), "Messages by type; unreadable: those that a node refuses."),
-    Metric("chitchat_bytes_total", "counter", ("type",), "Bytes of these messages, without IP and UDP headers."),
-    Metric("chitchat_refused_total", "counter", ("code",), "Messages that a node refuses, by the code of the finding."),
+    Metric(
+        "chitchat_messages_total",
+        "counter",
+        ("type",),
+        "Messages seen, by type. Invalid messages have the type unreadable.",
+    ),
+    Metric("chitchat_bytes_total", "counter", ("type",), "Total size of the messages, excluding IP and UDP headers."),
+    Metric("chitchat_refused_total", "counter", ("code",), "Invalid messages that a node would drop, by finding code."),
     Metric("chitchat_lost_total", "counter", ("reason",), "Frames and datagrams that could not be read."),
     Metric(
-        "chitchat_passed_over_total", "counter", ("reason",), "Datagrams without a message, and copies of messages."
+        "chitchat_passed_over_total",
+        "counter",
+        ("reason",),
+        "Datagrams skipped as non-chitchat traffic or as duplicates.",
     ),
-    Metric("chitchat_unanswered_total", "counter", ("cluster", "type"), "Messages without an answer in time."),
+    Metric("chitchat_unanswered_total", "counter", ("cluster", "type"), "Messages that were not answered in time."),
     Metric("chitchat_not_read_total", "counter", _CLUSTER, "Messages that the receiver did not read."),
     Metric(
         "chitchat_not_captured_total", "counter", _CLUSTER, "Messages that a node read, but this exporter did not see."
@@ -35,23 +43,23 @@ _METRICS = (
         "chitchat_resets_total",
         "counter",
         _CLUSTER,
-        "Copies of a node's state that another node discarded and started again.",
+        "Number of times that a node discarded its copy of another node's state and fetched it again.",
     ),
-    Metric("chitchat_restarts_total", "counter", _CLUSTER, "Restarts of nodes."),
-    Metric("chitchat_deaths_total", "counter", _CLUSTER, "How often a node started to consider another one dead."),
+    Metric("chitchat_restarts_total", "counter", _CLUSTER, "Node restarts."),
+    Metric("chitchat_deaths_total", "counter", _CLUSTER, "Number of times that a node marked another node as dead."),
     Metric("chitchat_troubles_total", "counter", ("cluster", "event"), "Other events that point to a problem."),
     Metric(
         "chitchat_propagation_seconds",
         "histogram",
         _CLUSTER,
-        "Time until a change has reached all live nodes.",
+        "Time taken for a change to reach all live nodes.",
     ),
     # calculated when Prometheus asks
     Metric(
         "chitchat_problems",
         "gauge",
         ("cluster", "kind", "severity"),
-        "Current problems, as scapy-chitchat diagnose finds them; 0 if there is none of this kind.",
+        "Number of current problems of each kind, as reported by scapy-chitchat diagnose.",
     ),
     Metric(
         "chitchat_nodes_captured",
@@ -63,34 +71,41 @@ _METRICS = (
         "chitchat_captured_ratio",
         "gauge",
         _CLUSTER,
-        "Share of the messages to these nodes that this exporter sees; below 1, some are missing.",
+        "Fraction of the messages to the captured nodes that this exporter sees. Below 1, some are missing.",
     ),
     Metric(
         "chitchat_members",
         "gauge",
         ("cluster", "state"),
-        "Members, by their heartbeats and the verdicts of other nodes.",
+        "Members by state, judged from their heartbeats and from what other nodes think of them.",
     ),
-    Metric("chitchat_observers", "gauge", _CLUSTER, "Members that send messages past this exporter."),
+    Metric("chitchat_observers", "gauge", _CLUSTER, "Members that this exporter sees sending messages."),
     Metric("chitchat_digest_bytes", "gauge", _CLUSTER, "Size of the largest current Syn, which contains a digest."),
-    Metric("chitchat_digest_limit_bytes", "gauge", (), "The largest possible message."),
-    Metric("chitchat_versions_behind", "gauge", _CLUSTER, "Versions that nodes lack of other nodes, summed up."),
-    Metric("chitchat_versions_behind_max", "gauge", _CLUSTER, "The most versions that one node lacks of another one."),
-    Metric("chitchat_phi_max", "gauge", _CLUSTER, "The highest phi that a node has for a member that can be alive."),
-    Metric("chitchat_gossip_interval_seconds", "gauge", _CLUSTER, "Time between gossip rounds, as measured."),
+    Metric("chitchat_digest_limit_bytes", "gauge", (), "Size of the largest possible message."),
+    Metric(
+        "chitchat_versions_behind",
+        "gauge",
+        _CLUSTER,
+        "Total number of versions that nodes are missing from each other.",
+    ),
+    Metric(
+        "chitchat_versions_behind_max", "gauge", _CLUSTER, "The most versions that any node is missing from any other."
+    ),
+    Metric("chitchat_phi_max", "gauge", _CLUSTER, "The highest phi that any node has for a member that may be alive."),
+    Metric("chitchat_gossip_interval_seconds", "gauge", _CLUSTER, "Measured time between gossip rounds."),
     Metric(
         "chitchat_predicted_ratio",
         "gauge",
         _CLUSTER,
-        "Share of digest entries that were predicted correctly; below 0.99, other metrics are less certain.",
+        "Fraction of digest entries that were predicted correctly. Below 0.99, the other metrics are less reliable.",
     ),
-    Metric("chitchat_clusters", "gauge", (), "Clusters that were seen."),
+    Metric("chitchat_clusters", "gauge", (), "Number of clusters seen."),
     Metric("chitchat_last_message_timestamp_seconds", "gauge", (), "Time of the last message."),
     Metric(
         "chitchat_begun_anew_total",
         "counter",
         (),
-        "How often the memory limit was reached and all state was discarded.",
+        "Number of times that the exporter reached its memory limit and discarded all its state.",
     ),
     Metric("chitchat_exporter_info", "gauge", ("version",), "Always 1; the label is the version of scapy-chitchat."),
     # added by --per-node
@@ -98,22 +113,22 @@ _METRICS = (
         "chitchat_node_problems",
         "gauge",
         ("cluster", "node_id", "kind"),
-        "Current problems of the node; absent if it has none.",
+        "The node's current problems. Absent if it has none.",
     ),
     Metric(
         "chitchat_node_observers",
         "gauge",
         ("cluster", "node_id", "verdict"),
-        "How many other nodes consider it alive, or dead.",
+        "Number of other nodes that consider this node alive or dead.",
     ),
     Metric(
         "chitchat_node_versions_behind",
         "gauge",
         ("cluster", "node_id"),
-        "The most versions of this node that another node lacks.",
+        "The most versions that any other node is missing from this node.",
     ),
-    Metric("chitchat_node_phi", "gauge", ("cluster", "node_id"), "The highest phi that another node has for it."),
-    Metric("chitchat_nodes_left_out", "gauge", (), "Members without metrics of their own, because there are too many."),
+    Metric("chitchat_node_phi", "gauge", ("cluster", "node_id"), "The highest phi that any peer has for this node."),
+    Metric("chitchat_nodes_left_out", "gauge", (), "Members that have no per-node metrics because there are too many."),
 )
 
 TABLE = {metric.name: metric for metric in _METRICS}

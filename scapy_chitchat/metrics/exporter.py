@@ -42,7 +42,7 @@ class MetricsExporter:
         """Start the server in a thread. Drop privileges before: the thread would keep its capabilities."""
         self._server.start()
         if not self._server.is_loopback:
-            self._say(f"other machines can read the metrics, too: {self.url}")
+            self._say(f"the metrics are also reachable from other machines: {self.url}")
 
     def take(self, sighting: CapturedMessage) -> None:
         """Take a captured message. Count it a little later, because earlier messages may still arrive after it."""
@@ -64,5 +64,5 @@ class MetricsExporter:
         if self._tally.labels.overflowed and not self._overflow_said:
             self._overflow_said = True
             own = len(self._tally.labels.known)
-            self._say(f"{own} clusters have metrics of their own; those of all others are summed up")
+            self._say(f"only {own} clusters get their own metrics; the rest are added together")
         return current

@@ -44,9 +44,9 @@ _ASKING = (MessageType.Syn.name, MessageType.SynAck.name)
 
 
 def families(tally: Tally, counters: Counters, dropped: int, now: int, *, per_node: bool = False) -> list[Family]:
-    """Return all metrics at ``now``, in nanoseconds since 1970. ``per_node`` adds metrics of single members.
+    """Return all metrics as of ``now``, in nanoseconds since 1970. Set ``per_node`` to add per-node metrics.
 
-    ``tally`` has the numbers of messages and events. ``counters`` has the numbers of frames and datagrams that could
+    ``tally`` holds the message and event counts, and ``counters`` holds the counts of frames and datagrams that could
     not be read. ``dropped`` is the number of frames that the kernel dropped.
     """
     label_of = tally.labels.of
@@ -84,7 +84,7 @@ class _ReadyMetrics(Collector):
 
 
 def written(given: list[Family], accept: str = "") -> tuple[str, bytes]:
-    """Write the metrics in ``given`` as text for an HTTP response. Return the content type and the text.
+    """Format the metrics in ``given`` for an HTTP response, and return the content type and the body.
 
     ``accept``: the Accept header of the request, which selects one of the formats that Prometheus reads.
     """

@@ -41,7 +41,7 @@ _FRONT_PAGE = f"""<!DOCTYPE html>
 <head><title>scapy-chitchat</title></head>
 <body>
 <h1>scapy-chitchat {__version__}</h1>
-<p>Metrics of the chitchat clusters on an interface: <a href="{PATH}">{PATH}</a></p>
+<p>Metrics for the chitchat clusters seen by this exporter: <a href="{PATH}">{PATH}</a></p>
 </body>
 </html>
 """

@@ -103,7 +103,7 @@ class DurationHistogram:
 
 
 class Tally:
-    """The exporter's counters of messages and events. It passes messages to the engine, which finds the events."""
+    """Passes messages to the cluster engine, and counts them and the resulting events for the exporter."""
 
     def __init__(self) -> None:
         self._start_engine()

@@ -20,9 +20,9 @@ _PLACEHOLDER = re.compile(r"\{\{ (?:or \S+ )?\$(?:labels\.)?(\w+).*?\}\}")
 def page() -> Iterator[str]:
     yield "# Alerts"
     yield paragraph(
-        """[dashboards/alerts.yml](../../dashboards/alerts.yml) defines these Prometheus alerts on the
-        [metrics](metrics.md), and has their expressions. An alert fires when its expression has been true for the time
-        in the third column."""
+        """These Prometheus alerts are based on the exporter's [metrics](metrics.md). You'll find their expressions in
+        [dashboards/alerts.yml](../../dashboards/alerts.yml). An alert fires once its expression has been true for the
+        time in the *for* column. Words in capitals, such as CLUSTER, are filled in when it fires."""
     )
     for group in yaml.safe_load(FILE.read_text("utf-8"))["groups"]:
         yield f"## {group['name']}"

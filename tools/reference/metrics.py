@@ -11,14 +11,14 @@ from scapy_chitchat.wire.protocol import MessageType
 from tools.reference.markdown import check_keys, code, paragraph, table
 
 LABELS = {
-    "cluster": "The cluster_id.",
+    "cluster": "The cluster ID.",
     "node_id": "The name of the node.",
-    "type": f"The type of the message: {code(*(each.name for each in MessageType))}, or `unreadable`.",
+    "type": f"The message type: {code(*(each.name for each in MessageType))}, or `unreadable`.",
     "code": "The code of a [decoder finding](findings.md) with the severity `error`.",
-    "reason": "Why something was lost or skipped; see the next table.",
+    "reason": "Why something was lost or skipped. The next table lists the reasons.",
     "event": f"The [kind of event](json.md#kinds-of-events): {code(*TROUBLES)}.",
-    "kind": f"The kind of problem, as `diagnose` names it: {code(*KINDS)}.",
-    "severity": "`problem` or `warning`. Notes and problems that are over are not counted.",
+    "kind": f"The kind of problem, as reported by `diagnose`: {code(*KINDS)}.",
+    "severity": "`problem` or `warning`. Notes aren't counted, and neither are problems that have ended.",
     "state": """`unknown` if no peer's opinion of the member is known. `dead` if the member's heartbeat has stopped, and
         at least half of the peers with a known opinion consider the member dead. Otherwise `alive`.""",
     "verdict": "`alive` or `dead`.",
@@ -28,17 +28,17 @@ LABELS = {
 
 REASONS = {
     "chitchat_lost_total": {
-        "kernel": "Packets came faster than the exporter could read them.",
-        "fragments": "IP fragments of the datagram were missing.",
-        "cut": "The packet was captured only in part.",
-        "short": "The headers of the frame are cut off or damaged.",
-        "link": "The link type of the frame is not supported.",
+        "kernel": "Packets arrived faster than the exporter could read them.",
+        "fragments": "Some of the datagram's IP fragments were missing.",
+        "cut": "Only part of the packet was captured.",
+        "short": "The frame's headers are truncated or damaged.",
+        "link": "The frame's link type is not supported.",
         "tunnel": "The tunnel cannot be decapsulated.",
         "too-deep": "Too many tunnels are nested.",
-        "oversized": "The message would take more work after decompression than the budget of its sender allows.",
+        "oversized": "Once decompressed, the message would exceed its sender's processing budget.",
     },
     "chitchat_passed_over_total": {
-        "no-message": "The datagram is other traffic on the same port.",
+        "no-message": "The datagram uses the same port, but isn't a chitchat message.",
         "doubled": "The message is a duplicate of an earlier captured message.",
     },
 }
@@ -51,19 +51,19 @@ def page() -> Iterator[str]:
     per_node = [each for each in TABLE.values() if "node_id" in each.labels or each.name == "chitchat_nodes_left_out"]
     yield "# Metrics"
     yield paragraph(
-        """`scapy-chitchat sniff --metrics` serves these metrics for Prometheus. A metric whose value is unknown is
-        absent, not 0."""
+        """`scapy-chitchat sniff --metrics` serves these metrics for Prometheus. If a value is unknown, the metric
+        is left out rather than reported as 0."""
     )
     yield _table(each for each in TABLE.values() if each not in per_node)
     yield paragraph(
-        f"""A member is a node that other nodes name in their digests. An observer is a member that sent a message
-        within the last five gossip rounds or the last ten seconds. The buckets of the histogram end at
+        f"""A *member* is a node that other nodes list in their digests. An *observer* is a member that has sent a
+        message within the last five gossip rounds or the last ten seconds. The histogram's buckets end at
         {", ".join(f"{bound:g}" for bound in BUCKETS)} seconds."""
     )
     yield "## With --per-node"
     yield _table(per_node)
     yield "## Labels"
-    yield "The value of a label has at most 64 characters. Control characters are escaped, as in `\\x1b`."
+    yield "Label values are limited to 64 characters. Control characters are escaped, as in `\\x1b`."
     yield table(("label", "values"), ((code(name), text) for name, text in LABELS.items()))
     rows = ((code(name), code(reason), text) for name, own in REASONS.items() for reason, text in own.items())
     yield table(("metric", "reason", "meaning"), rows)

@@ -22,7 +22,7 @@ def _host_and_port(address: str) -> tuple[str, int]:
     """Split the value of ``--metrics``. Raises ValueError if it is neither ``HOST:PORT`` nor a port."""
     host, port = split_address(f"{_LOOPBACK}:{address}" if address.isdecimal() else address)
     if not host or port is None:
-        raise ValueError(f"{address!r} is not HOST:PORT; a port alone is on {_LOOPBACK}")
+        raise ValueError(f"{address!r} is not HOST:PORT, or a port number to listen on at {_LOOPBACK}")
     return host, port
 
 
@@ -41,12 +41,12 @@ class Metrics:
         str,
         Option(
             "--metrics HOST:PORT",
-            f"Serve metrics for Prometheus at this address; a port alone is on {_LOOPBACK}. Messages are then only "
-            "printed with -v, --json or --fields.",
+            f"Serve Prometheus metrics at this address. If you only give a port, the host is {_LOOPBACK}. Messages are "
+            "not printed unless you add -v, --json or --fields.",
             callback=_check_address,
         ),
     ] = ""
-    per_node: Annotated[bool, Option("--per-node", "With --metrics: add metrics for each node, up to 1,000 nodes.")] = (
+    per_node: Annotated[bool, Option("--per-node", "With --metrics, add per-node metrics for up to 1,000 nodes.")] = (
         False
     )
 
@@ -63,6 +63,6 @@ class Metrics:
         try:
             server = Server(*_host_and_port(self.metrics))
         except (OSError, UnicodeError) as error:
-            why = getattr(error, "strerror", None) or "no such name"
+            why = getattr(error, "strerror", None) or "invalid host name"
             raise CommandFailed(f"--metrics {self.metrics}: {why}; choose another address") from None
         return MetricsExporter(server, counters, complain, per_node=self.per_node, poll=poll)
