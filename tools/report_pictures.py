@@ -22,6 +22,8 @@ from tests.support.browser import chromium, opened
 FOLDER = ROOT / "docs" / "pictures"
 TEXT = FOLDER / "report.txt"
 STORY = PCAPS / "story.pcap.gz"
+_WIDTH = 1280
+"""The width of the picture in pixels. It extends down to the end of the first chart."""
 
 
 class _Text(HTMLParser):
@@ -65,9 +67,14 @@ def main() -> int:
         story_page(path)
         TEXT.write_text(text_of(path.read_text(encoding="utf-8")), encoding="utf-8")
         for scheme in ("light", "dark"):
-            with opened(browser, path, scheme=scheme) as shown:
-                shown.page.set_viewport_size({"width": 1280, "height": 1300})
-                shown.page.screenshot(path=FOLDER / f"report-{scheme}.png")
+            with opened(browser, path, _WIDTH, scheme) as shown:
+                chart = shown.page.locator("[data-chart=members]").first
+                bottom = chart.evaluate("chart => chart.getBoundingClientRect().bottom + window.scrollY")
+                shown.page.screenshot(
+                    path=FOLDER / f"report-{scheme}.png",
+                    full_page=True,
+                    clip={"x": 0, "y": 0, "width": _WIDTH, "height": bottom},
+                )
     return 0
 
 
