@@ -67,8 +67,8 @@ def analyze_captures(
     Raises TypeError or ValueError for an invalid argument, and CaptureError if a capture can't be opened.
     """
     paths, end = capture_names("captures", captures, by_capture=True), _time_text(until)
-    check_type("cluster_id", cluster_id, str | None, "a text")
-    check_type("settings", settings, Settings | None, "a Settings")
+    check_type("cluster_id", cluster_id, str | None, "a string")
+    check_type("settings", settings, Settings | None, "a Settings object")
     reading = ReadingSettings(ports, unwrap=unwrap, skip_bytes=skip_bytes)
     reading.check()
     unread: list[str] = []
@@ -104,10 +104,10 @@ def _time_text(until: str | int | datetime | None) -> str:
     """Return the argument ``until`` as a user would type it on the command line; empty for None."""
     if until is None:
         return ""
-    check_type("until", until, str | int | datetime, 'a text such as "+30", a datetime, or nanoseconds since 1970')
+    check_type("until", until, str | int | datetime, 'a string such as "+30", a datetime, or nanoseconds since 1970')
     if isinstance(until, int):
         if until < _LEAST_NANOSECONDS:
-            raise ValueError(f'until: a number is nanoseconds since 1970; write "+{until}" or "{until}" for seconds')
+            raise ValueError(f'until: a number means nanoseconds since 1970; write "+{until}" or "{until}" for seconds')
         until = f"{until // SECOND}.{until % SECOND:09}"
     text = until.isoformat() if isinstance(until, datetime) else until
     try:

@@ -111,14 +111,15 @@ class EngineReader:
         if not self.origin:
             return self._source.why_empty()
         if self.period.end < self.origin:
-            return f"no message by then: the first one came at {date_text(self.origin)}"
+            return f"no messages by that time: the first one is at {date_text(self.origin)}"
         if self._window.has_later_messages:
-            return "no message between --since and --until: choose a longer time"
-        return f"no message after --since: the last one came at {date_text(self.period.latest)}"
+            return "no messages between --since and --until: choose a longer period"
+        return f"no messages after --since: the last one is at {date_text(self.period.latest)}"
 
     def undecoded(self) -> str:
         """Return a line about the messages that could not be decoded; empty if there are none."""
-        refused, advice = self.cluster.refused, "nodes of chitchat 0.13 would drop them; read --findings says why"
+        refused = self.cluster.refused
+        advice = f"chitchat 0.13 would drop {'it' if refused == 1 else 'them'}; run read --findings to see why"
         return (
             f"{refused:,} of {counted(self._feed.messages, 'message')} could not be decoded: {advice}"
             if refused
@@ -130,8 +131,8 @@ class EngineReader:
         if self.cluster.has_digests:
             return ""
         if self._source.captures.counters.cut:
-            return "all digests in this capture are cut off, so no cluster state"
-        return "no digests in this capture, so no cluster state: capture Syn and SynAck messages, too"
+            return "all digests in this capture are truncated, so the cluster state is unknown"
+        return "this capture has no digests, so the cluster state is unknown: capture the Syns and SynAcks too"
 
     def clock(self, zone: Zone) -> Clock:
         """Return the clock that converts times in these captures to text. ``zone``: "utc", "local" or "start"."""

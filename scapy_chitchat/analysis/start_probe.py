@@ -55,15 +55,15 @@ class StartProbe:
             answer = asked.result()
         except (ProbeError, TargetError) as error:
             self._is_over = not isinstance(error, BadClusterError) or len(self._tried) == _MOST_CLUSTERS
-            why = f"{error}; older keys stay unknown"
+            why = f"{error}; keys set before the capture will remain unknown"
             if not self._is_over:
-                why = f"not in cluster {self._tried[-1]}; it is asked again if the capture shows another cluster"
+                why = f"not in cluster {self._tried[-1]}; will try again if another cluster appears in the capture"
             self._say(printable(f"--probe {self._target}: {why}"))
             return []
         self._is_over = self.has_answer = True
         whole = [member for member in answer.members if member.complete]
         some = f"{len(whole):,} of " if len(whole) < len(answer.members) else ""
-        self._say(f"{answer.address} told the keys of {some}{counted(len(answer.members), 'node')}")
+        self._say(f"{answer.address} sent the keys of {some}{counted(len(answer.members), 'node')}")
         return cluster.learn(self._tried[-1], (_section(member) for member in whole if member.max_version))
 
     def _ask(self, cluster_id: str, result: Future[Answer]) -> None:

@@ -144,7 +144,7 @@ class Part:
             return ""
         if -inf < start < reader.first_time - _TOLERANCE or reader.last_time + _TOLERANCE < end < inf:
             covered = f"{clock.text(reader.first_time)} to {clock.text(reader.last_time)}"
-            return f"The messages cover less than was asked for: only {covered}."
+            return f"The messages only cover part of the requested period: {covered}."
         return ""
 
     def _why_not_judged(self, cluster_ids: Sequence[str]) -> str:
@@ -156,17 +156,17 @@ class Part:
         if not reader.messages:
             return reader.why_no_messages()
         if not reader.last_time:
-            return "the packets have no times, so it cannot be known which nodes are alive"
+            return "the packets have no timestamps, so there is no way to tell which nodes are alive"
         if _ONE_REFUSED_IN * reader.cluster.refused >= self._feed.messages:
             return reader.undecoded()
         if why := reader.why_no_digests():
             return why
         if absent := [name for name in cluster_ids if name not in seen]:
             known = names(sorted(seen)) or "no known cluster"
-            return f"no match for cluster {either(absent)}: the messages are of {known}"
+            return f"no match for cluster {either(absent)}: the messages are from {known}"
         if self._judged(cluster_ids):
             return ""
-        return f"{self._extent()} do not show which nodes are alive: capture for 130 s"
+        return f"not enough traffic to tell which nodes are alive ({self._extent()}): capture for 130 s"
 
     def _all_clear(self, cluster_ids: Sequence[str], zone: Zone, *, has_notes: bool) -> tuple[str, list[str]]:
         """Return the all-clear for clusters without a problem or a warning, and a sentence for each of its caveats."""
@@ -186,7 +186,7 @@ class Part:
         if unjudged := [reach.cluster_id for reach in asked if reach not in judged and reach.living]:
             doubts.append(f"Cluster {names(unjudged)} has too few messages for a verdict.")
         if self._feed.first_time - reader.origin > NEAR:
-            doubts.append("Earlier files were not read, so a node that had left the digests by then is not counted.")
+            doubts.append("Earlier files were not read, so nodes that had already left the digests are not counted.")
         return f"{line}.", [*doubts, *filter(None, [caveats.unknown_readiness(judged)])]
 
     def _judged(self, cluster_ids: Sequence[str]) -> list[Reach]:
@@ -202,4 +202,4 @@ class Part:
 
     def _extent(self) -> str:
         reader = self.reader
-        return f"{counted(reader.messages, 'message')} of {duration(reader.last_time - reader.first_time)}"
+        return f"{counted(reader.messages, 'message')} over {duration(reader.last_time - reader.first_time)}"

@@ -18,6 +18,7 @@
   const rowHeight = (rows) => rows > 40 ? 14 : 20;
 
   const safe = (text) => String(text).replace(/&/g, "&amp;").replace(/</g, "&lt;").replace(/>/g, "&gt;");
+  const counted = (number, word) => `${number} ${word}${number === 1 ? "" : "s"}`;
   const narrow = () => window.innerWidth < 600;
   const fitted = (text, data, most = narrow() ? 16 : 40) => safe(text.length > most ? data.short[text] : text);
   const style = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
@@ -39,7 +40,7 @@
   }
 
   const timeAxis = (axis) => ({
-    title: { text: isDate(axis) ? "time" : "seconds from the first message" }, type: isDate(axis) ? "date" : "linear",
+    title: { text: isDate(axis) ? "time" : "seconds since the first message" }, type: isDate(axis) ? "date" : "linear",
   });
 
   function draw(chart, traces, more) {
@@ -57,7 +58,7 @@
   const CHARTS = {
     members(chart, data) {
       const { rows, segments, marks } = data.members;
-      if (!rows.length) return showText(chart, "No generation was seen.");
+      if (!rows.length) return showText(chart, "No nodes were seen.");
       const unit = isDate(data.phi.axis) ? 1000 : 1;
       const label = (row) => data.names[rows[row]];
       const traces = STATES.map((state, number) => {
@@ -96,7 +97,7 @@
       const pair = pairs.find(([from, about]) => about === subject && String(from) === observer);
       const values = pair ? pair[2] : worst[subject];
       if (!values) return showText(chart, "phi is unknown: the capture is too short.");
-      const name = pair ? data.names[pair[0]] : "the largest of all observers";
+      const name = pair ? data.names[pair[0]] : "highest across all observers";
       const ends = [axis.at[0], axis.at[axis.at.length - 1]];
       return draw(chart, [
         {
@@ -118,7 +119,7 @@
         rows: observers.map((node) => data.names[node]), columns: subjects.map((node) => data.names[node]),
         values: behind,
         hover: (row, column, value) => value === null ? `${row} and ${column}: the same node, or unknown`
-          : `${row} lacks ${value} versions of ${column}`,
+          : `${row} is ${counted(value, "version")} behind ${column}`,
       });
     },
 
@@ -128,7 +129,7 @@
       const names = counts.map((_, at) => at < edges.length ? `≤ ${edges[at]} s` : `> ${edges[at - 1]} s`);
       return draw(chart, [{
         type: "bar", x: names, y: counts, marker: { color: BLUE }, hoverinfo: "text",
-        hovertext: counts.map((count, at) => `${count} versions in ${safe(names[at])}`), text: counts.map(String), textposition: "auto",
+        hovertext: counts.map((count, at) => `${counted(count, "version")} took ${safe(names[at])}`), text: counts.map(String), textposition: "auto",
       }], { height: 280, showlegend: false, xaxis: { type: "category" }, yaxis: { title: { text: "versions" } } });
     },
 
@@ -137,12 +138,12 @@
       const summary = block.querySelector("[data-summary=ladder]");
       if (!ladder) {
         summary.textContent = "";
-        return showText(chart, "No change was seen.");
+        return showText(chart, "No changes were seen.");
       }
       const lacking = ladder.lacking.map(([node, reason]) => `${data.names[node]}: ${reason}`);
       summary.textContent = lacking.length ? `Still behind: ${lacking.join("; ")}.` : "No observer is behind.";
       if (data.spread.ladders_left_out) {
-        summary.textContent += ` ${data.spread.ladders_left_out} more changes are not on this page; 'scapy-chitchat follow' prints all.`;
+        summary.textContent += ` ${counted(data.spread.ladders_left_out, "more change")} not shown; run 'scapy-chitchat follow' to see them all.`;
       }
       const there = ladder.there;
       if (!there.length) return showText(chart, "No observer has it.");
@@ -152,7 +153,7 @@
         hovertext: there.map(([node, milliseconds]) => `${safe(data.names[node])} after ${milliseconds / 1000} s`),
         text: there.map(([, milliseconds]) => `${(milliseconds / 1000).toFixed(2)} s`), textposition: "auto", constraintext: "none",
       }], {
-        height: 100 + rowHeight(there.length) * there.length, showlegend: false, xaxis: { title: { text: "seconds after the owner" } },
+        height: 100 + rowHeight(there.length) * there.length, showlegend: false, xaxis: { title: { text: "seconds after the owner announced it" } },
         yaxis: {
           tickvals: there.map((_, at) => at), ticktext: there.map(([node]) => fitted(data.names[node], data)),
           range: [there.length - 0.5, -0.5], showgrid: false, zeroline: false,
@@ -167,15 +168,15 @@
         type: "scatter", mode: "lines", name: kind, x: axis.at, y: counts.map((count) => count / axis.width),
         line: { color: lines[kind][0], dash: lines[kind][1], width: 2 }, hoverinfo: "text",
         hovertext: counts.map((count, at) => `${kind}: ${count} in ${axis.width} s at ${axis.at[at]}`),
-      })), { xaxis: timeAxis(axis), yaxis: { title: { text: "messages a second" }, rangemode: "tozero" } });
+      })), { xaxis: timeAxis(axis), yaxis: { title: { text: "messages per second" }, rangemode: "tozero" } });
     },
 
     prefixes(chart, data) {
       const rows = data.load.prefixes;
-      if (!rows.length) return showText(chart, "No key-value was sent.");
+      if (!rows.length) return showText(chart, "No keys were sent.");
       return draw(chart, [{
         type: "bar", orientation: "h", marker: { color: BLUE }, x: rows.map(([, bytes]) => bytes), y: rows.map((_, at) => at),
-        width: 0.7, hoverinfo: "text", hovertext: rows.map(([prefix, bytes, count]) => `${safe(prefix)}: ${bytes} bytes in ${count} key-values`),
+        width: 0.7, hoverinfo: "text", hovertext: rows.map(([prefix, bytes, count]) => `${safe(prefix)}: ${bytes} bytes in ${counted(count, "key-value pair")}`),
       }], {
         height: 90 + rowHeight(rows.length) * rows.length, showlegend: false, xaxis: { title: { text: "bytes" } },
         yaxis: {
@@ -190,20 +191,20 @@
       if (!senders.length) return showText(chart, "None.");
       return matrix(chart, data, {
         rows: senders, columns: receivers, values: unanswered,
-        hover: (row, column, value) => `${value} of ${row} to ${column} without an answer`,
+        hover: (row, column, value) => `${value} unanswered from ${row} to ${column}`,
       });
     },
 
     digest(chart, data) {
       const { axis, sizes, entries, limit } = data.digest;
-      if (!axis.at.length) return showText(chart, "No Syn was seen.");
+      if (!axis.at.length) return showText(chart, "No Syns were seen.");
       const most = Math.max(...sizes);
       const traces = [{
         type: "scatter", mode: "lines+markers", name: "largest Syn", x: axis.at, y: sizes, line: { color: BLUE, width: 2 },
         marker: { size: 4 }, hoverinfo: "text", connectgaps: true,
         hovertext: sizes.map((size, at) => `${size} bytes, ${entries[at] ?? "unknown"} entries at ${axis.at[at]}`),
       }, {
-        type: "scatter", mode: "lines", name: "nodes can panic above", x: [axis.at[0], axis.at[axis.at.length - 1]],
+        type: "scatter", mode: "lines", name: "nodes can panic above this", x: [axis.at[0], axis.at[axis.at.length - 1]],
         y: [limit, limit], line: { color: ORANGE, dash: "dash", width: 2 }, hoverinfo: "name",
       }];
       return draw(chart, traces, {
@@ -273,7 +274,7 @@
       const subject = Number(this.selects.subject.value);
       const kept = this.data.phi.pairs.filter(([, about]) => about === subject)
         .map(([node]) => [node, this.data.names[node]]);
-      options(this.selects.observer, [["", "the largest of all"], ...kept]);
+      options(this.selects.observer, [["", "all (highest phi)"], ...kept]);
     }
 
     draw(name) {

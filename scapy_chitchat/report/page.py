@@ -134,7 +134,7 @@ def _empty_charts(cluster_charts: Charts) -> set[str]:
 def _unknown(state: ClusterState) -> str:
     replicas = [replica for observer in state.observers for replica in observer.replicas]
     lacking = sum(bool(replica.unknown_versions) for replica in replicas)
-    return f"{lacking:,} of {counted(len(replicas), 'replica')} may have key-values that the capture does not show"
+    return f"{lacking:,} of {counted(len(replicas), 'replica')} may have keys or values that the capture does not show"
 
 
 def embedded(value: object) -> Markup:

@@ -189,16 +189,16 @@ def digest_text(traffic: Traffic) -> str:
     """Return sentences about the largest digest, and about the number of nodes above which digests are too large."""
     largest = traffic.largest_digest()
     if not largest.entries:
-        size = f" Its largest Syn has {largest.size:,} bytes." if largest.size else ""
+        size = f" Its largest Syn is {largest.size:,} bytes." if largest.size else ""
         return f"The capture does not show the size of a digest entry.{size}"
     entry_size = largest.size / largest.entries
     most_nodes = int(DIGEST_PANICS_ABOVE / entry_size)
     is_rough = largest.protocol_version and largest.size < _SMALL_DIGEST
     rough = " This is a rough estimate: small digests compress differently." if is_rough else ""
     return (
-        f"The largest Syn has {largest.size:,} bytes with {counted(largest.entries, 'entry', 'entries')}, "
+        f"The largest Syn is {largest.size:,} bytes and has {counted(largest.entries, 'entry', 'entries')}, "
         f"{entry_size:.0f} bytes each. "
-        f"Nodes can panic above {DIGEST_PANICS_ABOVE:,} bytes, so with more than about {most_nodes:,} nodes.{rough}"
+        f"Nodes can panic above {DIGEST_PANICS_ABOVE:,} bytes, which is about {most_nodes:,} nodes.{rough}"
     )
 
 

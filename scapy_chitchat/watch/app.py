@@ -17,7 +17,7 @@ from scapy_chitchat.analysis.formatting.times import SECOND, Clock, Zone
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.cluster import ClusterState
 from scapy_chitchat.records.identity import ChitchatId
-from scapy_chitchat.util.text import one_line, printable, without_middle
+from scapy_chitchat.util.text import counted, one_line, printable, without_middle
 from scapy_chitchat.watch.rows import EventRows
 from scapy_chitchat.watch.screens import Help, OneNode, Overview, PeerScreen, Problems, TableScreen
 from scapy_chitchat.watch.snapshot import Snapshot
@@ -144,7 +144,7 @@ class WatchApp(App[None]):
             self.message,
             printable(snapshot.failure),
             self._playback(),
-            f"the kernel dropped {snapshot.dropped:,} frames" if snapshot.dropped else "",
+            f"the kernel dropped {counted(snapshot.dropped, 'frame')}" if snapshot.dropped else "",
             *snapshot.losses,
             "? for help",
         ]
@@ -157,7 +157,7 @@ class WatchApp(App[None]):
         if self.snapshot.ended:
             return "end of the capture"
         if self.paused:
-            return "paused: space continues"
+            return "paused: space to resume"
         return "live" if self.live else f"{self.watcher.speed:g}x"
 
     def say(self, message: str) -> None:
@@ -243,11 +243,11 @@ class WatchApp(App[None]):
         """Write the latest frames to a file, unless it exists."""
         try:
             if Path(path).exists():
-                raise FileExistsError(0, "the file exists: choose another name")
+                raise FileExistsError(0, "the file already exists: choose another name")
             with CaptureWriter(path) as writer:
                 for frame in self.watcher.frames():
                     writer.frame(frame)
-                message = f"{writer.packets:,} frames written to {one_line(path)}"
+                message = f"{counted(writer.packets, 'frame')} written to {one_line(path)}"
         except OSError as error:
             message = f"{one_line(path)}: {error.strerror}"
         self.call_from_thread(self.say, message)

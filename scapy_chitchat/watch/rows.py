@@ -24,13 +24,13 @@ from scapy_chitchat.diagnosis import SEVERITIES, Problem, Severity
 from scapy_chitchat.net.addresses import as_in_packets
 from scapy_chitchat.records.classes import Ack, Syn, SynAck
 from scapy_chitchat.records.identity import ChitchatId, id_of
-from scapy_chitchat.util.text import printable, short_names, without_middle
+from scapy_chitchat.util.text import counted, printable, short_names, without_middle
 from scapy_chitchat.wire.protocol import DeletionStatus, MessageType
 
 COLUMNS = {
     "members": (
-        *("node", "considered\nalive by", "versions\nbehind", "state", "phi", "max_\nversion", "keys"),
-        *("heartbeats\na second", "considered\ndead by", "who is\nbehind", "generation", "address"),
+        *("node", "considered\nalive by", "versions\nbehind", "state", "phi", "max\nversion", "keys"),
+        *("heartbeats\nper second", "considered\ndead by", "who is\nbehind", "generation", "address"),
     ),
     "events": ("time", "frame", "what happened", "event"),
     "all-problems": ("severity", "when", "kind", "what is wrong"),
@@ -133,7 +133,7 @@ def first_lines(lacking: str, current: Sequence[Problem], width: int, most: int,
         text, style = f"{problem.severity:<9}{shorten(problem.text, names)}", SEVERITY_STYLES[problem.severity]
         more = wrap(text, max(width, 20), subsequent_indent=" " * 9, break_on_hyphens=False)
         if number and len(lines) + len(more) + (number + 1 < len(current)) > most:
-            lines.append(Text(f"{len(current) - number:,} more: p shows all problems"))
+            lines.append(Text(f"{len(current) - number:,} more: press p to see all problems"))
             break
         lines += [Text(line, style) for line in more]
     return Text("\n").join(lines)
@@ -342,9 +342,9 @@ def _contents(message: CapturedMessage) -> str:
     parts = [f"{message.wire_length:,} B"]
     record = message.message
     if isinstance(record, Syn | SynAck):
-        parts.append(f"digest of {len(record.digest):,} nodes")
+        parts.append(f"digest of {counted(len(record.digest), 'node')}")
     if isinstance(record, SynAck | Ack):
-        parts.append(f"delta of {len(record.delta):,} operations" if record.delta else "empty delta")
+        parts.append(f"delta of {counted(len(record.delta), 'operation')}" if record.delta else "empty delta")
     if message.error:
         parts.append(message.error.code)
     elif record is None:

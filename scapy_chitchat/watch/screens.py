@@ -16,7 +16,7 @@ from scapy_chitchat.analysis.formatting.nodes import key_count, start_text
 from scapy_chitchat.cluster import ClusterState, NodeState
 from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.records.identity import ChitchatId, id_of
-from scapy_chitchat.util.text import printable
+from scapy_chitchat.util.text import counted, printable
 from scapy_chitchat.watch import rows
 from scapy_chitchat.watch.rows import Row
 from scapy_chitchat.watch.snapshot import Snapshot
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 PROMPTS = {
     "search": "search",
-    "filter": "show only rows with this text; empty: all rows",
+    "filter": "only show rows containing this text (leave empty to show all)",
     "time": "seconds from the start, such as 12.5",
     "save": "file to write the frames to, such as seen.pcapng",
 }
@@ -128,11 +128,11 @@ class TableScreen(Screen[None]):
         column = 0 if table.sorted_by is None else table.sorted_by + 1
         if column < len(table.names):
             table.sorted_by = column
-            name = " ".join(table.names[column]).replace("_ ", "_") or "type"
+            name = " ".join(table.names[column]) or "type"
             self.watch_app.say(f"sorted by {name}")
         else:
             table.sorted_by = None
-            self.watch_app.say("in the usual order")
+            self.watch_app.say("back to the default order")
 
     def action_reverse(self) -> None:
         """Reverse the order of the rows in the focused table."""
@@ -154,7 +154,7 @@ class TableScreen(Screen[None]):
     def filter_rows(self, text: str) -> None:
         """Filter the focused table: show only rows that contain ``text``. An empty text shows all rows."""
         self.active.filter = text
-        self.watch_app.say(f"only rows with {printable(text)}; Esc shows all" if text else "")
+        self.watch_app.say(f"only rows with {printable(text)}; Esc clears the filter" if text else "")
 
     def action_ask(self, question: str) -> None:
         """Open the input line. ``question``: what it asks for, a key of PROMPTS."""
@@ -199,13 +199,14 @@ class Overview(TableScreen):
         number = [other.cluster_id for other in snapshot.states].index(state.cluster_id) + 1
         more = f" ({number} of {len(snapshot.states)}, c for the next)" if len(snapshot.states) > 1 else ""
         members = sum(node.run == "current" for node in state.nodes)
-        name = printable(state.cluster_id) if state.cluster_id is not None else "of an unknown cluster_id"
-        healthy = "" if _current_problems(snapshot, state) else ", no problem"
+        name = printable(state.cluster_id) if state.cluster_id is not None else "(unknown ID)"
+        healthy = "" if _current_problems(snapshot, state) else ", no problems"
         if healthy and any(
             each.cluster_id == state.cluster_id and each.severity != "note" for each in snapshot.problems
         ):
             healthy += " now (p shows past ones)"
-        return Text(f"cluster {name}{more}: {members} members, {state.messages:,} messages{healthy}", no_wrap=True)
+        size = f"{counted(members, 'member')}, {counted(state.messages, 'message')}"
+        return Text(f"cluster {name}{more}: {size}{healthy}", no_wrap=True)
 
     def _rows_by_table(self, snapshot: Snapshot, state: ClusterState) -> Iterator[tuple[str, list[Row]]]:
         problems = _current_problems(snapshot, state)
@@ -240,7 +241,7 @@ class Problems(TableScreen):
     TABLES = ("all-problems",)
 
     def _title_text(self, snapshot: Snapshot, state: ClusterState | None) -> Text:
-        return Text("all problems so far, the worst first", no_wrap=True)
+        return Text("all problems so far, worst first", no_wrap=True)
 
     def _rows_by_table(self, snapshot: Snapshot, state: ClusterState) -> Iterator[tuple[str, list[Row]]]:
         problems = [problem for problem in snapshot.problems if problem.cluster_id == state.cluster_id]
@@ -273,8 +274,11 @@ class OneNode(TableScreen):
         title = f"{name}, started {start_text(self.generation.generation_id)}"
         if node is None:
             return Text(f"{title}: not in the cluster at this time", no_wrap=True)
-        more = "" if node.complete else "; there may be more that were not sent in the capture"
-        return Text(f"{title}: {key_count(node)} keys at version {node.max_version:,}{more}", no_wrap=True)
+        more = "" if node.complete else "; others may be missing from the capture"
+        keys = key_count(node)
+        return Text(
+            f"{title}: {keys} {'key' if keys == '1' else 'keys'} at version {node.max_version:,}{more}", no_wrap=True
+        )
 
     def _rows_by_table(self, snapshot: Snapshot, state: ClusterState) -> Iterator[tuple[str, list[Row]]]:
         node = self._node(state)
@@ -306,7 +310,7 @@ class PeerScreen(TableScreen):
 
     def _title_text(self, snapshot: Snapshot, state: ClusterState | None) -> Text:
         name = rows.shorten(printable(self.generation.node_id), self.short_names)
-        return Text(f"messages of {name}, by peer: Enter shows them", no_wrap=True)
+        return Text(f"messages to and from {name}, by peer: press Enter to see them", no_wrap=True)
 
     def _rows_by_table(self, snapshot: Snapshot, state: ClusterState) -> Iterator[tuple[str, list[Row]]]:
         address, clock = self.generation.gossip_advertise_addr, self.watch_app.clock
@@ -338,26 +342,26 @@ class PeerMessages(TableScreen):
 
 
 _HELP = """\
-j k, arrows   down, up                Enter   keys of the node; messages
-g G           first, last row         l       messages of the node, by peer
-PgUp PgDn     one page                Esc q   back; q also quits
-< >           scroll left, right      tab     the other table
-/ n N         search, next, previous  f       show only rows with a text
+j k, arrows   down, up                Enter   open the selected node or peer
+g G           first, last row         l       list the node's messages by peer
+PgUp PgDn     page up, page down      Esc q   go back; q also quits
+< >           scroll left, right      tab     switch to the other table
+/ n N         search, next, previous  f       filter the rows
 s S           sort by next column,    c       next cluster
               reverse the order       w       save the frames so far
-space         pause, continue         p       all problems, also past ones
+space         pause, resume           p       all problems, past and present
 ?             this page
 
-Files only:   left and right go 5 s back and forward, with shift 30 s;
-              t goes to a time in seconds from the start, e to the end.
-Live traffic: space pauses only the screen; no message is missed.
+Files only:   left and right skip 5 s back and forward (30 s with shift);
+              t jumps to a time in seconds from the start, e to the end.
+Live traffic: space only pauses the display, so no messages are missed.
 
 considered alive by   how many of the observers consider the node alive
-versions behind       what the observer that is furthest behind lacks
-state                 problems of the node, or:
-                      not captured: the capture has no message of this node
-                      earlier generation: the node restarted since
-keys                  8+: there may be more, not sent during the capture
+versions behind       the most versions that any one observer is missing
+state                 the node's problems, or:
+                      not captured: no messages from this node were captured
+                      earlier generation: the node has since restarted
+keys                  8+ means at least 8; others may not have been captured
 """
 
 

@@ -32,9 +32,9 @@ def test_what_cannot_be_judged_gets_no_all_clear(tmp_path):
     (tmp_path / "empty.pcap").touch()
     assert analyze_captures(HEALTHY).ok
     for reason, analysis in {
-        "no times": analyze_captures(ROOT / "tests/diagnosis/captures/without-times.pcap.gz"),
+        "no timestamps": analyze_captures(ROOT / "tests/diagnosis/captures/without-times.pcap.gz"),
         "no match for cluster": analyze_captures(HEALTHY, cluster_id="other"),
-        "no message by then": analyze_captures(HEALTHY, until="2001-01-01T00:00:00Z"),
+        "no messages by that time": analyze_captures(HEALTHY, until="2001-01-01T00:00:00Z"),
         "port 9": analyze_captures(HEALTHY, ports=[9]),
         "read completely": analyze_captures(tmp_path / "cut.pcap.gz"),
         "no chitchat messages": analyze_captures(tmp_path / "empty.pcap"),

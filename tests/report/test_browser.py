@@ -66,7 +66,7 @@ def test_picking_a_node_and_hovering_work(browser: Browser, story: Path) -> None
     with opened(browser, story) as shown:
         page = shown.page
         legend = "[data-chart=phi] .legendtext"
-        assert page.text_content(legend) == "the largest of all observers"
+        assert page.text_content(legend) == "highest across all observers"
         page.select_option("select[data-pick=subject] >> nth=0", label="indexer-0")
         page.select_option("select[data-pick=observer] >> nth=0", label="metastore-0")
         assert page.text_content(legend) == "metastore-0"

@@ -77,7 +77,7 @@ def test_members_and_events_are_those_of_the_engine() -> None:
         state = next(state for state in cluster.at() if state.cluster_id == "prod")
         versions = zip(
             column(pilot, "members", 0),
-            column(pilot, "members", COLUMNS["members"].index("max_\nversion")),
+            column(pilot, "members", COLUMNS["members"].index("max\nversion")),
             strict=True,
         )
         assert Counter(versions) == Counter((node.node_id, str(node.max_version)) for node in state.nodes)
@@ -95,7 +95,7 @@ def test_the_problems_that_last_stand_first_and_their_nodes_too() -> None:
         shown = [any(f"problem  {beginning}" in line for line in lines) for beginning in beginnings]
         assert shown == [True, True, False]
         assert "are lost. problem " in " ".join(" ".join(lines).split()), "the first one is whole"
-        assert any("more: p shows all problems" in line for line in lines)
+        assert any("more: press p to see all problems" in line for line in lines)
         assert column(pilot, "members", 0)[:4] == ["indexer-0", "searcher-0", "janitor-0", "control-plane-0"]
         assert column(pilot, "members", COLUMNS["members"].index("state"))[:4] == ["split", "dead", "stuck", ""]
         members = table(pilot, "members")
@@ -117,7 +117,7 @@ def test_the_problems_that_last_stand_first_and_their_nodes_too() -> None:
 def test_problems_without_room_are_counted() -> None:
     (problem,) = [problem for problem in story_problems() if problem.kind == "split"]
     lacking, *lines, more = first_lines("It lacks something.", [problem] * 5, 80, 4, {}).plain.split("\n")
-    assert (lacking, more) == ("It lacks something.", "4 more: p shows all problems")
+    assert (lacking, more) == ("It lacks something.", "4 more: press p to see all problems")
     assert " ".join(lines).split() == [problem.severity, *problem.text.split()]
     assert max(map(len, lines)) <= 80
     assert "more" not in first_lines("", [problem] * 2, 80, 6, {}).plain.splitlines()[-1][:7]
@@ -280,7 +280,7 @@ def test_what_is_saved_is_what_was_seen(tmp_path: Path) -> None:
         ]
         assert [message.data for message in read_messages(path)] == seen
         await pilot.press("w", *str(path), "enter")
-        await until(pilot, lambda: "the file exists" in screen_text(pilot))
+        await until(pilot, lambda: "the file already exists" in screen_text(pilot))
 
     driven(script, size=(200, 36))
 

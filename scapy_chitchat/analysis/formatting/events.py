@@ -50,7 +50,7 @@ def _split(event: Event) -> str:
     is_older = event.from_start is True
     if event.until is not UNSET:
         after = "" if is_older else f" after {duration(event.until - event.since)}"
-        return f"is whole again{after}: it was partitioned into {sides}"
+        return f"has reconnected{after}: it was partitioned into {sides}"
     length = "since before the capture" if is_older else f"for {duration(event.time - event.since)}"
     return f"has been partitioned {length}: messages between {sides} are lost"
 
@@ -63,10 +63,10 @@ def _section(event: Event) -> str:
 
 
 SENTENCES: dict[str, Callable[[Event], str]] = {
-    "joined": lambda event: "is seen for the first time",
+    "joined": lambda event: "was seen for the first time",
     "restarted": lambda event: f"restarted; earlier generation: {generation_text(event.earlier_generation_id or 0)}",
     "same-name": lambda event: f"is the name of two live nodes, at {_addresses(event)}",
-    "address-taken": lambda event: f"now has the address {_addresses(event)} of {printable(event.earlier_node_id)}",
+    "address-taken": lambda event: f"took over the address {_addresses(event)} from {printable(event.earlier_node_id)}",
     "alive": lambda event: f"is alive{_phi(event)}",
     "dead": lambda event: f"is dead{_phi(event)}",
     "dropped": lambda event: "is no longer in the digests",
@@ -82,38 +82,39 @@ SENTENCES: dict[str, Callable[[Event], str]] = {
         f"last {printable(event.last)}"
     ),
     "reset": lambda event: f"had its copy reset: {_section(event)}",
-    "gap": lambda event: f"had an update refused, versions are missing: {_section(event)}",
+    "gap": lambda event: f"had an update rejected because of a version gap: {_section(event)}",
     "inapplicable": lambda event: f"had nothing new in an update: {_section(event)}",
     "stuck": lambda event: (
-        f"has a key-value that fits no datagram; other nodes are {counted(int(event.behind or 0), 'version')} behind"
+        "has a value that is too large to fit in a datagram; "
+        f"other nodes are {counted(int(event.behind or 0), 'version')} behind"
     ),
     "unanswered": lambda event: f"got no answer from {printable(event.to)} to its {event.type}",
-    "not-read": lambda event: f"did not read the {event.type} of {printable(event.source)}: {NOT_READ}",
-    "not-captured": lambda event: f"read {counted(int(event.count or 0), 'message')} that the capture does not have",
+    "not-read": lambda event: f"did not read the {event.type} from {printable(event.source)}: {NOT_READ}",
+    "not-captured": lambda event: f"read {counted(int(event.count or 0), 'message')} missing from the capture",
     "oversized-answer": lambda event: (
-        f"no answer to the Syn of {printable(event.to)} was seen: it fits no datagram, or was lost"
+        f"was not seen answering a Syn from {printable(event.to)}: the answer was too large for a datagram, or was lost"
     ),
     "silent": lambda event: (
         f"sent nothing for {event.seconds:.1f} s, "
         f"{'so others consider it dead' if event.silent == 'subject' else 'and now considers others dead'}"
     ),
     "bad-cluster": lambda event: (
-        f"asked {_observer(event) or printable(event.to)}, which is in another cluster{_other(event)}"
+        f"contacted {_observer(event) or printable(event.to)}, which is in another cluster{_other(event)}"
     ),
     "digest-near-limit": lambda event: (
-        f"has a digest of {event.bytes:,} bytes with {event.entries:,} entries; above {DIGEST_PANICS_ABOVE:,} bytes "
-        "nodes can panic"
+        f"has a digest of {event.bytes:,} bytes with {event.entries:,} entries; "
+        f"nodes can panic above {DIGEST_PANICS_ABOVE:,} bytes"
     ),
     "odd-address": lambda event: (
         f"advertises {_addresses(event)}, where others cannot reach it: {printable(event.why)}"
     ),
     "contested": lambda event: f"has two different values for version {event.version}, key {printable(event.key)}",
-    "contradiction": lambda event: f"cannot be true: {printable(event.what)}",
+    "contradiction": lambda event: f"has contradictory state: {printable(event.what)}",
     "split": _split,
 }
 """The sentence about each kind of event, without the name of its node at the beginning."""
 
-NOT_READ = "lost, or its receive buffer was full"
+NOT_READ = "packet loss or a full receive buffer"
 """Why a node did not read a message."""
 
 LONGEST_VALUE = 80
@@ -158,7 +159,7 @@ _VERDICTS = {
     "dropped": ("is no longer in the digests", "are no longer in the digests"),
     "forgotten": ("was forgotten", "were forgotten"),
     "reset": ("had its copy reset", "had their copies reset"),
-    "gap": ("had an update refused, versions are missing", "had their updates refused, versions are missing"),
+    "gap": ("had an update rejected because of a version gap", "had their updates rejected because of a version gap"),
     "inapplicable": ("had nothing new in an update", "had nothing new in their updates"),
 }
 """The verb for one generation that several observers saw, and for several generations that one observer saw."""
@@ -174,9 +175,9 @@ def together(events: Sequence[Event]) -> str:
         return f"{printable(first.to)} did not answer {_names(event.node_id for event in events)}"
     if first.event == "not-read":
         sources = _names(event.source for event in events)
-        return f"{subject} did not read messages of {sources}: {NOT_READ}"
+        return f"{subject} did not read messages from {sources}: {NOT_READ}"
     if first.event == "bad-cluster":
-        return f"{subject} asked {observers}, in another cluster{_other(first)}"
+        return f"{subject} contacted {observers}, in another cluster{_other(first)}"
     if first.event == "propagated":
         versions_of: dict[str, list[str]] = {}
         for event in events:

@@ -101,12 +101,12 @@ def guesses(estimates: Estimates) -> Iterator[str]:
     """Yield a line for each setting of the nodes that was estimated from the traffic, such as the gossip interval."""
     for name, estimate in (
         ("gossip interval", estimates.gossip_interval),
-        ("grace period of deleted keys", estimates.tombstone_grace),
-        ("grace period of dead nodes", estimates.dead_grace),
-        ("initial interval of the failure detector", estimates.initial_interval),
+        ("grace period for deleted keys", estimates.tombstone_grace),
+        ("grace period for dead nodes", estimates.dead_grace),
+        ("failure detector's initial interval", estimates.initial_interval),
     ):
         if estimate is not None:
-            yield f"{name} {estimate.seconds:g} s, from {counted(estimate.samples, 'observation')}"
+            yield f"{name} {estimate.seconds:g} s ({counted(estimate.samples, 'sample')})"
 
 
 def doubts(state: ClusterState, estimates: Estimates | None) -> Iterator[str]:
@@ -115,13 +115,13 @@ def doubts(state: ClusterState, estimates: Estimates | None) -> Iterator[str]:
     if estimates is None:
         return
     if estimates.not_captured:
-        yield f"{counted(estimates.not_captured, 'message')} that nodes read are not in the capture"
+        yield f"the capture is missing {counted(estimates.not_captured, 'message')} that nodes read"
     if estimates.not_read:
-        yield f"{counted(estimates.not_read, 'message')} not read by the receiver: {NOT_READ}"
+        yield f"{counted(estimates.not_read, 'message was', 'messages were')} sent but never read: {NOT_READ}"
     if estimates.doubled:
-        yield f"{counted(estimates.doubled, 'message')} captured several times, counted once"
+        yield f"ignored {counted(estimates.doubled, 'duplicate message')} in the capture"
     if estimates.unassigned:
-        yield f"{counted(estimates.unassigned, 'message')} of an unknown cluster: no Syn came before"
+        yield f"the cluster of {counted(estimates.unassigned, 'message')} is unknown: no earlier Syn was captured"
 
 
 def gaps(nodes: Sequence[NodeState]) -> Iterator[str]:
@@ -129,12 +129,12 @@ def gaps(nodes: Sequence[NodeState]) -> Iterator[str]:
     incomplete = [node for node in nodes if node.run == "current" and not node.complete]
     if stuck := [node.node_id for node in incomplete if node.stuck]:
         yield (
-            f"the next key-value of {names(stuck, most=3)} fits no datagram: no other node receives it, nor any later "
-            "change"
+            f"a value from {names(stuck, most=3)} is too large to fit in a datagram, so other nodes never receive it "
+            "or any later change"
         )
     if unsent := [node.node_id for node in incomplete if not node.stuck]:
         yield (
-            f"not all keys of {names(unsent, most=3)} are known, because nodes only send changes; to see them all, run "
+            f"some keys of {names(unsent, most=3)} are unknown, because nodes only send changes; to see them all, run "
             "'scapy-chitchat probe' while you capture"
         )
 
@@ -142,7 +142,7 @@ def gaps(nodes: Sequence[NodeState]) -> Iterator[str]:
 def confidence(state: ClusterState, estimates: Estimates | None) -> str:
     """Return a sentence about how reliable a state is: how many digest entries the engine predicted correctly."""
     if state.predicted is None or estimates is None:
-        return "no digest entry could be predicted: too few messages"
+        return "accuracy: unknown, because there are too few messages to check this state against"
     entries = counted(estimates.entries, "digest entry", "digest entries")
-    text = f"check of this state: {state.predicted:.2%} of {entries} were predicted correctly"
-    return text if state.predicted >= 0.99 else f"{text}: messages are missing, or nodes have other settings"
+    text = f"accuracy: this reconstruction correctly predicted {state.predicted:.2%} of {entries}"
+    return text if state.predicted >= 0.99 else f"{text}; messages are missing, or the nodes use other settings"

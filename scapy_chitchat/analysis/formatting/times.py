@@ -100,8 +100,8 @@ def parse_moment(text: str) -> Moment:
         return _parse_date(bare, is_utc=bare != text)
     except (ValueError, OverflowError, OSError):
         raise ValueError(
-            f"{text!r} is no time: write 2026-11-25T16:30:00Z, 16:30:00 (UTC), seconds since 1970, +12.5 or +10m "
-            "for a time after the first message, or -10m for ten minutes ago"
+            f"{text!r} is not a valid time: use 2026-11-25T16:30:00Z, 16:30:00 (UTC), seconds since 1970, +12.5 or "
+            "+10m for a time after the first message, or -10m for ten minutes ago"
         ) from None
 
 
@@ -208,10 +208,10 @@ class TimeRange:
                 meanings.append(f"{meaning}, because it counts back from now")
             elif moment.counts_from == "midnight" and (is_empty or end + DAY <= self.latest):
                 meanings.append(meaning)
-                advice = advice or "; write the date for another day"
+                advice = advice or "; include the date to choose another day"
         if not meanings:
             return ""
-        result = f"no message is selected{self._nearest_message()}: " if is_empty else ""
+        result = f"no messages are selected{self._nearest_message()}: " if is_empty else ""
         return f"{'all messages are selected: ' if is_whole else result}{'; '.join(meanings)}{advice}"
 
     def _nearest_message(self) -> str:

@@ -12,10 +12,10 @@ from scapy_chitchat.records.identity import ChitchatId, id_of
 
 WHY_BEHIND: dict[Why | None, str] = {
     "no-round": "no gossip with a node that has it",
-    "gap": "its copy lacks earlier versions",
-    "stuck": "the next key-value fits no datagram",
+    "gap": "it is missing earlier versions",
+    "stuck": "a value is too large for a datagram",
     "not-read": "sent, but not read",
-    "silent": "it sends nothing any more",
+    "silent": "it has stopped sending",
     None: "not yet",
 }
 """The reasons why an observer lacks a version, in words."""

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections import Counter
 from dataclasses import dataclass
@@ -14,7 +15,7 @@ from scapy_chitchat.analysis.formatting.nodes import EARLIER, gaps, start_text
 from scapy_chitchat.analysis.formatting.times import SECOND, Clock
 from scapy_chitchat.analysis.formatting.views import WHY_BEHIND
 from scapy_chitchat.analysis.reader import EngineReader
-from scapy_chitchat.cli.common import complain, console, counted
+from scapy_chitchat.cli.common import WrongUsage, complain, console, counted
 from scapy_chitchat.cli.declarations import Argument, Command, Option
 from scapy_chitchat.cli.options.clusters import DetectorOptions, Times
 from scapy_chitchat.cli.options.shared import FILTERS, OUTPUT, ClusterId, FileOptions, Files, Json, Node
@@ -38,19 +39,23 @@ class FollowOptions(FileOptions, Times, DetectorOptions):
     PANEL: ClassVar[str] = FILTERS
     node: Node = ()
     cluster: ClusterId = ()
-    last: Annotated[int, Option("--last N", "Only the last N versions.", min=1, panel=OUTPUT)] = 1000
+    last: Annotated[int, Option("--last N", "Only show the last N versions.", min=1, panel=OUTPUT)] = 1000
     json: Json = False
 
 
-def follow(key: Key, files: Files, options: FollowOptions) -> int:
+def follow(key: Key, options: FollowOptions, files: Files = []) -> int:  # noqa: B006
     """Read the files and print when each node had each version of the key. Return the exit code."""
+    if not files:  # checked here, because the parser would take a lone file for the key and ask for FILE
+        if key == "-" or os.path.exists(key):
+            raise WrongUsage(f"Missing argument 'KEY': put the key to follow before {printable(key)}")
+        raise WrongUsage("Missing argument 'FILE': specify a key, followed by at least one capture")
     nodes = tuple(map(literal, options.node or ["*"]))
     settings = options.settings(follow=(literal(key), nodes), follow_limit=options.last + 1)
     source = FileInput(files, options)
     reader = EngineReader(source, EngineFeed(Cluster(settings)))
     with (
         only_printing(source.exit_code),
-        source.until_ctrl_c("interrupted: this is the state at the last message that was read"),
+        source.until_ctrl_c("interrupted: showing the state as of the last message read"),
     ):
         reader.read()
     steps = [step for step in reader.cluster.followed() if not options.cluster or step.cluster_id in options.cluster]
@@ -62,10 +67,11 @@ def follow(key: Key, files: Files, options: FollowOptions) -> int:
             else:
                 is_shortened |= print_step(step, reader.clock(options.zone))
         if is_shortened:
-            console().print(f"Some rows are shortened. For the full rows, add {PAGER}", style="dim")
+            console().print(f"Some rows are shortened. To see them in full, add {PAGER}", style="dim")
         sys.stdout.flush()
     if len(steps) > options.last:
-        complain(f"only the last {counted(options.last, 'version')}; --last shows more")
+        shown = "version" if options.last == 1 else counted(options.last, "version")
+        complain(f"showing only the last {shown}; increase --last to see more")
     code = finish(source, reader, "" if steps else f"no match for key {key!r}", options.node)
     for state in reader.states(options.cluster):
         for gap in gaps([node for node in state.nodes if matches(options.node or "*", node.node_id)]):
@@ -106,9 +112,10 @@ def print_step(step: Step, clock: Clock) -> bool:
     if not step.rungs:
         total = "no other node was there to receive it"
     elif behind:
-        total = f"{counted(len(delays), 'observer')} had it, {behind} did not"
+        total = f"reached {len(delays):,} of {counted(len(step.rungs), 'observer')}"
     else:
-        total = f"{counted(len(delays), 'observer')}, all had it after {longest / SECOND:.3f} s"
+        everyone = "the only observer" if len(delays) == 1 else f"all {len(delays):,} observers"
+        total = f"reached {everyone} in {longest / SECOND:.3f} s"
     out.print(f"  {total}\n")
     return names != full_names or reason > room
 
@@ -140,14 +147,16 @@ def _full_name(generation: ChitchatId) -> str:
 COMMAND = Command(
     follow,
     more="""
-Prints each version of the key: its value, when the node that owns the key set it, and how many seconds later each other
-node had it. Nodes that do not have it at the end of the capture are last, with the reason.
+For each version of the key, this prints the value, when the key's owner set it, and how many seconds it took to reach
+each of the other nodes. Nodes that still don't have it at the end of the capture are listed last, with the reason.
 
-A change becomes visible with the owner's next message, so the real times can be longer by up to one gossip interval.
+A change only shows up in the capture when its owner next sends a message, so the real delays can be up to one gossip
+interval longer.
 """,
     examples=(
         "scapy-chitchat follow readiness capture.pcap",
         "scapy-chitchat follow readiness --node indexer-0 --last 3 capture.pcap",
-        "scapy-chitchat follow 'indexer.task:*' --json capture.pcap | jq '.observers[] | select(.time == null)'",
+        "scapy-chitchat follow 'indexer.task:*' --json capture.pcap \\\n"
+        "    | jq '.observers[] | select(.time == null)'",
     ),
 )

@@ -130,15 +130,15 @@ def _page(
 COMMAND = Command(
     report,
     more="""
-The page begins with the problems that 'scapy-chitchat diagnose' prints. Charts follow: nodes over time, phi, missing
-versions, how fast changes spread, traffic, the size of digests, and findings. The page is one file that opens offline
-and makes no network requests. The command needs the extra 'report'.
+The page starts with the problems that 'scapy-chitchat diagnose' would report. It then shows the nodes over time, phi,
+missing versions, how quickly changes spread, traffic, digest sizes and decoder findings. It is a single file that works
+offline and makes no network requests. This command needs the 'report' extra.
 
---since and --until select a part of the capture, as in diagnose. After Ctrl-C, the page shows what was read so far.
+Use --since and --until to report on part of the capture. If you press Ctrl-C, the page shows what was read so far.
 """,
     examples=(
         "scapy-chitchat report capture.pcap -o report.html",
-        "scapy-chitchat report --cluster-id prod --utc gossip-*.pcap -o report.html",
+        "scapy-chitchat report --cluster-id prod --utc gossip-*.pcap \\\n    -o report.html",
         "scapy-chitchat report --since 14:00 --until 14:30 ring/ -o report.html",
         "scapy-chitchat report capture.pcap -o - | ssh desk 'cat > report.html'",
     ),

@@ -59,14 +59,14 @@ class StateOptions(FileOptions, Subjects, Times, DetectorOptions):
         str,
         Option(
             "--at TIME",
-            "Show the state at this time: a date (local time unless Z or UTC follows), 15:04:00 (UTC), seconds since "
-            "1970, or +12.5 or +10m (after the first message). The default is the end.",
+            "Show the state at this time instead of at the end. Use a date (local time unless followed by Z or UTC), "
+            "15:04:00 (UTC), seconds since 1970, or an offset from the first message, such as +12.5 or +10m.",
             callback=check_moment,
         ),
     ] = ""
     observer: Observer = ()
     keys: Annotated[bool, Option("--keys", "Also print keys and values.")] = False
-    differences: Annotated[bool, Option("--differences", "Only what nodes disagree on.")] = False
+    differences: Annotated[bool, Option("--differences", "Only show what the nodes disagree on.")] = False
     wide: Annotated[bool, Option("--wide", "Print all columns.")] = False
     json: Json = False
 
@@ -82,7 +82,7 @@ def state(files: Files, options: StateOptions) -> int:
     reader = EngineReader(source, EngineFeed(cluster, diagnosis), window)
     with (
         only_printing(source.exit_code),
-        source.until_ctrl_c("interrupted: this is the state at the last message that was read"),
+        source.until_ctrl_c("interrupted: showing the state as of the last message read"),
     ):
         reader.read()
     states = [(part, whole) for whole in reader.states(options.cluster, period) if (part := narrowed(whole, options))]
@@ -95,7 +95,7 @@ def state(files: Files, options: StateOptions) -> int:
         sys.stdout.flush()
     if reader.messages and period and not window.has_later_messages and not options.json:
         last = reader.clock(options.zone).text(reader.last_time)
-        complain(f"no messages after {last}: from then on, all nodes count as silent")
+        complain(f"there are no messages after {last}, so all nodes are treated as silent from then on")
     return finish(source, reader, "" if states else _why_nothing(options), [*options.node, *options.observer])
 
 
@@ -121,8 +121,8 @@ def _print_clusters(
     lacking = {coverage.cluster_id: coverage.text for coverage in reader.cluster.coverage()}
     for part, whole in states[:_MOST_CLUSTERS]:
         if not whole.nodes:
-            messages = f"{counted(whole.messages, 'message')} of cluster {printable(whole.cluster_id)}"
-            console().print(f"No node is named in {messages}.\n", markup=False)
+            messages = f"{counted(whole.messages, 'message')} from cluster {printable(whole.cluster_id)}"
+            console().print(f"No nodes were found in {messages}.\n", markup=False)
             continue
         if not (options.observer or options.key or options.node or options.differences):
             own_problems = [problem for problem in problems if problem.cluster_id == part.cluster_id]
@@ -130,13 +130,13 @@ def _print_clusters(
         clock = reader.clock(options.zone)
         StateTables(part, whole, estimates.get(part.cluster_id), options, clock).print_cluster()
     if more > 0:
-        console().print(f"{counted(more, 'more cluster')}: --cluster ID prints one, --json all")
+        console().print(f"{counted(more, 'more cluster')} not shown: use --cluster ID to see one, or --json for all")
 
 
 def _why_nothing(options: StateOptions) -> str:
     filters = {"cluster": options.cluster, "node": options.node, "key": options.key, "observer": options.observer}
     given = [f"{name} {either(value)}" for name, value in filters.items() if value]
-    return f"no match for {', '.join(given)}" if given else "these messages name no node"
+    return f"no match for {', '.join(given)}" if given else "no nodes were found in these messages"
 
 
 # --- the part of a state that the options ask for ---
@@ -186,22 +186,22 @@ def _mark_earlier(row: Row) -> Row:
     return {"node": node}
 
 
-_FIT = Fit(("versions behind", "phi", "address", "keys", "max_version", "heartbeats behind"))
+_FIT = Fit(("versions behind", "phi", "address", "keys", "max version", "heartbeats behind"))
 _WIDE_FIT = Fit(
     # first the columns that only --wide has, or that say more with it
     (
         "considered dead by",
-        "named",
+        "digests",
         "versions behind",
         "generation",
         "heartbeat",
-        "last_gc_version",
+        "last GC version",
         "per second",
         *_FIT.optional[1:],
     ),
     if_hidden={"generation": _mark_earlier},
 )
-_DIFFERENCES_FIT = Fit(("max_version", "phi", "generation"), if_hidden={"generation": _mark_earlier})
+_DIFFERENCES_FIT = Fit(("max version", "phi", "generation"), if_hidden={"generation": _mark_earlier})
 
 
 class StateTables:
@@ -217,7 +217,7 @@ class StateTables:
         self.part, self.whole, self.estimates, self.options, self.clock = part, whole, estimates, options, clock
         self.views = ViewsInWords(whole)
         self.out = console()
-        self.cluster = "of an unknown cluster_id" if part.cluster_id is None else printable(part.cluster_id)
+        self.cluster = "(unknown ID)" if part.cluster_id is None else printable(part.cluster_id)
         self.time = clock.text(part.time)
 
     def print_cluster(self) -> None:
@@ -237,7 +237,7 @@ class StateTables:
             if not options.key:
                 self._print_nodes()
             if has_keys:
-                self._print_keys(f"Keys of cluster {self.cluster} at {self.time}", self.part.nodes)
+                self._print_keys(f"Keys in cluster {self.cluster} at {self.time}", self.part.nodes)
         self._print_notes()
 
     def _print_rows(self, title: str, words: list[str], numbers: list[str], rows: Iterable[dict[str, str]]) -> None:
@@ -258,16 +258,16 @@ class StateTables:
             "generation": start_text(generation.generation_id, is_earlier=is_earlier),
             "address": generation.gossip_advertise_addr,
             "heartbeat": f"{generation.heartbeat:,}",
-            "last_gc_version": f"{generation.last_gc_version:,}",
+            "last GC version": f"{generation.last_gc_version:,}",
             "keys": key_count(generation),
         }
 
     def _print_nodes(self) -> None:
         title = f"Cluster {self.cluster} at {self.time}: {counted(self.part.messages, 'message')}"
-        words, numbers = ["node", "address"], ["considered alive by", "versions behind", "phi", "max_version", "keys"]
+        words, numbers = ["node", "address"], ["considered alive by", "versions behind", "phi", "max version", "keys"]
         if self.options.wide:
             words = ["node", "generation", "address", "considered alive by", "considered dead by"]
-            numbers = ["versions behind", "phi", "heartbeat", "per second", "max_version", "last_gc_version", "keys"]
+            numbers = ["versions behind", "phi", "heartbeat", "per second", "max version", "last GC version", "keys"]
         self._print_rows(title, words, numbers, map(self._node_row, self.part.nodes))
 
     def _node_row(self, node: NodeState) -> dict[str, str]:
@@ -280,23 +280,23 @@ class StateTables:
             "versions behind": f"{lag} ({behind})" if behind and self.options.wide else lag,
             "phi": self.views.phi(node),
             "per second": "-" if node.heartbeat_rate is None else f"{node.heartbeat_rate:,.1f}",
-            "max_version": f"{node.max_version:,}",
+            "max version": f"{node.max_version:,}",
         }
 
     def _print_replicas_of(self, observer: ObserverState, title: str) -> None:
         """Print what one node, the observer, knows of the others: a row for each of its replicas."""
-        words, numbers = ["node", "verdict"], ["phi", "heartbeats behind", "max_version", "versions behind", "keys"]
+        words, numbers = ["node", "verdict"], ["phi", "heartbeats behind", "max version", "versions behind", "keys"]
         if self.options.wide:
-            words = ["node", "generation", "address", "verdict", "named"]
-            numbers = ["phi", "heartbeat", "heartbeats behind", "max_version", "versions behind"]
-            numbers += ["last_gc_version", "keys"]
+            words = ["node", "generation", "address", "verdict", "digests"]
+            numbers = ["phi", "heartbeat", "heartbeats behind", "max version", "versions behind"]
+            numbers += ["last GC version", "keys"]
         rows = (self._replica_row(observer, replica) for replica in observer.replicas)
         self._print_rows(title, words, numbers, rows)
         reasons = {replica.in_digest for replica in observer.replicas if replica.presumed}
         if True in reasons:
-            self.out.print("?: sent to this node, but it is not certain that it was read")
+            self.out.print("?: this version was sent to the node, but may not have been read")
         if False in reasons:
-            self.out.print("?: this node no longer names it in its digests, and may have forgotten it")
+            self.out.print("?: the node no longer lists this member in its digests, and may have forgotten it")
 
     def _replica_row(self, observer: ObserverState, replica: ReplicaState) -> dict[str, str]:
         """Return the cells about a replica, by the title of their column."""
@@ -305,10 +305,10 @@ class StateTables:
         return {
             **self._generation_cells(replica),
             "verdict": "itself" if id_of(replica) == id_of(observer) else _VERDICTS[replica.alive],
-            "named": "" if replica.in_digest else "not in its digests",
+            "digests": "" if replica.in_digest else "not listed",
             "phi": "-" if replica.phi is None else f"{replica.phi:.2f}",
             "heartbeats behind": "-" if lag is None else f"{lag:,}",
-            "max_version": f"{replica.max_version:,}{'?' if replica.presumed else ''}",
+            "max version": f"{replica.max_version:,}{'?' if replica.presumed else ''}",
             "versions behind": f"{self.views.lacks(replica):,}",
         }
 
@@ -352,12 +352,12 @@ class StateTables:
         for node in () if self.options.observer else self.part.nodes:
             name, generation, version = printable(node.node_id), start_text(node.generation_id), f"{node.max_version:,}"
             for observer in self.views.without(node):
-                rows.append([name, generation, printable(observer.node_id), "does not know it", "-", version, "-"])
+                rows.append([name, generation, printable(observer.node_id), "not known to it", "-", version, "-"])
         if not rows:
-            self.out.print(f"All observers of cluster {self.cluster} agree at {self.time}.")
+            self.out.print(f"All observers in cluster {self.cluster} agree at {self.time}.")
             return
-        title = f"What observers of cluster {self.cluster} disagree on at {self.time}"
-        titles, numbers = ["node", "generation", "observer", "verdict"], ["max_version", "versions behind", "phi"]
+        title = f"Differences between observers in cluster {self.cluster} at {self.time}"
+        titles, numbers = ["node", "generation", "observer", "verdict"], ["max version", "versions behind", "phi"]
         print_table(self.out, title, titles, numbers, sorted(rows), _DIFFERENCES_FIT)
 
     def _print_notes(self) -> None:
@@ -374,8 +374,9 @@ class StateTables:
 COMMAND = Command(
     state,
     more="""
-Nodes send a key only when it changes, so keys from before the capture are unknown. A + after the number of keys means
-that there may be more. To see them all, run 'scapy-chitchat probe' while you capture: the node then sends all its keys.
+Nodes only send a key when it changes, so a capture usually doesn't include keys that were set before it started. A +
+after the number of keys means that there may be more. To see them all, run 'scapy-chitchat probe' while you capture,
+which makes the node send all its keys.
 """,
     examples=(
         "scapy-chitchat state capture.pcap",
@@ -383,6 +384,6 @@ that there may be more. To see them all, run 'scapy-chitchat probe' while you ca
         "scapy-chitchat state --key readiness capture.pcap",
         "scapy-chitchat state --observer indexer-1 capture.pcap",
         "scapy-chitchat state --differences gossip-*.pcap",
-        "scapy-chitchat state --json capture.pcap | jq '.nodes[].key_values.readiness.value'",
+        "scapy-chitchat state --json capture.pcap \\\n    | jq '.nodes[].key_values.readiness.value'",
     ),
 )

@@ -64,8 +64,8 @@ def _check_kinds(values: list[str] | None) -> list[str]:
         for name in ",".join(values or ()).lower().replace(" ", "").split(","):
             if name in diagnosis.KINDS and name not in KINDS:
                 raise ValueError(
-                    f"{name!r} is a kind of problem, not of event: 'scapy-chitchat diagnose' finds problems, and "
-                    "prints the command that shows each"
+                    f"{name!r} is a kind of problem, not a kind of event: run 'scapy-chitchat diagnose' to find "
+                    "problems, along with a command that shows each one"
                 ) from None
         raise
 
@@ -79,7 +79,7 @@ class TimelineOptions(FileOptions, Subjects, Times, DetectorOptions, Period):
     until: Annotated[str, replace(UNTIL, former="--to")] = ""
     kinds: Annotated[
         list[str],
-        Option("--kind KIND,...", f"Only these kinds: {', '.join(KINDS)}.", callback=_check_kinds),
+        Option("--kind KIND,...", f"Only show these kinds of event: {', '.join(KINDS)}.", callback=_check_kinds),
     ] = field(default_factory=list)
     observer: Observer = ()
     not_key: Annotated[Sequence[str], filter_option("--not-key KEY", "Hide events about this key")] = ()
@@ -87,7 +87,7 @@ class TimelineOptions(FileOptions, Subjects, Times, DetectorOptions, Period):
         bool, Option("--summary", "Count events by kind and node instead of printing them.", panel=OUTPUT)
     ] = False
     all: Annotated[
-        bool, Option("--all", "Also print repeated changes of a key and repeated BadCluster answers.", panel=OUTPUT)
+        bool, Option("--all", "Also print repeated changes to a key and repeated BadCluster replies.", panel=OUTPUT)
     ] = False
     json: Json = False
 
@@ -121,7 +121,7 @@ def timeline(files: Files, options: TimelineOptions) -> int:
     for line in lacks(reader.cluster.coverage(), options.cluster):
         complain(line)
     return finish(
-        source, reader, "" if has_events else "no event that passes the filters", [*options.node, *options.observer]
+        source, reader, "" if has_events else "no events match the filters", [*options.node, *options.observer]
     )
 
 
@@ -208,7 +208,7 @@ class _LinePrinter(_EventPrinter):
                 return
             del self.hidden[number]
             between = entry.times - SHOWN - 1
-            more = f" (after {between:,} more like it: --all shows them)" if between else ""
+            more = f" ({counted(between, 'similar event')} hidden; use --all to see them)" if between else ""
             self._print_line(last, sentence(last) + more)
 
     def _print_unread(self) -> None:
@@ -241,23 +241,23 @@ def _unread_sentence(events: list[Event]) -> str:
     counts = ", ".join(f"{count:,} {printable(name)}" for name, count in types.items())
     senders = counted(len({event.source for event in events}), "node")
     receiver = printable(events[0].node_id)
-    return f"{receiver} did not read {len(events):,} messages of {senders} ({counts}): {NOT_READ}"
+    return f"{receiver} did not read {len(events):,} messages from {senders} ({counts}): {NOT_READ}"
 
 
 COMMAND = Command(
     timeline,
     more="""
-Events are, for example: a node joined, restarted or was considered dead; a key changed; a change reached all nodes; a
-message was lost.
+Typical events are a node joining, restarting or being considered dead, a key changing, a change reaching all nodes, and
+a message being lost.
 
-Each node decides for itself which others are dead. If a "silent" event comes with "dead" events, look at the silent
-node first: a node that was paused considers all others dead when it continues.
+Each node decides for itself which of its peers are dead. If you see a "silent" event together with "dead" events, look
+at the silent node first: when a paused node resumes, it considers all the others dead.
 """,
     examples=(
         "scapy-chitchat timeline capture.pcap",
         "scapy-chitchat timeline --kind dead,alive,silent,restarted capture.pcap",
-        "scapy-chitchat timeline --node indexer-0 --key readiness --utc capture.pcap",
-        "scapy-chitchat timeline --since +10 --until +20 --json capture.pcap | jq .event",
+        "scapy-chitchat timeline --node indexer-0 --key readiness \\\n    --utc capture.pcap",
+        "scapy-chitchat timeline --since +10 --until +20 --json capture.pcap \\\n    | jq .event",
         "scapy-chitchat timeline --summary capture.pcap",
     ),
 )

@@ -112,9 +112,9 @@ def _ending_with_terminal() -> Iterator[None]:
 def _moved_input() -> str:
     """Return a path for the capture on standard input, and connect standard input to the keyboard instead."""
     if sys.stdin.isatty():
-        raise WrongUsage("standard input is the keyboard: name a file, or pipe a capture into watch")
+        raise WrongUsage("standard input is a terminal: specify a file, or pipe a capture into watch")
     if sys.platform == "win32":
-        raise WrongUsage("on Windows, watch cannot read standard input: name a file, or an interface with -i")
+        raise WrongUsage("on Windows, watch cannot read standard input: specify a file, or an interface with -i")
     moved = os.dup(0)
     with suppress(OSError), open("/dev/tty") as keyboard:
         os.dup2(keyboard.fileno(), 0)
@@ -129,12 +129,12 @@ def settings_of(options: DetectorOptions) -> Settings:
 COMMAND = Command(
     watch,
     more="""
-The first lines show current problems. Below are the nodes and the events. Choose a node to see its keys, how they
-spread, and its messages to another node. Press ? for help on the keyboard.
+Current problems appear at the top of the screen, followed by the nodes and the events. Select a node to see its keys,
+how they spread, and the messages it exchanged with each peer. Press ? for a list of keyboard shortcuts.
 
-Captures are played back as fast as they were captured, or with --speed. You can also go back in time.
+Capture files are played back in real time unless you set --speed, and you can rewind them.
 
-With -i it captures in the same way as sniff.
+With -i, watch captures live traffic in the same way as sniff.
 """,
     bare=True,
     examples=(

@@ -19,7 +19,9 @@ def check_rules(value: str) -> str:
     """Return the value of ``--rules``, a chitchat version, unchanged. Raises ValueError if the version is unknown."""
     known = get_args(RulesName)
     if value and value not in known:
-        raise ValueError(f"there are no rules {value!r}; there are {', '.join(known)} (also for later versions)")
+        raise ValueError(
+            f"{value!r} is not one of {', '.join(known)}; for any other version, use the closest earlier one"
+        )
     return value
 
 
@@ -47,33 +49,45 @@ class DetectorOptions:
 
     PANEL: ClassVar[str] = "Settings of the nodes"
     interval: Annotated[
-        float, Option("--interval SECONDS", "Time between gossip rounds; measured if not given.", min=0, max=MOST)
+        float,
+        Option(
+            "--interval SECONDS",
+            "The time between gossip rounds. By default, it is measured from the traffic.",
+            min=0,
+            max=MOST,
+        ),
     ] = 0.0
     initial_interval: Annotated[
         float,
         Option(
             "--initial-interval SECONDS",
-            "Interval that the failure detector assumes at the start; 5 if not given.",
+            "The heartbeat interval that the failure detector assumes at first. The default is 5, unless it can be "
+            "measured from the traffic.",
             min=0,
             max=MOST,
         ),
     ] = 0.0
     phi_threshold: Annotated[
-        float, Option("--phi-threshold PHI", "Nodes with a larger phi are considered dead.", min=0)
+        float, Option("--phi-threshold PHI", "A node is considered dead when its phi exceeds this.", min=0)
     ] = 8.0
     sampling_window: Annotated[
-        int, Option("--sampling-window N", "Number of heartbeat intervals that the failure detector keeps.", min=1)
+        int, Option("--sampling-window N", "How many heartbeat intervals the failure detector keeps.", min=1)
     ] = 1000
     dead_grace: Annotated[
         float,
-        Option("--dead-grace SECONDS", "Time until a dead node is forgotten; measured if not given.", min=0, max=MOST),
+        Option(
+            "--dead-grace SECONDS",
+            "How long a dead node is remembered. By default, this is measured from the traffic.",
+            min=0,
+            max=MOST,
+        ),
     ] = 0.0
     rules: Annotated[
         str,
         Option(
             "--rules VERSION",
-            "How the nodes apply deltas, by chitchat version: 0.9, 0.10.0, 0.10.1 (up to 0.11.1) or 0.11.2 "
-            "(up to 0.13); detected if not given.",
+            "Which chitchat version's rules the nodes follow when they apply deltas: 0.9, 0.10.0, 0.10.1 (up to "
+            "0.11.1) or 0.11.2 (up to 0.13). By default, 0.11.2 is assumed until a node is seen to follow older rules.",
             callback=check_rules,
         ),
     ] = ""

@@ -15,7 +15,7 @@ class ClusterClock:
         self.frame: int | None = 0
         """None at the end of the capture."""
         self.decimals = 6
-        """The decimals of a second in the capture."""
+        """The number of decimal places in the capture's timestamps."""
         self.began = 0
         """The time of the first message."""
         self.messages = 0

@@ -105,15 +105,15 @@ class Event(Result, frozen=True, kw_only=True, gc=False):
     """
 
     time: int
-    """Nanoseconds since the epoch; ``epoch_seconds`` has them as seconds."""
+    """When the event happened, in nanoseconds since 1970. Use ``epoch_seconds`` for seconds."""
     decimals: int
-    """The decimals of a second in the capture."""
+    """The number of decimal places in the capture's timestamps."""
     frame: int | None
-    """The frame that showed the event; None if it is known only at the end of the capture."""
+    """The frame that revealed the event, or None if it only became known at the end of the capture."""
     event: Kind
     cluster_id: str | None
     observer: ChitchatId | None = None
-    """The generation that noticed the event; None if it is about the subject itself."""
+    """The node that noticed the event, or None if the event is about the subject itself."""
     node_id: str | None = None
     generation_id: int | None = None
     earlier_generation_id: int | UnsetType = UNSET
@@ -143,17 +143,17 @@ class Event(Result, frozen=True, kw_only=True, gc=False):
     what: str | UnsetType = UNSET
     silent: Literal["subject", "observer"] | UnsetType = UNSET
     sides: list[list[str]] | UnsetType = UNSET
-    """The node_ids of each side of a split, the largest side first."""
+    """The node IDs on each side of a partition, largest side first."""
     since: int | UnsetType = UNSET
-    """The time at which the sides of a split last heard each other, in nanoseconds since the epoch."""
+    """When the sides of a partition last heard from each other, in nanoseconds since 1970."""
     until: int | UnsetType = UNSET
-    """The time at which they heard each other again. Only the event for the end of a split has it."""
+    """When the sides heard from each other again. It is only set on the event that ends a partition."""
     from_start: bool | UnsetType = UNSET
-    """Whether the split began before the capture. Then ``since`` is the beginning of the capture."""
+    """Whether the partition began before the capture. If so, ``since`` is the start of the capture."""
 
     @property
     def epoch_seconds(self) -> Decimal:
-        """The time of the event in seconds since 1970. The field ``seconds`` is something else: a duration."""
+        """When the event happened, in seconds since 1970. Don't confuse it with ``seconds``, which is a duration."""
         return seconds(self.time, self.decimals)
 
     def as_dict(self) -> dict[str, Json]:

@@ -19,7 +19,8 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     interval: float | None = None
     """The gossip interval in seconds. By default, the median interval in the capture is used."""
     initial_interval: float | None = None
-    """The failure detector's ``initial_interval`` in seconds; None: 5, or what a cluster of up to four nodes shows."""
+    """The failure detector's ``initial_interval`` in seconds. By default it is 5, unless it can be measured, which is
+    only possible in a cluster of up to four nodes."""
     threshold: float = 8.0
     """The failure detector's ``phi_threshold``."""
     window: int = 1000

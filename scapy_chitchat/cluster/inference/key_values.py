@@ -53,7 +53,7 @@ class KeyValues:
             if life.starts > 1:
                 self._emit("contested", subject, version=version.version, key=version.key)
             else:
-                what = f"version {version.version} of {version.key!r} was sent with another content before"
+                what = f"version {version.version} of {version.key!r} was sent earlier with different content"
                 self._emit("contradiction", subject, version=version.version, key=version.key, what=what)
         if len(history.order) > _TIDY_GROWTH * history.size_when_tidied:
             self.tidy(subject, history)

@@ -52,11 +52,11 @@ class Step(Result, frozen=True, kw_only=True, gc=False):
     owner_time: int
     """When the owner first announced this version or a later one."""
     first_time: int
-    """The time at which the content was first sent."""
+    """When the value was first sent."""
     rungs: list[Rung]
     """The observers other than the owner, in the order they received the version. Those without it come last."""
     decimals: int = 6
-    """The decimals of a second in the capture."""
+    """The number of decimal places in the capture's timestamps."""
 
     def as_dict(self) -> dict[str, Json]:
         """Return the version as ``follow --json`` prints it.
@@ -100,7 +100,7 @@ class SpreadingVersion(msgspec.Struct, eq=False):
     last_time: int
     """The time at which the last observer so far had the version."""
     first: int | None = None
-    """The first observer that had the version."""
+    """The first observer to receive the version."""
     last: int | None = None
     """The last observer so far that had the version."""
 

@@ -89,7 +89,8 @@ class StatedVersions:
         if not is_conclusive or self._is_claim_reported or now - self.claimed_at <= LATEST:
             return None
         self._is_claim_reported = True
-        return f"another node had its version {self.claimed} (frame {self.claimed_frame}), itself is at {own_version}"
+        claim = f"another node had its version {self.claimed} (frame {self.claimed_frame})"
+        return f"{claim}, but it is only at {own_version}"
 
 
 @dataclass(slots=True, eq=False)

@@ -60,7 +60,7 @@ class Window(msgspec.Struct, gc=False):
     oldest: int = 0
     """The place of the oldest interval in a full ring."""
     alive: bool | None = None
-    """The last verdict; None if there is none, or it cannot be known."""
+    """Whether the observer last considered the subject alive, or None if that is unknown."""
     judged_dead: int = 0
     """The time at which the subject was first considered dead; 0 if it is not."""
 

@@ -32,13 +32,13 @@ class PairCoverage(Result, frozen=True, kw_only=True, gc=False):
     messages: int
     """The number of captured messages."""
     share: float | None
-    """The captured share of the messages, from 0 to 1; None if it cannot be known."""
+    """The fraction of the messages that was captured, from 0 to 1, or None if it is unknown."""
     response_time: float | None
-    """The median time in seconds until the receiver answers, as captured; None if the capture has no answer."""
+    """The receiver's median response time in seconds, as seen in the capture, or None if no answers were captured."""
     answers: int = 0
     """The number of answers from which ``response_time`` is calculated."""
     unanswered: int = 0
-    """The number of Syns without an answer; 0 if the receiver has answered any Syn of the sender."""
+    """The number of unanswered Syns. It is 0 if the receiver has answered any Syn from this sender."""
 
 
 class Coverage(Result, frozen=True, kw_only=True, gc=False):
@@ -48,9 +48,9 @@ class Coverage(Result, frozen=True, kw_only=True, gc=False):
     nodes: list[str]
     """The node_ids that were alive during the capture."""
     captured: list[str]
-    """The node_ids whose traffic the capture has, in both directions."""
+    """The nodes whose traffic was captured in both directions."""
     share: float | None
-    """The captured share of the messages that these nodes read, from 0 to 1; None if they read none."""
+    """The fraction of the messages read by the captured nodes that is in the capture, or None if they read none."""
     pairs: list[PairCoverage]
     """The senders and receivers with captured messages."""
     text: str
@@ -113,7 +113,7 @@ def pair_coverage(ids: Sequence[ChitchatId], source: int, destination: int, pair
 def _sentences(tracker: Tracker, nodes: list[str], captured: list[str], pairs: list[PairCoverage]) -> Iterator[str]:
     """Yield sentences about what a capture lacks. Of all ``nodes``, it has the traffic of those in ``captured``."""
     if not tracker.clock.has_times and tracker.clock.messages > 1:
-        yield "The frames have no time stamps. Which nodes are alive cannot be known."
+        yield "The frames have no timestamps, so there is no way to tell which nodes are alive."
     captured_pairs = [pair for pair in pairs if pair.messages]
     sources, destinations = {pair.source for pair in captured_pairs}, {pair.destination for pair in captured_pairs}
     inboxes = [observer.inbox for observer in tracker.observers.values()]
@@ -123,14 +123,14 @@ def _sentences(tracker: Tracker, nodes: list[str], captured: list[str], pairs: l
         return
     if len(sources) == 1 and not sources & destinations:
         (only,) = sources
-        yield f"This capture shows only what {printable(only)} sent. Whether it was answered cannot be known."
+        yield f"This capture shows only what {printable(only)} sent, so there is no way to tell if it got answers."
     elif len(destinations) == 1 and not sources & destinations:
         (only,) = destinations
-        yield f"This capture shows only what {printable(only)} received. Whether it answered cannot be known."
+        yield f"This capture shows only what {printable(only)} received, so there is no way to tell if it answered."
     elif len(captured) < len(nodes) and all({pair.source, pair.destination} & set(captured) for pair in captured_pairs):
         yield (
             f"This capture shows the traffic of {len(captured)} of {len(nodes)} nodes. "
-            "What the others sent to each other is known only from digests."
+            "Traffic between the other nodes can only be inferred from digests."
         )
     else:
         yield f"{uncaptured / read:.0%} of the messages that nodes read are not in this capture, or arrived twice."

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 class Estimate(msgspec.Struct, frozen=True, gc=False):
-    """An estimated setting in seconds, and the number of observations from which it is calculated."""
+    """An estimated setting in seconds, and the number of samples that it is based on."""
 
     seconds: float
     samples: int
@@ -29,19 +29,19 @@ class Estimates(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     tombstone_grace: Estimate | None
     """The ``marked_for_deletion_grace_period``: the time from a deletion to the round in which it was collected."""
     dead_grace: Estimate | None
-    """The ``dead_node_grace_period``: twice the time from the verdict to the first digest without the node."""
+    """The ``dead_node_grace_period``: twice the time from marking a node as dead to leaving it out of the digests."""
     initial_interval: Estimate | None
-    """The ``initial_interval`` of the failure detector, which only a cluster of at most four nodes shows."""
+    """The failure detector's ``initial_interval``. It can only be measured in a cluster of up to four nodes."""
     predicted: float | None
-    """The share of the digest entries about others that were predicted correctly."""
+    """The fraction of the digest entries about other nodes that were predicted correctly."""
     entries: int
-    """The number of these entries."""
+    """The number of digest entries that ``predicted`` is based on."""
     not_captured: int
     """The number of messages that nodes read, but that were not captured."""
     not_read: int
     """The number of messages that their receivers never read."""
     doubled: int
-    """The number of copies, which were skipped."""
+    """The number of duplicate messages that were skipped."""
     unassigned: int
     """The number of messages whose cluster is unknown."""
 

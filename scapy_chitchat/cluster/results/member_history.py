@@ -40,9 +40,9 @@ class Lifetime(msgspec.Struct, frozen=True, eq=False, gc=False):
     first: int = 0
     """When it first appeared in the capture."""
     last: int = 0
-    """The time of its last sign of life, or else ``first``."""
+    """The time of its last sign of life, or ``first`` if there was none."""
     lived: bool = True
-    """Whether it gave a sign of life in the capture."""
+    """Whether it showed any sign of life in the capture."""
     is_gone: bool = False
     """Whether it has been silent for long enough to count as gone."""
     is_dropped: bool = False
@@ -54,11 +54,11 @@ class Lifetime(msgspec.Struct, frozen=True, eq=False, gc=False):
     services: str = ""
     """The value of Quickwit's ``enabled_services`` key, or empty if that wasn't captured."""
     announced: int = 0
-    """When it announced its shutdown; 0 if it has not. Only Quickwit's indexers do so, after SIGTERM."""
+    """When it announced its shutdown, or 0 if it hasn't. Only Quickwit indexers do this, after SIGTERM."""
     turned_ready: int = 0
-    """When it turned READY from a value that is older than the capture; 0 if it did not."""
+    """When it became READY, if the previous value was set before the capture started. Otherwise 0."""
     fatal: str = ""
-    """The finding and the frame of a message that makes nodes panic, if it got one as it fell silent."""
+    """If it went silent on receiving a message that makes nodes panic, that message's finding code and frame number."""
     silences: Sequence[tuple[int, int]] = ()
     """The start and end of each period in which its heartbeat stalled for over five rounds and then resumed."""
 

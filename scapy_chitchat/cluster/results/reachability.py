@@ -94,7 +94,7 @@ class Reach(NamedTuple):
     splits: Sequence[Split] = ()
     past: Past = Past()
     links: Sequence[Link] = ()
-    """The links for which the capture has the traffic of an end. Empty if no request was lost or answered late."""
+    """The links for which at least one end's traffic was captured. Empty if no request was lost or answered late."""
     isolated: Sequence[Isolated] = ()
     misaddressed: Sequence[Misaddressed] = ()
     starved: frozenset[str] = frozenset()
@@ -102,16 +102,16 @@ class Reach(NamedTuple):
     lags: dict[str, int] = {}
     """The nodes whose changes reach no other node in time, and how many versions the closest node is behind."""
     changes: dict[str, int] = {}
-    """The versions that each speaking node has written per second, in the last ten seconds or more."""
+    """How many versions per second each active node has written, measured over at least the last ten seconds."""
     living: Sequence[ChitchatId] = ()
     stuck: dict[str, int] = {}
     """The nodes with a key-value too large to fit in a datagram, and how many versions other nodes are missing."""
     is_near_limit: bool = False
     """Whether the digest of a live node nearly fills a datagram."""
     not_ready: dict[str, int] = {}
-    """The live nodes whose key ``readiness`` is NOT_READY, and when the capture first showed that."""
+    """The live nodes whose ``readiness`` key is NOT_READY, and when the capture first showed that."""
     failed: dict[str, int] = {}
-    """The same for the value ``failed`` of the key ``ingester.status``."""
+    """The live nodes whose ``ingester.status`` key is ``failed``, and when the capture first showed that."""
     unknown_readiness: Sequence[str] = ()
     """The live nodes whose readiness is unknown, because some of their keys are missing from the capture."""
     knows_nobody: frozenset[str] = frozenset()
@@ -119,11 +119,11 @@ class Reach(NamedTuple):
     is_probed: bool = False
     """Whether a probe supplied the keys that were set before the capture started."""
     members: frozenset[tuple[str, int]] = frozenset()
-    """The node_id and generation_id of each generation that the digests name, unless it was replaced."""
+    """The node_id and generation_id of each generation listed in the digests, unless it has been replaced."""
     starting: frozenset[str] = frozenset()
-    """The nodes in ``not_ready`` for which that is the first value of the key."""
+    """The nodes in ``not_ready`` that are still starting up, meaning that NOT_READY is the key's first value."""
     is_quickwit: bool | None = None
-    """Whether the nodes are Quickwit's; None if the capture does not show that."""
+    """Whether the nodes run Quickwit, or None if the capture doesn't show that."""
     gaps: Sequence[tuple[int, int]] = ()
     """The start and end of each period of ten or more rounds that may be missing from the capture."""
 

@@ -39,9 +39,9 @@ class KeyValueState(msgspec.Struct, frozen=True, gc=False):
     status: str
     """``Set``, ``Delete`` or ``DeleteAfterTtl``."""
     since: int | None
-    """The time at which it was first seen in this capture, in nanoseconds."""
+    """When this value was first seen in the capture, in nanoseconds since 1970."""
     certain: bool
-    """Whether no unknown version can have replaced it, if the replica is at its max_version."""
+    """False if a version that is missing from the capture (up to ``max_version``) may have replaced this value."""
 
 
 class ReplicaState(msgspec.Struct, frozen=True, gc=False):
@@ -54,21 +54,22 @@ class ReplicaState(msgspec.Struct, frozen=True, gc=False):
     last_gc_version: int
     max_version: int
     alive: bool | None
-    """The observer's last verdict; None if it cannot be known."""
+    """Whether the observer last considered the subject alive, or None if that is unknown."""
     phi: float | None
-    """The phi at the time of the state; None if it cannot be known."""
+    """The subject's phi at the time of the snapshot, or None if it is unknown."""
     in_digest: bool
-    """Whether the observer still names the subject in its digests."""
+    """Whether the observer still lists the subject in its digests."""
     key_values: dict[str, KeyValueState]
     unknown_versions: list[tuple[int, int]]
-    """Ranges (after, up to] of versions that the replica may hold, but that were not sent in the capture."""
+    """Version ranges that the replica may hold but that weren't captured. Each excludes its start and includes its
+    end."""
     presumed: bool
-    """Whether this comes from a message that may not have been read, or the observer may have forgotten the subject.
-    JSON has the field only if it is true."""
+    """True if this replica is uncertain, because the observer may not have read the message that it is based on, or may
+    have forgotten the subject. The JSON output only includes this field when it is true."""
 
 
 class ObserverState(msgspec.Struct, frozen=True, gc=False):
-    """A node that sent messages, with its copies of the states of all nodes, its own included."""
+    """A node that sent messages, along with its copy of each node's state, including its own."""
 
     node_id: str
     generation_id: int
@@ -92,15 +93,17 @@ class NodeState(msgspec.Struct, frozen=True, gc=False):
     key_values: dict[str, KeyValueState]
     first_seen: int
     last_seen: int
-    """The time at which a message last named it or came from it, in nanoseconds."""
+    """When it last sent a message or was mentioned in one, in nanoseconds since 1970."""
     last_spoke: int | None
-    """The time at which it last sent a message; None if it never did."""
+    """When it last sent a message, or None if it never did."""
     heartbeat_rate: float | None
-    """The rise of its heartbeat in a second, by rounds and read messages; None if it sent fewer than two digests."""
+    """How much its heartbeat increases per second, counting both gossip rounds and the messages it reads. None if it
+    sent fewer than two digests."""
     stuck: bool
-    """Whether its next key-value fits no datagram, so that other nodes get no changes."""
+    """Whether its next value is too large to fit in a datagram, which stops other nodes from receiving its changes."""
     rules: str | None
-    """The oldest version that behaves as the node did; None if it showed no difference between the versions."""
+    """The oldest chitchat version that matches the node's behaviour, or None if it did nothing that tells them
+    apart."""
 
 
 class ClusterState(Result, frozen=True, gc=False):
@@ -109,10 +112,10 @@ class ClusterState(Result, frozen=True, gc=False):
     cluster_id: str | None
     time: int
     decimals: int
-    """The decimals of a second in the capture."""
+    """The number of decimal places in the capture's timestamps."""
     messages: int
     predicted: float | None
-    """The share of the digest entries that were predicted correctly; None if none could be predicted."""
+    """The fraction of the digest entries that were predicted correctly, or None if there were none to predict."""
     nodes: list[NodeState]
     """Each generation of each node, with the newest values that any message showed."""
     observers: list[ObserverState]

@@ -43,13 +43,13 @@ class ClusterFigures(NamedTuple):
     observers: int
     """The number of members that send messages."""
     digest_bytes: int
-    """The bytes of the largest last Syn of a member, which carries its digest; 0 if there was none."""
+    """The size of the largest of the members' latest Syns, which carry their digests, or 0 if there were none."""
     predicted: float | None
-    """The share of the digest entries that were predicted correctly, as in ``ClusterState``."""
+    """The fraction of the digest entries that were predicted correctly, as in ``ClusterState``."""
     interval: float
-    """The seconds between gossip rounds; 0 if they are unknown."""
+    """The time between gossip rounds in seconds, or 0 if it is unknown."""
     nodes: list[NodeFigures]
-    """The members, in the order in which they were first named."""
+    """The members, in the order they first appeared."""
 
 
 def figures(tracker: Tracker, syn_bytes: Mapping[int, int], time: int) -> ClusterFigures:
@@ -109,17 +109,17 @@ def node_figures(tracker: Tracker, generation: int, speaking: Collection[Observe
 
 
 class Judged(NamedTuple):
-    """An observer's verdict about a subject, and the phi that its failure detector has for the subject."""
+    """Whether an observer considers a subject alive, and its phi for that subject."""
 
     subject: ChitchatId
     alive: bool | None
-    """The last verdict; None if it cannot be known."""
+    """Whether the observer last considered the subject alive, or None if that is unknown."""
     phi: float | None
-    """Phi at the last message; None if it cannot be known."""
+    """The subject's phi at the last message, or None if it is unknown."""
 
 
 class Glance(NamedTuple):
-    """The verdicts of one observer about all other generations."""
+    """Which of the other generations one observer considers alive or dead."""
 
     observer: ChitchatId
     judged: list[Judged]

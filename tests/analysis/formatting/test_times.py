@@ -70,7 +70,7 @@ def test_forms_of_the_same_time(text: str, same: str) -> None:
 @pytest.mark.parametrize("text", ["Z", "+10mZ", "-10x", "24:00Z", "+inf", "2026-11-24T02:00+02:00Z", "0001-01-01"])
 @pytest.mark.usefixtures("tokyo")
 def test_what_is_no_time(text: str) -> None:
-    with pytest.raises(ValueError, match="is no time"):
+    with pytest.raises(ValueError, match="is not a valid time"):
         parse_moment(text)
 
 
@@ -103,13 +103,13 @@ def test_the_date_of_a_time_of_day(tmp_path: Path, hours: int, since: str, until
     path, times = hourly(tmp_path, hours)
     period = TimeRange(since, until, [str(path)])
     assert [hour for hour, each in enumerate(times) if period.holds(each)] == list(selected)
-    assert period.note().startswith("no message is selected") == (not selected)
+    assert period.note().startswith("no messages are selected") == (not selected)
 
 
 def test_a_pipe_that_reaches_the_time_of_day_after_all_gets_a_note(tmp_path: Path) -> None:
     period = TimeRange("22:00", files=["-"])
     assert all(map(period.holds, hourly(tmp_path, 20)[1]))
-    assert "--since 22:00 means 2026-11-23 22:00:00.000Z; write the date" in period.note()
+    assert "--since 22:00 means 2026-11-23 22:00:00.000Z; include the date" in period.note()
 
 
 def test_the_time_that_read_prints_selects_that_message(tmp_path: Path) -> None:
@@ -123,7 +123,7 @@ def test_the_time_that_read_prints_selects_that_message(tmp_path: Path) -> None:
 def test_commands_take_the_minute_in_which_the_capture_begins() -> None:
     assert run("read", "--since", "06:24", THREE).stdout.count("\n") == 564
     assert run("timeline", "--since", "06:24", THREE).stdout == run("timeline", THREE).stdout
-    assert "no message by then" in run("state", "--at", "06:24:56", THREE).stderr
+    assert "no messages by that time" in run("state", "--at", "06:24:56", THREE).stderr
 
 
 @pytest.mark.parametrize("jobs", [1, 2])
@@ -155,6 +155,6 @@ def test_the_zone_is_named_if_a_local_date_selects_all_or_nothing(command: str) 
     before, after = said("2026-11-24 06:25"), said("2026-11-24 16:00")
     assert "means 2026-11-23 21:25:00.000Z, because it is local time (JST, UTC+0900); add Z for UTC" in before
     empty, whole = (after, before) if command.endswith("since") else (before, after)
-    assert "no message is selected" in empty
+    assert "no messages are selected" in empty
     assert "all messages are selected" in whole
     assert "JST" not in said("2026-11-24 15:25") + said("2026-11-24 16:00Z")

@@ -220,18 +220,22 @@ def test_of_a_node_that_is_not_known_nothing_is_shown() -> None:
         (
             ["state", "--at", "yesterday", THREE],
             2,
-            "'yesterday' is no time: write 2026-11-25T16:30:00Z, 16:30:00 (UTC), ",
+            "'yesterday' is not a valid time: use 2026-11-25T16:30:00Z, 16:30:00 (UTC), ",
         ),
-        (["state", "--at", "+-1", THREE], 2, "is no time"),
+        (["state", "--at", "+-1", THREE], 2, "is not a valid time"),
         (["state", "--interval", "inf", THREE], 2, "Invalid value for '--interval'"),
         (["state", "--at", "", "--utc", "--local", THREE], 2, "choose one of --utc and --local"),
-        (["state", "--at", "2020-01-01Z", THREE], 0, "no message by then: the first one came at 2026-11-24 06:24:56"),
-        (["timeline", "--since", "x", THREE], 2, "is no time"),
+        (
+            ["state", "--at", "2020-01-01Z", THREE],
+            0,
+            "no messages by that time: the first one is at 2026-11-24 06:24:56",
+        ),
+        (["timeline", "--since", "x", THREE], 2, "is not a valid time"),
         (["timeline", "--from", "+20", "--to", "+10", THREE], 2, "--since +20 is after --until +10"),
         (["timeline", "--kind", "died", THREE], 2, "there is no kind 'died'; there are joined, restarted"),
         (["timeline", "--json", "--summary", THREE], 2, "choose one of --json and --summary"),
-        (["timeline", "--from", "+999", THREE], 0, "no event that passes the filters in 564 messages"),
-        (["state", "--rules", "0.8", THREE], 2, "there are no rules '0.8'; there are 0.9, 0.10.0, 0.10.1"),
+        (["timeline", "--from", "+999", THREE], 0, "no events match the filters in 564 messages"),
+        (["state", "--rules", "0.8", THREE], 2, "'0.8' is not one of 0.9, 0.10.0, 0.10.1"),
         (["state", "--cluster", "no", THREE], 0, "no match for cluster 'no' in 564 messages"),
         (["state", "--cluster-id", "no", THREE], 0, "no match for cluster 'no' in 564 messages"),
         (["state", "--node", "no", THREE], 0, "there is no node 'no', but there are node-0, node-1 and node-2"),
@@ -253,7 +257,7 @@ def test_a_capture_without_digests_is_explained(tmp_path: Path, command: list[st
     path = pcap(tmp_path / "refused.pcap", [(encode(BadCluster()), "10.0.0.1", "10.0.0.2")])
     done = run(*command, path)
     assert done.stdout == ""
-    assert "no digests in this capture, so no cluster state" in done.stderr
+    assert "this capture has no digests, so the cluster state is unknown" in done.stderr
 
 
 @pytest.mark.parametrize("command", [["state"], ["diagnose"]])
@@ -269,7 +273,7 @@ def test_digests_that_are_cut_off_are_not_said_to_be_missing(tmp_path: Path, com
     done = run(*command, path)
     assert done.stdout == ""
     assert "cut by the capture's snap length: capture with -s 0" in done.stderr
-    assert "all digests in this capture are cut off" in done.stderr
+    assert "all digests in this capture are truncated" in done.stderr
 
 
 def many_clusters(path: Path, number: int) -> Path:
@@ -287,7 +291,7 @@ def test_of_many_clusters_state_prints_those_with_the_most_messages(tmp_path: Pa
     done = run("state", path)
     printed = re.findall(r"^Cluster (\S+) at", done.stdout, re.MULTILINE)
     assert printed == ["cluster-22", *(f"cluster-{place}" for place in range(19))]
-    assert done.stdout.endswith("3 more clusters: --cluster ID prints one, --json all\n")
+    assert done.stdout.endswith("3 more clusters not shown: use --cluster ID to see one, or --json for all\n")
     assert len(objects("state", path)) == 23
     few = run("state", many_clusters(tmp_path / "few.pcap", 3)).stdout
     assert re.findall(r"^Cluster (\S+) at", few, re.MULTILINE) == ["cluster-0", "cluster-1", "cluster-2"]
@@ -337,7 +341,8 @@ def test_after_the_last_message_nobody_is_heard() -> None:
     assert done.returncode == 0
     assert "Cluster prod at +1000.000: 564 messages" in done.stdout
     assert re.fullmatch(
-        r"scapy-chitchat: no messages after \+\d+\.\d+: from then on, all nodes count as silent\n", done.stderr
+        r"scapy-chitchat: there are no messages after \+\d+\.\d+, so all nodes are treated as silent from then on\n",
+        done.stderr,
     )
 
 
@@ -381,3 +386,10 @@ def _waits_for_input(pid: int) -> bool:
     """Whether a process sleeps in a read of standard input, which is a pipe."""
     syscall = Path(f"/proc/{pid}/syscall").read_text("utf-8").split()
     return syscall[0] in ("0", "63") and int(syscall[1], 16) == 0  # of x86-64, and of others
+
+
+@pytest.mark.parametrize(("argument", "missing"), [(THREE, "KEY"), ("-", "KEY"), ("readiness", "FILE")])
+def test_follow_says_which_argument_is_missing(argument: object, missing: str) -> None:
+    done = run("follow", argument)
+    assert (done.returncode, done.stdout) == (2, "")
+    assert f"Missing argument '{missing}'" in done.stderr

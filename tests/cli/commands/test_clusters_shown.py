@@ -35,9 +35,7 @@ from tests.support.processes import on_terminal
 @pytest.mark.parametrize("command", [["state"], ["state", "--observer", "indexer-1"]])
 def test_a_node_is_one_line_of_a_narrow_terminal(command: list[str]) -> None:
     shown = on_terminal(80, *command, "--cluster", "prod", PCAPS / "story.pcap.gz", NO_COLOR="1")
-    table = [
-        line for line in re.split("─ *\r\n", shown)[1].split("digest entries")[0].splitlines()[:-1] if line.strip()
-    ]
+    table = [line for line in re.split("─ *\r\n", shown)[1].split("accuracy:")[0].splitlines() if line.strip()]
     assert max(map(len, table)) <= 80
     assert [line.split()[0] for line in table][:3] == ["control-plane-0", "indexer-0", "indexer-1"]
     assert len(table) == 12  # eleven nodes, one of them restarted
@@ -93,7 +91,7 @@ def test_why_key_values_are_not_known() -> None:
     assert "because nodes only send changes" in unsent
     assert "probe" in unsent
     (stuck,) = gaps([msgspec.structs.replace(node, complete=False, stuck=True)])
-    assert "fits no datagram" in stuck
+    assert "too large to fit in a datagram" in stuck
     assert "capture" not in stuck
     assert list(gaps([msgspec.structs.replace(node, complete=False, run="earlier")])) == []
 
@@ -107,7 +105,7 @@ def test_a_capture_that_begins_in_the_middle_says_that_it_does_not_know_all(tmp_
     late = tmp_path / "late.pcap"
     late.write_bytes(data[:24] + data[at:])
     shown = run("state", late).stdout
-    assert "not all keys of node-0, node-1 and node-2 are known" in shown
+    assert "some keys of node-0, node-1 and node-2 are unknown" in shown
     assert re.search(r"\d\+ *$", shown, re.MULTILINE)
     (state,) = objects("state", late)
     assert not any(node["complete"] for node in state["nodes"])

@@ -82,8 +82,8 @@ def test_a_time_counts_back_from_now(monkeypatch):
     ("times", "code", "says"),
     [
         (["--since", "+9", "--until", "+8"], 2, "--since +9 is after --until +8"),
-        (["--since", "+500"], 1, "no message after --since: the last one came at 2026-11-24"),
-        (["--until", "5"], 1, "no message by then"),
+        (["--since", "+500"], 1, "no messages after --since: the last one is at 2026-11-24"),
+        (["--until", "5"], 1, "no messages by that time"),
     ],
 )
 def test_an_empty_part_is_no_all_clear(command, times, code, says):

@@ -66,7 +66,7 @@ def test_the_keys_of_a_node_are_listed_where_they_are_asked_for(capsys: pytest.C
     assert [row[-1] for row in nodes] == ["1", "0", "0"], "a tombstone is no key"
 
 
-@pytest.mark.parametrize(("in_digest", "reason"), [(True, "sent to this node"), (False, "may have forgotten it")])
+@pytest.mark.parametrize(("in_digest", "reason"), [(True, "sent to the node"), (False, "may have forgotten it")])
 def test_a_question_mark_has_its_reason(capsys: pytest.CaptureFixture[str], in_digest: bool, reason: str) -> None:
     state = behind()
     first, *others = state.observers

@@ -98,7 +98,7 @@ def test_nobody_knows_more_of_a_run_than_itself_for_long() -> None:
     told.wait(11_000)
     told.syn(A, B, {A: (20, 0, 6), B: (3, 0, 0)})
     (ahead,) = told.of("contradiction")
-    assert ahead.what == "another node had its version 7 (frame 4), itself is at 6"
+    assert ahead.what == "another node had its version 7 (frame 4), but it is only at 6"
 
 
 def _crowd(count: int) -> dict[Who, tuple[int, int, int]]:

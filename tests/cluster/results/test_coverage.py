@@ -17,17 +17,17 @@ WAYS = {
         lambda place, message: HOST in (message.source, message.destination),
         1,
         "This capture shows the traffic of 1 of 5 nodes. "
-        "What the others sent to each other is known only from digests.",
+        "Traffic between the other nodes can only be inferred from digests.",
     ),
     "sent by one": (
         lambda place, message: message.source == HOST,
         0,
-        "This capture shows only what node-1 sent. Whether it was answered cannot be known.",
+        "This capture shows only what node-1 sent, so there is no way to tell if it got answers.",
     ),
     "received by one": (
         lambda place, message: message.destination == HOST,
         0,
-        "This capture shows only what node-1 received. Whether it answered cannot be known.",
+        "This capture shows only what node-1 received, so there is no way to tell if it answered.",
     ),
     "one of ten missing": (
         lambda place, message: place % 10,
@@ -82,7 +82,7 @@ def test_without_time_stamps_nobody_is_dead_or_alive() -> None:
     assert told.replica(A, B).alive is None
     assert told.of("dead") == []
     (coverage,) = told.cluster.coverage()
-    assert coverage.text == "The frames have no time stamps. Which nodes are alive cannot be known."
+    assert coverage.text == "The frames have no timestamps, so there is no way to tell which nodes are alive."
 
 
 def test_an_observer_that_is_silent_judges_nobody() -> None:
