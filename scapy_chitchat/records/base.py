@@ -12,11 +12,15 @@ JsonObject: TypeAlias = dict[str, Any]
 
 
 class Record(msgspec.Struct, frozen=True, gc=False):
-    """The base of all records. A record is a message, or an item of its digest or delta."""
+    """The base class of all records. A record is a message, a digest entry or a delta operation."""
 
     def as_dict(self) -> JsonObject:
-        """Return the record as an object of JSON."""
+        """Return the record as a JSON-compatible dict."""
         return as_in_json(self)
+
+    def __repr__(self) -> str:
+        # Users import the record KeyValueOp as KeyValueOpRecord, because their KeyValueOp is the Scapy layer.
+        return super().__repr__().replace("(", "Record(", 1)
 
 
 def as_in_json(value: Record | JsonObject) -> JsonObject:

@@ -3,9 +3,12 @@
 
 from __future__ import annotations
 
+import pickle
+
 import pytest
 from msgspec import structs
 
+import scapy_chitchat
 from scapy_chitchat import DecodeError, decode, encode
 from scapy_chitchat.records import classes
 from scapy_chitchat.records.identity import ChitchatId, id_of
@@ -48,3 +51,25 @@ def test_other_nodes_are_told_of_in_every_part() -> None:
     assert [(op.node_id, op.generation_id) for op in changed.delta] == [("z", 9)] * 3 + [("b", 2)] * 2
     assert id_of(changed.digest[0]) == there
     assert decode(encode(changed)) == changed
+
+
+@pytest.mark.parametrize(
+    "record",
+    [
+        *DELTA,
+        classes.Syn(cluster_id="Syn(", digest=(classes.NodeDigest("a", 1, "127.0.0.1:1", 1, 0, 2),)),
+        classes.SynAck(delta=DELTA),
+        classes.Ack(),
+        classes.BadCluster(),
+    ],
+    ids=lambda record: type(record).__name__,
+)
+def test_repr_uses_the_names_that_users_import(record: object) -> None:
+    exported = {name: getattr(scapy_chitchat, name) for name in scapy_chitchat.__all__ if name.endswith("Record")}
+    assert eval(repr(record), exported) == record
+
+
+def test_pickles_keep_the_class_name() -> None:
+    pickled = pickle.dumps(DELTA[1], protocol=0)
+    assert b"scapy_chitchat.records.classes\nKeyValueOp\n" in pickled
+    assert pickle.loads(pickled) == DELTA[1]
