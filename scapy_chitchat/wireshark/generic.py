@@ -42,7 +42,7 @@ def find_layer(name: str) -> type[Packet]:
     """Return the layer named as ``package.module:Layer``. Raises NoDissectorError if there is none."""
     module, _, wanted = name.partition(":")
     if not (module and wanted):
-        raise NoDissectorError(f"{name}: a layer is named as package.module:Layer")
+        raise NoDissectorError(f"{name}: specify the layer as package.module:Layer")
     sys.path.insert(0, os.getcwd())  # as `python -m` does: a user's own module is mostly here
     try:
         found = getattr(importlib.import_module(module), wanted, None)
@@ -51,7 +51,7 @@ def find_layer(name: str) -> type[Packet]:
     finally:
         del sys.path[0]
     if not (isinstance(found, type) and issubclass(found, Packet)):
-        raise NoDissectorError(f"{module} has no layer {wanted}")
+        raise NoDissectorError(f"{module} has no layer named {wanted}")
     return found
 
 
@@ -81,7 +81,7 @@ def try_in_tshark(dissector: Written) -> str:
     """Load a dissector in tshark, and return a line that says what came of it. Raises NoDissectorError if it fails."""
     tshark = find_program("tshark")
     if tshark is None:
-        return "not tried: tshark is not installed"
+        return "not tested: tshark is not installed"
     with tempfile.TemporaryDirectory() as home:  # the user's own plugins may have an earlier copy
         script = Path(home, "dissector.lua")
         script.write_text(dissector.text, encoding="utf-8")
@@ -90,16 +90,18 @@ def try_in_tshark(dissector: Written) -> str:
         try:
             ran = subprocess.run(command, capture_output=True, env=os.environ | homes, timeout=60, errors="replace")
         except (OSError, subprocess.SubprocessError) as error:
-            return f"not tried: tshark fails: {error}"
+            return f"not tested: tshark failed: {error}"
     rows = [line.split("\t") for line in ran.stdout.splitlines()]  # title, short name, filter
     others = [
         row[0] for row in rows if dissector.name.lower() in map(str.lower, row[1:3]) and row[0] != dissector.title
     ]
     if others:
-        raise NoDissectorError(f"{dissector.name} is the name of {others[0]} in Wireshark: choose another with --name")
+        raise NoDissectorError(
+            f"Wireshark already uses the name {dissector.name} for {others[0]}; choose another with --name"
+        )
     errors = [line.partition("dissector.lua:")[2] for line in ran.stderr.splitlines() if "dissector.lua:" in line]
     if errors and "two protocols" not in errors[0]:  # that would be a copy among the global plugins
         raise NoDissectorError(f"tshark cannot load the dissector: line {errors[0]}")
     if errors or not any(row[0] == dissector.title for row in rows):
-        return "not tried: tshark did not run it (it has a copy already, has no Lua, or runs as root)"
-    return "tshark loads it"
+        return "not tested: tshark skipped the file (it already has a copy, has no Lua support, or is running as root)"
+    return "tshark loaded it successfully"

@@ -68,7 +68,7 @@ def test_a_plugin_goes_when_the_one_in_lua_has_been_seen_to_load(
     said = output_of("wireshark", "install")
     assert without[0], "tshark was asked while the plugin was there"
     assert plugin.exists() == (not loaded)
-    assert f"{plugin} {'removed' if loaded else 'stays'}" in said
+    assert f"{plugin} {'removed' if loaded else 'is still in use'}" in said
     assert dissectors(tmp_path) == [FILE_NAME, *([] if loaded else [f"4.4/epan/{PLUGIN_NAME}"])]
 
 
@@ -85,8 +85,8 @@ def test_a_plugin_of_somebody_else_stays(tmp_path: Path, version: str) -> None:
 def test_one_in_the_other_folder_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     personal, everyone = tmp_path / "personal", tmp_path / "everyone"
     monkeypatch.setattr(setup, "folders", lambda: setup.WiresharkFolders(personal, everyone, tmp_path, True))
-    assert "loaded as well" not in output_of("wireshark", "install")
-    assert f"{personal / FILE_NAME} is loaded as well" in output_of("wireshark", "install", "--global")
+    assert "also loaded" not in output_of("wireshark", "install")
+    assert f"{personal / FILE_NAME} is also loaded" in output_of("wireshark", "install", "--global")
 
 
 def test_build_writes_the_plugin_and_its_source(tmp_path: Path, version: str) -> None:
@@ -113,7 +113,7 @@ def test_what_is_missing_is_one_line(tmp_path: Path, monkeypatch: pytest.MonkeyP
     )
     pkg_config.write_text("#!/bin/sh\n")
     assert re.search(
-        r"^there is no C compiler: install one, as in apt-get install gcc$",
+        r"^no C compiler found; install one, for example with apt-get install gcc$",
         error_of("wireshark", "build", "-o", str(tmp_path / "plugin.so")),
     )
     assert not (tmp_path / "plugin.so").exists()
@@ -126,7 +126,7 @@ def test_root_is_told_why_it_is_not_loaded(tmp_path: Path, version: str, monkeyp
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.delenv("XDG_CONFIG_HOME", raising=False)
     output_of("wireshark", "install")
-    assert "for root it reads the folder for all users only" in output_of("wireshark", "install", "--compiled")
+    assert "it only reads the global plugin folder when run as root" in output_of("wireshark", "install", "--compiled")
     shown = subprocess.run(["tshark", "-r", str(FIVE), "-c", "1"], capture_output=True, text=True).stdout
     assert ("CHITCHAT" in shown) == bool(setup.is_loaded())
 

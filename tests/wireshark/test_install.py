@@ -49,7 +49,7 @@ def test_generate_writes_the_file_of_the_repository(tmp_path: Path) -> None:
 
 
 def test_the_last_line_names_the_faster_dissector(home: Path) -> None:
-    assert "install --compiled` adds" in output_of("wireshark", "install", "--filters").splitlines()[-1]
+    assert "install --compiled` installs" in output_of("wireshark", "install", "--filters").splitlines()[-1]
 
 
 @every_dissector
@@ -109,8 +109,8 @@ def test_a_folder_that_cannot_be_written_is_one_line(tmp_path: Path) -> None:
 def test_without_tshark_the_rule_of_the_platform_holds(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", str(home))
     assert setup.folders().personal == home / ".local/lib/wireshark/plugins"
-    assert "no tshark found" in output_of("wireshark", "where")
-    assert "Help, About" in output_of("wireshark", "install")
+    assert "tshark not found" in output_of("wireshark", "where")
+    assert "Help > About" in output_of("wireshark", "install")
     assert "--folder" in error_of("wireshark", "install", "--global")
 
 
@@ -251,7 +251,7 @@ def ordinary_home(tshark: Tshark, monkeypatch: pytest.MonkeyPatch) -> Iterator[P
 
 @every_tshark
 def test_an_ordinary_user_installs_and_uninstalls(ordinary_home: Path) -> None:
-    assert "tshark loads it" in output_of("wireshark", "install", "--profile")
+    assert "tshark loaded the dissector" in output_of("wireshark", "install", "--profile")
     installed = ordinary_home / PERSONAL["linux"] / setup.FILE_NAME
     assert installed.stat().st_uid == NOBODY
     assert "@ICMP errors@" in (ordinary_home / SETTINGS["linux"] / "profiles/chitchat/colorfilters").read_text("utf-8")

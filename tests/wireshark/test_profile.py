@@ -68,8 +68,8 @@ def test_what_the_user_changed_stays(settings: Path, name: str) -> None:
     changed = settings / "profiles" / "chitchat" / name
     changed.write_text("# Configuration file for Wireshark 4.0.17.\n")
     before = texts(settings)
-    assert f"stays as it is: {name} changed since" in error_of("wireshark", "install", "--profile")
-    assert f"profiles/chitchat stays: {name} changed since" in output_of("wireshark", "uninstall")
+    assert f"was not replaced because {name} changed since" in error_of("wireshark", "install", "--profile")
+    assert f"profiles/chitchat kept: {name} changed since" in output_of("wireshark", "uninstall")
     assert texts(settings) == before
     output_of("wireshark", "uninstall", "--force")
     assert not changed.exists()

@@ -40,7 +40,9 @@ def test_an_installed_wheel_writes_and_installs_the_dissectors(tmp_path: Path) -
     wireshark = ("-m", "scapy_chitchat", "wireshark")
     run(*wireshark, "generate", "-o", "chitchat.lua")
     assert (tmp_path / "chitchat.lua").read_text("utf-8") == DISSECTOR.read_text("utf-8")
-    assert "claims UDP 4789" in run(*wireshark, "generate", "--layer", "scapy.layers.vxlan:VXLAN", "-o", "vxlan.lua")
+    assert "registered on UDP 4789" in run(
+        *wireshark, "generate", "--layer", "scapy.layers.vxlan:VXLAN", "-o", "vxlan.lua"
+    )
     said = run(*wireshark, "install")
     (installed,) = home.rglob("chitchat.lua")
     assert str(installed) in said

@@ -28,7 +28,7 @@ def build(source: Path, target: Path, *, flags: Sequence[str] = (), command_pref
     try:
         _run([*command_prefix, "cc", *FLAGS, *flags, "-o", str(target), str(source), *libraries])
     except FileNotFoundError:
-        raise CannotBuildError("there is no C compiler: install one, as in apt-get install gcc") from None
+        raise CannotBuildError("no C compiler found; install one, for example with apt-get install gcc") from None
 
 
 def built_for(command_prefix: Sequence[str] = ()) -> str:
@@ -47,7 +47,7 @@ def _libraries(command_prefix: Sequence[str]) -> list[str]:
         if subprocess.run([*command_prefix, "pkg-config", "--exists", name], capture_output=True).returncode
     ]
     if missing:
-        raise CannotBuildError(f"what the plugin is built with is missing: apt-get install {' '.join(missing)}")
+        raise CannotBuildError(f"packages needed to build the plugin are missing: apt-get install {' '.join(missing)}")
     return _run([*command_prefix, "pkg-config", "--cflags", "--libs", *LIBRARIES]).split()
 
 

@@ -68,7 +68,7 @@ class Untouchable:
     """A stand-in for a packet, for functions that should use bytes alone. Any attribute raises UnreadableError."""
 
     def __getattr__(self, name: str) -> Any:
-        raise UnreadableError("chooses by the packet around")
+        raise UnreadableError("depends on the enclosing packet")
 
 
 def returns_unchanged(change: Callable[..., Any]) -> bool:
@@ -122,13 +122,13 @@ def _by_bytes(choose: Callable[[bytes], Any]) -> ByBytes | type[Packet]:
         return _chosen(choose, samples[0])[0]
     at, size = min(seen), max(seen) - min(seen) + 1
     if size > 2:
-        raise UnreadableError(f"chooses a layer by {len(seen)} of the first bytes")
+        raise UnreadableError(f"chooses a layer based on {len(seen)} of the first bytes")
     found = {value: _chosen(choose, _bytes_with(value, at, size))[0] for value in range(256**size)}
     usual = max(set(found.values()), key=list(found.values()).count)
     table = {value: layer for value, layer in found.items() if layer is not usual}
     for data in samples:
         if _chosen(choose, data)[0] is not found[int.from_bytes(data[at : at + size], "big")]:
-            raise UnreadableError("chooses a layer by more than it looks at")
+            raise UnreadableError("chooses a layer in a way that the generator cannot trace")
     return ByBytes(at, size, table, usual, _bytes_needed(choose, found, at, size))
 
 
@@ -140,9 +140,9 @@ def _chosen(choose: Callable[[bytes], Any], data: bytes) -> tuple[type[Packet], 
     except _ConstructedError as made:
         found = made.layer
     except Exception as error:  # whatever a layer's own function raises
-        raise UnreadableError(f"chooses a layer by a function that raises {type(error).__name__}") from None
+        raise UnreadableError(f"chooses a layer with a function that raises {type(error).__name__}") from None
     if not (isinstance(found, type) and issubclass(found, Packet)):
-        raise UnreadableError("chooses a layer by a function that gives none")
+        raise UnreadableError("chooses a layer with a function that does not return one")
     return found, watched.seen
 
 

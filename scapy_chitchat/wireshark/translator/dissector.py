@@ -26,14 +26,14 @@ WIRESHARKS = {Ether: "eth_withoutfcs", IP: "ip", IPv6: "ipv6", ARP: "arp"}
 """Layers that Wireshark dissects itself, and the names of its dissectors."""
 
 OWN_FIELDS = {
-    "payload": "What the layer carries",
-    "padding": "Bytes behind the layer",
-    "unread": "Bytes that are not read",
+    "payload": "Payload",
+    "padding": "Padding",
+    "unread": "Undecoded bytes",
 }
 """Fields of bytes that belong to no layer, with their labels."""
 
 FINDINGS = {
-    "TOO_SHORT": ("The message ends within a field", "MALFORMED", "ERROR"),
+    "TOO_SHORT": ("The message ends in the middle of a field", "MALFORMED", "ERROR"),
     "CUT": ("The rest of the message was not captured", "UNDECODED", "NOTE"),
 }
 """The expert infos of a dissector: text, group, severity."""
@@ -158,7 +158,7 @@ class StockDissector:
         add("-- SPDX-License-Identifier: GPL-2.0-or-later", "--")
         add(f"-- {title}: a dissector for Wireshark and tshark, 4.0 and newer.", "--", f"-- Written by {written_by}.")
         if missing:
-            add("--", "-- Not expressed:", *(f"-- * {line}" for line in missing))
+            add("--", "-- Not translated:", *(f"-- * {line}" for line in missing))
         out.section("Names and fields")
         add(f"local PROTOCOL = Proto({quoted(self.names.abbreviation)}, {quoted(title)})")
         self._tables(out, ports)
@@ -173,15 +173,15 @@ class StockDissector:
     def not_expressed(self) -> list[str]:
         """Return lines of text that say what the dissector does not show as Scapy does."""
         lines = [
-            f"{note.layer.__name__}{f'.{note.field}' if note.field else ', what it carries,'} {note.reason}"
-            + ("; from there on the layer is shown as bytes" if note.ends else "")
+            f"{note.layer.__name__}.{note.field or 'payload'} {note.reason}"
+            + ("; the rest of the layer is shown as bytes" if note.ends else "")
             for note in self.notes
         ]
         lines += [f"{layer.__name__} {refusal(layer)}; it is shown as bytes" for layer in self.foreign]
         if self.elsewhere:
             names = sorted({layer.__name__ for layer in self.elsewhere})
             more = f" and {len(names) - MOST_NAMED} more" if len(names) > MOST_NAMED else ""
-            lines.append(f"layers of other modules are shown as bytes: {', '.join(names[:MOST_NAMED])}{more}")
+            lines.append(f"layers from other modules are shown as bytes: {', '.join(names[:MOST_NAMED])}{more}")
         return lines
 
     def _tables(self, out: LuaSource, ports: Ports) -> None:
@@ -218,9 +218,9 @@ def refusal(layer: type[Packet]) -> str | None:
     """Return why a layer cannot be translated; None if it can."""
     for name in ("dissect", "do_dissect", "do_dissect_payload"):
         if getattr(layer, name) is not getattr(Packet, name):
-            return f"reads its bytes by itself, in {getattr(layer, name).__qualname__}"
+            return f"does its own parsing in {getattr(layer, name).__qualname__}"
     if layer.pre_dissect is not Packet.pre_dissect and not returns_unchanged(layer.pre_dissect):
-        return "may change its bytes before it reads them, in pre_dissect"
+        return "may modify its bytes in pre_dissect before parsing them"
     return None
 
 

@@ -89,7 +89,7 @@ def whole_number(size: int, little_endian: bool, *, signed: bool = False) -> Sha
     """Return how Wireshark shows a whole number of ``size`` bytes."""
     bits = next((bits for bits in (8, 16, 24, 32, 64) if size * 8 <= bits), 0)
     if not bits:
-        return Shape("bytes", size, note="is shown as bytes: a number of more than 64 bits")
+        return Shape("bytes", size, note="is shown as bytes: it is wider than 64 bits")
     little_endian = little_endian and size > 1
     value = f"{'signed' if signed else 'unsigned'}{'_le' if little_endian else ''}" if size <= EXACT else ""
     return Shape(f"{'int' if signed else 'uint'}{bits}", size, little_endian, value)
@@ -100,14 +100,14 @@ def _by_format(field: BareField) -> Shape:
     size = struct.calcsize(field.fmt)
     parts = re.fullmatch(r"([@=<>!])(\d*)(.)", field.fmt)
     if not size:
-        raise UnreadableError("has no bytes, which Scapy cannot read")
+        raise UnreadableError("has a size of zero, which Scapy cannot read")
     if parts is None:
         return Shape("bytes", size, note=f"is shown as bytes: it is unpacked as {field.fmt}")
     order, count, code = parts.groups()
     if field.sz != size:
-        raise UnreadableError(f"says that it has {field.sz} bytes and reads {size}")
+        raise UnreadableError(f"declares a size of {field.sz} but reads {size}")
     if order in "@=" and size > 1 and code != "s":
-        raise UnreadableError("has the byte order of the machine that Scapy runs on")
+        raise UnreadableError("uses the native byte order, which depends on the machine")
     little_endian = order == "<"
     if code == "s":
         return _address(field, size)
@@ -117,7 +117,7 @@ def _by_format(field: BareField) -> Shape:
         return whole_number(size, little_endian, signed=code.islower())
     if code in "fd":
         return Shape("float" if code == "f" else "double", size, little_endian)
-    return Shape("bytes", size, note=f"is shown as bytes: struct's {code!r}")
+    return Shape("bytes", size, note=f"is shown as bytes: the struct format {code!r} is not supported")
 
 
 def _address(field: BareField, size: int) -> Shape:
@@ -125,7 +125,7 @@ def _address(field: BareField, size: int) -> Shape:
     if value_maker(field) is UUIDField.m2i:
         order = field.uuid_fmt  # type: ignore[attr-defined]  # a UUIDField has it
         if order == UUIDField.FORMAT_REV:
-            return Shape("bytes", size, note="is shown as bytes: a UUID back to front")
+            return Shape("bytes", size, note="is shown as bytes: it is a UUID in reverse byte order")
         return Shape("guid", size, order == UUIDField.FORMAT_LE)
     return Shape(_ADDRESSES.get((value_maker(field), size), "bytes"), size)
 
@@ -156,14 +156,14 @@ def shape_of(field: BareField) -> Shape:
     elif name_of(read) == "LEThreeBytesField.getfield" and getattr(read, "__module__", "").startswith("scapy."):
         shape = whole_number(3, True)
     else:
-        raise UnreadableError(f"is read by {name_of(read)}, which the generator does not know")
+        raise UnreadableError(f"is read by {name_of(read)}, which the generator does not support")
     return as_shown(field, shape)
 
 
 def shape_of_bits(field: BareField, part: Bits) -> Shape:
     """Return how Wireshark shows a field of bits. ``part``: the place of the field in its bytes."""
     if part.size > 8 or (not part.is_whole() and part.size > EXACT):
-        return Shape("bytes", part.size, note="is shown as the bytes around it: too large a number")
+        return Shape("bytes", part.size, note="is shown as the bytes that contain it: the number is too large")
     return as_shown(field, whole_number(part.size, part.little_endian))
 
 
@@ -181,7 +181,7 @@ def as_shown(field: BareField, shape: Shape) -> Shape:
     if name_of(maker) in BACKWARDS and shape.size == 6:
         return Shape("ether", 6, converted=("mac_backwards",))
     if maker not in PLAIN_VALUES:
-        note = f"is shown as bytes: its value is made by {name_of(maker)}"
+        note = f"is shown as bytes: its value is computed by {name_of(maker)}"
         return Shape("bytes", shape.size, note=shape.note or note)
     if "int" not in shape.form:
         return shape
@@ -244,7 +244,7 @@ def places_of_bits(fields: Sequence[_BitField[int]]) -> tuple[int, list[Bits]]:
         places = ahead[:size]
         first, last = min(places), max(places)
         if field.size < 1 or places not in (list(range(first, last + 1)), list(range(last, first - 1, -1))):
-            raise UnreadableError("has its bits in bytes that are not side by side")
+            raise UnreadableError("is spread over bytes that are not adjacent")
         shift = size * 8 - field.size - bit
         parts.append(Bits(first, size, places[0] > places[-1], shift, field.size))
         bit += field.size
@@ -252,4 +252,4 @@ def places_of_bits(fields: Sequence[_BitField[int]]) -> tuple[int, list[Bits]]:
         bit %= 8
         if not (bit or ahead):
             return fetched, parts
-    raise UnreadableError("is in a run of bits that ends within a byte")
+    raise UnreadableError("is in a group of bit fields that does not end on a byte boundary")

@@ -105,11 +105,11 @@ class FieldsWriter:
             if isinstance(default, int):
                 self._defaults_used.add(name)
                 return int(default)
-            raise UnreadableError(f"asks for {name} before that is read")
+            raise UnreadableError(f"depends on {name}, which has not been read yet")
         if known.reason:
-            raise UnreadableError(f"asks for {name}, which {known.reason}")
+            raise UnreadableError(f"depends on {name}, which {known.reason}")
         if known.may_lack and asks_identity():
-            raise UnreadableError(f"asks whether {name} is there")
+            raise UnreadableError(f"checks whether {name} is present")
         self.used.add(name)
         if known.may_lack and or_default and isinstance(default, int):
             return Number(f"({known.lua} or {int(default)})", trace, known.flags)
@@ -155,7 +155,7 @@ class FieldsWriter:
                 self.out.forget(*before)
                 self.note(field.name, str(error), ends=True)
                 self.out.add(f"unread(r, {quoted(field.name)})")
-                self.known[field.name] = ReadField(reason="is not read")
+                self.known[field.name] = ReadField(reason="is not decoded")
                 return
             ends = any(map(_may_end, rest[:count]))
             del rest[:count]
@@ -252,7 +252,7 @@ class FieldsWriter:
         ``value``: Lua for the value. ``shape``: says whether it is a number. Only numbers are stored.
         """
         if not shape.value or type(field).i2h not in (Field.i2h, FlagsField.i2h):
-            self.known[field.name] = ReadField(reason=shape.note or "is no number to compute with")
+            self.known[field.name] = ReadField(reason=shape.note or "cannot be used as a number")
             return False
         variable = self.variable(field.name)
         self.known[field.name] = ReadField(variable, getattr(field, "names", None))
@@ -269,7 +269,7 @@ class FieldsWriter:
         shape = shape_of(field)
         if shape.converted:
             key = self.names.field(self.layer, field.name, shape.form)
-            self.known[field.name] = ReadField(reason="is no whole number")
+            self.known[field.name] = ReadField(reason="is not an integer")
             function, *arguments = shape.converted
             self.out.add(f"{function}({', '.join(['r', f'F.{key}', str(shape.size), *arguments])})")
             return

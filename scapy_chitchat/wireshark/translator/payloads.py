@@ -62,7 +62,7 @@ class PayloadWriter:
         elif isinstance(payload, Rest) and payload.stop and split == (Rest(None, payload.stop), Rest(payload.stop)):
             self._write_payload(payload.stop)
         else:
-            self.fields.note("", "has a size that extract_padding does not say plainly", ends=True)
+            self.fields.note("", "has a size that the generator cannot work out from extract_padding", ends=True)
             self.out.add('unread(r, "payload")')
 
     def _write_payload(self, size: str) -> None:

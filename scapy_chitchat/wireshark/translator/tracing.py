@@ -92,7 +92,7 @@ class Number:
             return str(int(other)) if int(other) >= 0 else f"({int(other)})"
         if other is None or isinstance(other, (str, bytes)):
             return None
-        raise UnreadableError(f"computes with a {type(other).__name__}")
+        raise UnreadableError(f"does arithmetic on a {type(other).__name__}")
 
     def _computed(self, expression: str, other: object = 0, *, swapped: bool = False) -> Number:
         """Return the result of an operator as a Number.
@@ -101,7 +101,7 @@ class Number:
         """
         operands = [self._operand(operand) for operand in ((other, self) if swapped else (self, other))]
         if None in operands:
-            raise UnreadableError("computes with what is no number")
+            raise UnreadableError("does arithmetic on something that is not a number")
         return Number(expression.format(*operands), self.trace)
 
     def _compared(self, operator: str, other: object) -> Any:
@@ -118,10 +118,10 @@ class Number:
         return self.trace.decide(self.condition)
 
     def __hash__(self) -> int:
-        raise UnreadableError("looks a value up in a table")
+        raise UnreadableError("looks up a field's value in a table")
 
     def __index__(self) -> int:
-        raise UnreadableError("wants a value itself")
+        raise UnreadableError("needs a field's value as a plain Python number")
 
     __int__ = __index__
 
@@ -135,10 +135,10 @@ class Number:
         """Return whether the flag ``name`` is set. One-letter flags can be joined: ``SA`` is true if both are set."""
         names = self.flags
         if names is None or name.startswith("__"):
-            raise UnreadableError(f"looks at {name} of a value")
+            raise UnreadableError(f"uses the {name} attribute of a field's value")
         flags = [name] if isinstance(names, list) else list(name)
         if any(flag not in names for flag in flags):
-            raise UnreadableError(f"looks at {name} of flags")
+            raise UnreadableError(f"uses the {name} attribute of a flags field")
         return _truth(" and ".join(f"band({self.lua}, {2 ** names.index(flag)}) ~= 0" for flag in flags), self.trace)
 
 
@@ -179,14 +179,14 @@ class Rest:
 
     def __getitem__(self, part: object) -> Rest:
         if self.start or self.stop or not isinstance(part, slice) or part.step is not None:
-            raise UnreadableError("looks into the bytes behind the fields")
+            raise UnreadableError("inspects the bytes that follow the fields")
         start, stop = (None if end is None else as_number(end) for end in (part.start, part.stop))
         return Rest(start, stop)
 
     def __bool__(self) -> bool:
         if self.filled:
             return True
-        raise UnreadableError("asks whether bytes follow")
+        raise UnreadableError("checks whether more bytes follow")
 
     def __len__(self) -> int:
         raise UnreadableError("counts the bytes that follow")
@@ -204,7 +204,7 @@ class Around:
 
     @property  # type: ignore[misc]
     def __class__(self) -> type:
-        raise UnreadableError("asks which layer is around")
+        raise UnreadableError("checks which layer encloses it")
 
     def __bool__(self) -> bool:
         return bool(self._trace.decide(self._lua))
@@ -213,7 +213,7 @@ class Around:
         if name == "getfieldval":
             return self.__getattr__
         if name in AROUND or name.startswith("__") or not name.isidentifier():
-            raise UnreadableError(f"looks at {name} of the packet around")
+            raise UnreadableError(f"uses the {name} attribute of the enclosing packet")
         self._asked.add(name)
         return FarNumber(f'there(r, {self._lua} and {self._lua}["{name}"], "{name}")', self._trace)
 
@@ -232,7 +232,7 @@ class FarNumber(Number):
 
     def _operand(self, other: object) -> str | None:
         if isinstance(other, (str, list)):
-            raise UnreadableError("compares a value of the packet around with a name")
+            raise UnreadableError("compares a field of the enclosing packet with a name")
         return super()._operand(other)
 
 
@@ -283,10 +283,10 @@ class RecordedPacket:
             return found.__get__(None, layer)
         if isinstance(found, (int, str, bytes, dict, list, tuple, type)):
             return found
-        raise UnreadableError(f"looks at {name} of the packet")
+        raise UnreadableError(f"uses the packet's {name} attribute")
 
     def __len__(self) -> int:
-        raise UnreadableError("wants the length of the packet")
+        raise UnreadableError("needs the length of the packet")
 
     def __getitem__(self, name: object) -> Any:
         raise UnreadableError("looks for another layer")
@@ -305,7 +305,7 @@ def outcomes(call: Callable[[Trace], Outcome]) -> Outcome:
         nonlocal calls
         calls += 1
         if calls > MOST_CALLS:
-            raise UnreadableError("has too many ways through it")
+            raise UnreadableError("has too many branches")
         trace, planned = Trace(list(answers)), len(answers)
         try:
             result = call(trace)
@@ -326,7 +326,7 @@ def as_number(outcome: Outcome) -> str:
         return outcome.lua
     if isinstance(outcome, int):
         return str(int(outcome))
-    raise UnreadableError("gives no number")
+    raise UnreadableError("uses a function that does not return a number")
 
 
 def as_condition(outcome: Outcome) -> str:

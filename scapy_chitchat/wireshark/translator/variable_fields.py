@@ -38,9 +38,11 @@ if TYPE_CHECKING:
 
 def _declare_text(writer: FieldsWriter, field: BareField) -> tuple[str, str]:
     """Declare a field of text or bytes in ``writer``. Return its name in the Lua table F, and Lua for its encoding."""
-    writer.known[field.name] = ReadField(reason="is no number")
+    writer.known[field.name] = ReadField(reason="is not a number")
     if value_maker(field) is not _StrField.m2i:
-        writer.note(field.name, f"is shown as on the wire: its value is made by {name_of(value_maker(field))}")
+        writer.note(
+            field.name, f"is shown as it appears on the wire: its value is computed by {name_of(value_maker(field))}"
+        )
     elif not isinstance(field, (_XStrField, StrFixedLenField)):
         return writer.names.field(writer.layer, field.name, "string"), "ENC_UTF_8"
     return writer.names.field(writer.layer, field.name, "bytes"), "nil"
@@ -75,7 +77,7 @@ def _layer_of(writer: FieldsWriter, field: _PacketField[Any]) -> str:
     """Return the Lua expression for the layer of the packets in a field."""
     writer.known[field.name] = ReadField(reason="is a packet")
     if value_maker(field) is not _PacketField.m2i:
-        raise UnreadableError(f"has packets made by {name_of(value_maker(field))}")
+        raise UnreadableError(f"holds packets that are created by {name_of(value_maker(field))}")
     return writer.target(field.cls)
 
 
@@ -98,7 +100,7 @@ def _extent(writer: FieldsWriter, field: PacketListField | FieldListField) -> st
 
 def _list(writer: FieldsWriter, field: PacketListField) -> None:
     if field.next_cls_cb is not None:
-        raise UnreadableError("asks a function for the layer of each item")
+        raise UnreadableError("calls a function to choose the layer of each item")
     layer = _layer_of(writer, field)
     extent = _extent(writer, field)
     key = writer.names.field(writer.layer, field.name, "none")
@@ -139,7 +141,7 @@ def _multiple(writer: FieldsWriter, field: MultipleTypeField) -> None:
 def _padded(writer: FieldsWriter, field: PadField) -> None:
     """Write the Lua that reads a field, and the padding after it."""
     if type(field).padlen is not PadField.padlen:
-        raise UnreadableError(f"is filled up by {name_of(type(field).padlen)}")
+        raise UnreadableError(f"is padded by {name_of(type(field).padlen)}")
     with writer.out.block("do"):
         writer.out.add("local start = r.at")
         writer.write_fields([field.fld])
@@ -150,7 +152,7 @@ def _padded(writer: FieldsWriter, field: PadField) -> None:
 def _aligned(writer: FieldsWriter, field: ReversePadField) -> None:
     """Write the Lua that reads a field, and the padding before it."""
     if (type(field).padlen, type(field).original_length) != (PadField.padlen, ReversePadField.original_length):
-        raise UnreadableError(f"is filled up by {name_of(type(field).padlen)}")
+        raise UnreadableError(f"is padded by {name_of(type(field).padlen)}")
     key = writer.names.field(writer.layer, f"{field.name}_padding", "bytes")
     writer.out.add(f"span(r, F.{key}, math.min(r.stop - r.at, (r.start - r.at) % {field._align}))")
     writer.write_fields([field.fld])
@@ -159,7 +161,7 @@ def _aligned(writer: FieldsWriter, field: ReversePadField) -> None:
 def _varying(writer: FieldsWriter, field: BareField) -> None:
     """Write the Lua that reads a number of variable length: seven bits in each byte, the lowest first."""
     if getattr(field, "extension_bit", 7) != 7:
-        raise UnreadableError("is a number that goes on by its lowest bits")
+        raise UnreadableError("is a variable-length number whose extension bit is not the highest bit")
     key = writer.names.field(writer.layer, field.name, "uint32", "base.DEC")
     variable = writer.variable(field.name)
     writer.known[field.name] = ReadField(variable)

@@ -258,7 +258,7 @@ def test_values_of_the_packet_around(tshark: Tshark, tmp_path: Path) -> None:
 
 
 class OwnField(ShortField):
-    """A field that reads its bytes by itself."""
+    """A field that does its own parsing."""
 
     def getfield(self, pkt: Packet, s: bytes) -> tuple[bytes, int]:
         return s[1:], s[0]
@@ -281,8 +281,8 @@ class Partly(Packet):
 def test_what_stands_before_an_unknown_field_is_shown(tshark: Tshark, tmp_path: Path) -> None:
     made = check(Partly, tshark, tmp_path, [bytes(Partly()), bytes(Partly()) + b"more"])
     assert made.not_expressed() == [
-        "Partly.odd is shown as bytes: its value is made by OwnValueField.m2i",
-        "Partly.own is read by OwnField.getfield, which the generator does not know; from there on the layer is shown"
+        "Partly.odd is shown as bytes: its value is computed by OwnValueField.m2i",
+        "Partly.own is read by OwnField.getfield, which the generator does not support; the rest of the layer is shown"
         " as bytes",
     ]
 
@@ -290,7 +290,7 @@ def test_what_stands_before_an_unknown_field_is_shown(tshark: Tshark, tmp_path: 
 def test_what_other_modules_have_is_named() -> None:
     made = StockDissector(UDP, "sample")
     made.write_layers()
-    assert made.not_expressed()[-1].startswith("layers of other modules are shown as bytes: ")
+    assert made.not_expressed()[-1].startswith("layers from other modules are shown as bytes: ")
 
 
 def test_a_layer_that_reads_its_bytes_by_itself_is_refused() -> None:
@@ -300,7 +300,7 @@ def test_a_layer_that_reads_its_bytes_by_itself_is_refused() -> None:
         def do_dissect(self, s: bytes) -> bytes:
             return s
 
-    with pytest.raises(UnreadableError, match=r"by itself, in .*Alone\.do_dissect"):
+    with pytest.raises(UnreadableError, match=r"does its own parsing in .*Alone\.do_dissect"):
         StockDissector(Alone, "alone")
 
 
@@ -325,7 +325,7 @@ def test_the_command(tmp_path: Path) -> None:
     command = [*GENERATE, "--layer", "scapy.layers.vxlan:VXLAN", "-o", str(target)]
     ran = subprocess.run([*command, "--port", "4789", "--port", "99/tcp"], capture_output=True, text=True)
     assert (ran.returncode, ran.stderr) == (0, "")
-    assert ran.stdout.splitlines()[:2] == [f"{target} written", "claims UDP 4789 and TCP 99"]
+    assert ran.stdout.splitlines()[:2] == [f"{target} written", "registered on UDP 4789 and TCP 99"]
     assert "chitchat" not in target.read_text("utf-8").partition("Names and fields")[2]
 
 
@@ -335,7 +335,7 @@ def test_the_example_of_the_page(tshark: Tshark, tmp_path: Path) -> None:
     (tmp_path / "station.py").write_text(page.partition("```python\n")[2].partition("```")[0])
     command = [*GENERATE, "--layer", "station:Station", "-o", "station.lua"]
     ran = subprocess.run(command, capture_output=True, text=True, cwd=tmp_path)
-    assert ran.stdout.splitlines()[:2] == ["station.lua written", "claims UDP 5557"], ran.stderr
+    assert ran.stdout.splitlines()[:2] == ["station.lua written", "registered on UDP 5557"], ran.stderr
     sent = [b"\x12\x02\x05north\x12\x34", b"\x10\x01\x01s"]
     capture = write_capture(tmp_path / "station.pcap", sent, port=5557)
     fields = ("-Y", "station.kind == 2", "-T", "fields", "-e", "station.name", "-e", "station.wind")
@@ -365,10 +365,10 @@ def test_binary_strings_flags_and_the_name(tshark: Tshark, tmp_path: Path) -> No
 
 def test_the_file_is_tried_in_tshark() -> None:
     want("tshark")
-    with pytest.raises(NoDissectorError, match=r"Bluetooth Mesh Beacon .* --name"):
+    with pytest.raises(NoDissectorError, match=r"Bluetooth Mesh Beacon; .* --name"):
         try_in_tshark(dissector_of(Beacon))
     made = dissector_of(Beacon, "made")
-    assert try_in_tshark(made) == "tshark loads it"
+    assert try_in_tshark(made) == "tshark loaded it successfully"
     with pytest.raises(NoDissectorError, match="cannot load"):
         try_in_tshark(replace(made, text=made.text + "error('no')"))
 
@@ -377,11 +377,11 @@ def test_the_file_is_tried_in_tshark() -> None:
     ("options", "code", "said"),
     [
         (["--layer", "scapy.layers.vxlan"], 1, "package.module:Layer"),
-        (["--layer", "scapy.layers.vxlan:Nothing"], 1, "has no layer Nothing"),
+        (["--layer", "scapy.layers.vxlan:Nothing"], 1, "has no layer named Nothing"),
         (["--layer", "no.such.module:Layer"], 1, "cannot be imported"),
-        (["--layer", "scapy.layers.snmp:SNMP"], 1, "reads its bytes by itself"),
+        (["--layer", "scapy.layers.snmp:SNMP"], 1, "does its own parsing"),
         (["--layer", "scapy.layers.vxlan:VXLAN", "--port", "70000"], 2, "--port 70000"),
-        (["--port", "7"], 2, "go with --layer"),
+        (["--port", "7"], 2, "require --layer"),
     ],
 )
 def test_wrong_use_gives_one_line(options: list[str], code: int, said: str) -> None:

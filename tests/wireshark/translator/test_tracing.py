@@ -102,17 +102,17 @@ def helped(packet: Any) -> int:
 TABLE = {1: 4, 2: 16}
 
 UNREADABLE: dict[str, Callable[[Any], Any]] = {
-    "looks a value up in a table": lambda pkt: TABLE.get(pkt.a, 0),
-    "wants a value itself": lambda pkt: int(pkt.a),
-    "wants the length of the packet": lambda pkt: len(pkt),
-    "looks at original": lambda pkt: len(pkt.original) - 4,
-    "asks which layer is around": lambda pkt: isinstance(pkt.underlayer, Sample),
-    "compares a value of the packet around": lambda pkt: pkt.parent.flags == "S",
-    "asks whether maybe is there": lambda pkt: 1 if pkt.maybe is None else 2,
-    "asks whether maybe is there ": lambda pkt: helped(pkt),
+    "looks up a field's value in a table": lambda pkt: TABLE.get(pkt.a, 0),
+    "needs a field's value as a plain Python number": lambda pkt: int(pkt.a),
+    "needs the length of the packet": lambda pkt: len(pkt),
+    "uses the packet's original attribute": lambda pkt: len(pkt.original) - 4,
+    "checks which layer encloses it": lambda pkt: isinstance(pkt.underlayer, Sample),
+    "compares a field of the enclosing packet": lambda pkt: pkt.parent.flags == "S",
+    "checks whether maybe is present": lambda pkt: 1 if pkt.maybe is None else 2,
+    "checks whether maybe is present ": lambda pkt: helped(pkt),
     "raises AttributeError": lambda pkt: "".nothing,  # type: ignore[attr-defined]
     "changes a": lambda pkt: setattr(pkt, "a", 1),
-    "gives no number": lambda pkt: b"",
+    "does not return a number": lambda pkt: b"",
 }
 
 

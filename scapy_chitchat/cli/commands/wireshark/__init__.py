@@ -10,11 +10,11 @@ from scapy_chitchat.cli.declarations import Group
 
 GROUP = Group(
     {
-        "build": "Build the dissector in C for the installed version of Wireshark.",
+        "build": "Build the C dissector for the installed version of Wireshark.",
         "generate": "Write the dissector as a Lua file.",
         "install": "Install the dissector for Wireshark and tshark.",
         "uninstall": "Remove the dissector, the profile and the colouring rules.",
-        "where": "Print Wireshark's plugin folders and whether the dissector is installed.",
+        "where": "Show where the dissector is installed, or would be.",
     },
     examples=(
         "scapy-chitchat wireshark install",

@@ -13,8 +13,12 @@ from scapy_chitchat.wireshark.install import PLUGIN_NAME
 
 
 def build(
-    output: Annotated[Path, Option("-o, --output FILE", "The plugin to write.", role="output")] = Path(PLUGIN_NAME),
-    source: Annotated[Path | None, Option("--source FILE", "Write the C source as well.", role="output")] = None,
+    output: Annotated[Path, Option("-o, --output FILE", "Write the plugin to this file.", role="output")] = Path(
+        PLUGIN_NAME
+    ),
+    source: Annotated[
+        Path | None, Option("--source FILE", "Also write the C source to this file.", role="output")
+    ] = None,
     force: Force = False,
 ) -> None:
     """Compile the dissector in C for the installed Wireshark, and write the plugin to ``output``.
@@ -30,9 +34,9 @@ def build(
 
 COMMAND = Command(
     build,
-    more="""It needs a C compiler, pkg-config and the headers of Wireshark and of zstd: apt-get install gcc pkg-config
-libwireshark-dev libglib2.0-dev libzstd-dev. The plugin works only with this minor version of Wireshark. To build and
-install it in one step, run 'scapy-chitchat wireshark install --compiled'.""",
+    more="""You need a C compiler, pkg-config, and the Wireshark, GLib and zstd headers (apt-get install gcc pkg-config
+libwireshark-dev libglib2.0-dev libzstd-dev). The plugin only works with the minor version of Wireshark that it was
+built for. To build and install it in one step, run 'scapy-chitchat wireshark install --compiled'.""",
     examples=(
         "scapy-chitchat wireshark build -o chitchat.so",
         "scapy-chitchat wireshark build --source packet-chitchat.c",

@@ -33,7 +33,7 @@ class PluginFolder:
     """The options that select the folder for Wireshark's plugins."""
 
     folder: Annotated[Path | None, Option("--folder FOLDER", "Use this as the plugin folder.", role="updated")] = None
-    everyone: Annotated[bool, Option("--global", "Use the folder for all users of this machine.")] = False
+    everyone: Annotated[bool, Option("--global", "Use the global plugin folder, shared by all users.")] = False
 
     def path(self, found: WiresharkFolders) -> Path:
         """Return the folder that the options select. ``found`` has the folders that Wireshark uses."""
@@ -43,7 +43,7 @@ class PluginFolder:
             return found.personal
         if found.everyone is None:
             raise CommandFailed(
-                "tshark, which knows the folder for all users, is not on PATH; name the folder with --folder"
+                "cannot find the global plugin folder because tshark is not on PATH; specify the folder with --folder"
             )
         return found.everyone
 
@@ -55,7 +55,7 @@ class PluginFolder:
         folders = [self.path(found)] if self.folder or self.everyone else found.personal_folders
         paths = [path for folder in folders for path in dissectors(folder)]
         if other := next((path for path in paths if not (force or is_dissector(path))), None):
-            raise CommandFailed(f"{other} is not the dissector of scapy-chitchat; move it away, or add --force")
+            raise CommandFailed(f"{other} is not scapy-chitchat's dissector; move it elsewhere, or add --force")
         return paths
 
 
@@ -101,4 +101,4 @@ def remarks_beside(*outputs: Path | None) -> TextIO:
 
 def not_ours(path: object) -> CommandFailed:
     """Return the error for a file that this project did not write."""
-    return CommandFailed(f"{path} was not written by scapy-chitchat; move it away, or replace it with --force")
+    return CommandFailed(f"{path} was not written by scapy-chitchat; move it elsewhere, or replace it with --force")

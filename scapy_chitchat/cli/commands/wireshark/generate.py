@@ -20,19 +20,19 @@ from scapy_chitchat.wireshark.translator.dissector import Ports
 class LayerOptions:
     """The options for a dissector of another protocol than chitchat."""
 
-    PANEL: ClassVar[str] = "Another protocol"
+    PANEL: ClassVar[str] = "Other protocols"
     layer: Annotated[
         str,
         Option("--layer MODULE:LAYER", "Dissect this Scapy layer instead of chitchat.", role="module"),
     ] = ""
-    name: Annotated[str, Option("--name NAME", "First word of its filters, as in NAME.field.")] = ""
+    name: Annotated[str, Option("--name NAME", "Prefix for its filter names, as in NAME.field.")] = ""
     port: Annotated[
-        list[str], Option("--port PORT[/tcp]", "Port to dissect, instead of those bound in Scapy; can be repeated.")
+        list[str], Option("--port PORT[/tcp]", "Port to dissect instead of those bound in Scapy. Can be repeated.")
     ] = field(default_factory=list)
 
     def __post_init__(self) -> None:
         if not self.layer and (self.name or self.port):
-            raise WrongUsage("--name and --port go with --layer")
+            raise WrongUsage("--name and --port require --layer")
 
     def ports(self) -> Ports | None:
         """Return the ports of ``--port``; None if the option was not used."""
@@ -42,14 +42,16 @@ class LayerOptions:
         for port in self.port:
             number, _, transport = port.partition("/")
             if not number.isdigit() or not 0 < int(number) < 65536 or transport not in ("", *named):
-                raise WrongUsage(f"--port {port}: write a port from 1 to 65535, or PORT/tcp")
+                raise WrongUsage(f"--port {port}: expected a port from 1 to 65535, or PORT/tcp")
             named[transport or "udp"].append(int(number))
         return Ports(named["udp"], named["tcp"])
 
 
 def generate(
     options: LayerOptions,
-    output: Annotated[str, Option("-o, --output FILE", "File to write; - for standard output.", role="output")] = "-",
+    output: Annotated[
+        str, Option("-o, --output FILE", "File to write, or - for standard output.", role="output")
+    ] = "-",
     force: Force = False,
 ) -> None:
     """Write the dissector as a Lua file ``output``. ``force``: replace a file that scapy-chitchat did not write."""
@@ -77,20 +79,21 @@ def _limits(dissector: Written) -> list[str]:
     """Return lines that say which ports a dissector uses, and which parts of the Scapy layer it lacks."""
     named = (("UDP", dissector.ports.udp), ("TCP", dissector.ports.tcp))
     claimed = [f"{name} {', '.join(map(str, ports))}" for name, ports in named if ports]
-    lines = [f"claims {' and '.join(claimed)}" if claimed else "claims no port: name one with --port, or use Decode As"]
+    unbound = "not registered on any port: specify one with --port, or use Decode As"
+    lines = [f"registered on {' and '.join(claimed)}" if claimed else unbound]
     if dissector.not_expressed:
-        lines += ["not expressed:", *(f"  {line}" for line in dissector.not_expressed)]
+        lines += ["not translated:", *(f"  {line}" for line in dissector.not_expressed)]
     return lines
 
 
 COMMAND = Command(
     generate,
-    more="""With --layer, it writes a dissector for another Scapy layer, lists what cannot be translated,
-and tries the file in tshark.""",
+    more="""To generate a dissector for a protocol other than chitchat, pass its Scapy layer to --layer. The command
+then lists anything that it couldn't translate, and checks that tshark can load the file.""",
     examples=(
         "scapy-chitchat wireshark generate -o chitchat.lua",
-        "scapy-chitchat wireshark generate --layer scapy.layers.vxlan:VXLAN -o vxlan.lua",
-        "scapy-chitchat wireshark generate --layer my.protocol:Hello --port 5555 --port 5555/tcp -o hello.lua",
+        "scapy-chitchat wireshark generate --layer scapy.layers.vxlan:VXLAN \\\n    -o vxlan.lua",
+        "scapy-chitchat wireshark generate --layer my.protocol:Hello \\\n    --port 5555 --port 5555/tcp -o hello.lua",
     ),
     bare=True,
 )

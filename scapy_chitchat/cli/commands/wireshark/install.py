@@ -28,16 +28,18 @@ def install(
     place: PluginFolder,
     force: Force = False,
     profile: Annotated[
-        bool, Option("--profile", "Also install a profile: columns, colours and filter buttons.")
+        bool, Option("--profile", "Also install a profile with columns, colours and filter buttons.")
     ] = False,
     colors: Annotated[
-        bool, Option("--colors", "Also write a file of colouring rules, which Wireshark can import.")
+        bool, Option("--colors", "Also write colouring rules that you can import into Wireshark.")
     ] = False,
     filters: Annotated[
         bool,
-        Option("--filters", "After installing, print examples of display filters; --profile installs filter buttons."),
+        Option("--filters", "Also print example display filters. To get them as buttons, use --profile."),
     ] = False,
-    compiled: Annotated[bool, Option("--compiled", "Use the much faster dissector in C, without statistics.")] = False,
+    compiled: Annotated[
+        bool, Option("--compiled", "Use the C dissector, which is much faster but has no statistics.")
+    ] = False,
 ) -> None:
     """Install the dissector in Lua for Wireshark and tshark, in the folder that ``place`` selects.
 
@@ -60,43 +62,46 @@ def install(
             continue
         if path.suffix == ".lua":
             remove(path)
-            print(f"{path} removed: one copy is enough")
+            print(f"{path} removed: only one copy is needed")
         elif not compiled and not custom and setup.retire(path):  # tshark may not read the folder of --folder
-            print(f"{path} removed: tshark loads the dissector in Lua")
+            print(f"{path} removed: tshark now loads the Lua dissector")
         elif not compiled:
-            print(f"{path} stays in use, because tshark did not load the dissector in Lua; remove the file to use that")
+            print(f"{path} is still in use because tshark did not load the Lua dissector; remove this file to switch")
     if not custom:
         for path in setup.rivals(found, folder):
-            print(f"{path} is loaded as well, but Wireshark uses only one dissector: remove it")
+            print(f"{path} is also loaded, but Wireshark can only use one copy of the dissector; remove this one")
     if profile:
         _install_profile(found, force)
     if colors:
         rules = found.configuration / setup.COLOURS_NAME
         print(f"{rules} {write_ours(rules, profiles.marked(profiles.colour_rules()), force)}")
-        print("In Wireshark: View, Coloring Rules, Import, and choose that file.")
+        print("To use the rules, open View > Coloring Rules in Wireshark and import that file.")
     print("\n".join(_how_to_check([*files][-1], custom=custom)))
     if filters:
         print("\n".join(filter_lines()))
     if compiled:
         print(
-            "The dissector in C has no statistics: Tools > Chitchat and `-z chitchat,...` are gone while it is in use. "
-            "`scapy-chitchat wireshark install` without --compiled brings them back."
+            "The C dissector has no statistics, so Tools > Chitchat and `-z chitchat,...` are unavailable while you "
+            "use it. To get them back, run `scapy-chitchat wireshark install` without --compiled."
         )
     elif sys.platform == "linux":
         print(
-            "For captures of 100,000 messages and more, `scapy-chitchat wireshark install --compiled` adds a much "
-            "faster dissector, but takes the statistics away. It needs gcc, pkg-config and the headers of Wireshark, "
-            "GLib and zstd."
+            "For captures of 100,000 messages or more, `scapy-chitchat wireshark install --compiled` installs a much "
+            "faster dissector, though it has no statistics. You'll need gcc, pkg-config, and the Wireshark, GLib and "
+            "zstd headers."
         )
 
 
 def _install_profile(found: setup.WiresharkFolders, force: bool) -> None:
     target, changed = profiles.folder(found.configuration), profiles.changed(found.configuration)
     if changed and not force:
-        raise CommandFailed(f"{target} stays as it is: {', '.join(changed)} changed since; replace it with --force")
+        raise CommandFailed(
+            f"{target} was not replaced because {', '.join(changed)} changed since it was installed; "
+            "use --force to replace it"
+        )
     with one_line_errors(target):
         print(f"{target} {profiles.install(found.configuration, found.data)}")
-    print(f"In Wireshark: Edit, Configuration Profiles, {profiles.NAME}; or start it with -C {profiles.NAME}.")
+    print(f"To use the profile, select it under Edit > Configuration Profiles, or run wireshark -C {profiles.NAME}.")
 
 
 def _how_to_check(installed: Path, *, custom: bool) -> list[str]:
@@ -105,37 +110,44 @@ def _how_to_check(installed: Path, *, custom: bool) -> list[str]:
     ``custom``: the folder was named with ``--folder``.
     """
     in_c = installed.name == setup.PLUGIN_NAME
-    restart = "Restart Wireshark." if in_c else "In a running Wireshark: Analyze, Reload Lua Plugins."
+    restart = "Restart Wireshark." if in_c else "If Wireshark is running, choose Analyze > Reload Lua Plugins."
     if custom:
-        return ["Check that your Wireshark reads that folder: tshark -G folders", restart]
+        return ["Run `tshark -G folders` to check that Wireshark loads plugins from that folder.", restart]
     loaded = setup.is_loaded(installed)
     if loaded is None:
-        return ["There is no tshark here to check with; in Wireshark see Help, About, Plugins.", restart]
+        return [
+            "Can't check the installation without tshark. In Wireshark, look under Help > About > Plugins.",
+            restart,
+        ]
     if loaded:
-        return ["tshark loads it, and has decoded a test message with it.", restart]
+        return ["tshark loaded the dissector and decoded a test message.", restart]
     uses_another = setup.is_loaded()
     if uses_another and not in_c:
-        return ["tshark uses another copy of the dissector instead; `scapy-chitchat wireshark where` lists the copies."]
+        return ["tshark is using another copy of the dissector. Run `scapy-chitchat wireshark where` to find it."]
     if hasattr(os, "geteuid") and os.geteuid() == 0 and installed.is_relative_to(Path.home()):
-        reason = "for root it reads the folder for all users only. Install with --global, or run Wireshark as an"
-        lines = [f"tshark does not load it: {reason} ordinary user."]
+        lines = [
+            "tshark did not load the dissector, because it only reads the global plugin folder when run as root. "
+            "Install with --global, or run Wireshark as an ordinary user."
+        ]
     elif in_c:
-        lines = ["tshark does not load it: it was built for another version of Wireshark: compare tshark --version."]
+        lines = [
+            "tshark did not load the plugin, which was built for another Wireshark version. See `tshark --version`."
+        ]
     else:
         lines = [
-            "tshark did not decode a test message with it. Check that `tshark --version` names Lua and prints no "
-            "error, and that Chitchat is on under Analyze, Enabled Protocols."
+            "tshark did not decode a test message. Check that `tshark --version` mentions Lua and prints no errors, "
+            "and that Chitchat is enabled under Analyze > Enabled Protocols."
         ]
     if uses_another:
-        lines.append("Until then it uses the dissector in Lua.")
+        lines.append("Until then, tshark will use the Lua dissector.")
     return lines
 
 
 COMMAND = Command(
     install,
     more="""
-The dissector is a Lua file for Wireshark and tshark 4.0 or newer. For captures of 100,000 messages and more, add
---compiled. This needs gcc, pkg-config and the headers of Wireshark, GLib and zstd.
+By default, this installs the Lua dissector, which works with Wireshark and tshark 4.0 or newer. For captures of 100,000
+messages or more, add --compiled. That requires gcc, pkg-config, and the Wireshark, GLib and zstd headers.
 """,
     examples=(
         "scapy-chitchat wireshark install",

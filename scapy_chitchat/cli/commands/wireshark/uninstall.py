@@ -20,11 +20,11 @@ def uninstall(place: PluginFolder, force: Force = False) -> None:
     if rules.is_file() and (force or profiles.is_as_written(rules)):
         files.append(rules)
     elif rules.exists():
-        kept.append(f"{rules} stays: it is not as scapy-chitchat wrote it; --force removes it")
+        kept.append(f"{rules} kept: it differs from what scapy-chitchat wrote; use --force to remove it")
     for path in files:
         remove(path)
     lines = [f"{path} removed" for path in removed + files] + kept
-    print("\n".join(lines) or f"nothing to remove: there is no {folder / setup.FILE_NAME}")
+    print("\n".join(lines) or f"nothing to remove: {folder / setup.FILE_NAME} does not exist")
 
 
 def _remove_profile(configuration: Path, force: bool) -> tuple[list[Path], list[str]]:
@@ -34,7 +34,7 @@ def _remove_profile(configuration: Path, force: bool) -> tuple[list[Path], list[
     """
     target, changed = profiles.folder(configuration), profiles.changed(configuration)
     if changed and not force:
-        return [], [f"{target} stays: {', '.join(changed)} changed since it was installed; --force removes it"]
+        return [], [f"{target} kept: {', '.join(changed)} changed since it was installed; use --force to remove it"]
     if not target.exists():
         return [], []
     with one_line_errors(target):
@@ -44,7 +44,7 @@ def _remove_profile(configuration: Path, force: bool) -> tuple[list[Path], list[
 
 COMMAND = Command(
     uninstall,
-    more="A profile that you have changed since the installation is not removed, unless you add --force.",
+    more="If you've changed the profile since installing it, it's kept unless you add --force.",
     examples=("scapy-chitchat wireshark uninstall",),
     bare=True,
 )

@@ -10,7 +10,9 @@ from scapy_chitchat.wireshark import install as setup
 def where() -> None:
     """Print Wireshark's plugin folders and whether the dissector is installed."""
     found = setup.folders()
-    print("folders named by tshark" if found.asked else "no tshark found; default folders of this platform")
+    print(
+        "plugin folders reported by tshark" if found.asked else "tshark not found; showing the default plugin folders"
+    )
     for title, folders in (
         ("personal", found.personal_folders),
         ("global", [found.everyone] if found.everyone else []),
@@ -25,7 +27,7 @@ def where() -> None:
 
 COMMAND = Command(
     where,
-    more="tshark names the folders. If it is not installed, the usual folders of this system are printed.",
+    more="This asks tshark for Wireshark's plugin folders. Without tshark, it shows this platform's default folders.",
     examples=("scapy-chitchat wireshark where",),
     bare=True,
 )
