@@ -7,7 +7,7 @@ from typing import NamedTuple, Protocol
 
 
 class ChitchatId(NamedTuple):
-    """The identity of a node. It changes with each start, so other nodes treat a restarted node as a new one."""
+    """A node's identity. It changes on every restart, so other nodes treat a restarted node as a new one."""
 
     node_id: str
     generation_id: int

@@ -69,7 +69,7 @@ def sections(delta: Sequence[DeltaItem]) -> list[Section]:
     """Return the sections of a delta. Raises ValueError if the delta does not begin with a Node operation."""
     starts = [place for place, op in enumerate(delta) if type(op) is NodeOp]
     if delta and not (starts and starts[0] == 0):
-        raise ValueError("the delta has an operation before any Node operation: it is about no node")
+        raise ValueError("the delta has an operation before its first Node operation, so it doesn't belong to any node")
     operations = cast("Sequence[Any]", delta)
     ends = pairwise([*starts, len(delta)])
     return [Section(operations[start], operations[start + 1 : end], start) for start, end in ends]

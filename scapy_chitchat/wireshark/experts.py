@@ -70,69 +70,75 @@ UNSEEN = {"unusual-blocks", *ONLY_CRAFTED}
 FINDINGS = {code: (known.severity, known.text) for code, known in CODES.items() if code not in UNSEEN} | {
     "legacy-zstd": (
         "warning",
-        "A block in a format of zstd before 0.8, which a node reads and this dissector does not: no verdict.",
+        "A block uses a format older than zstd 0.8. Nodes can read it but this dissector can't, so the message can't "
+        "be checked.",
     )
 }
 """Severity and text of each finding of the dissectors."""
 
 EXPERTS = {code: finding_expert(code, *known) for code, known in FINDINGS.items()} | {
     "no-response": Expert(
-        "SEQUENCE", "Warning", "No response", "The capture has no sign of a complete response.", "[No response] "
+        "SEQUENCE",
+        "Warning",
+        "No response",
+        "There is no sign of a complete response in the capture.",
+        "[No response] ",
     ),
     "late-response": Expert(
         "SEQUENCE",
         "Warning",
         "Late response",
-        "The node took longer to respond than chitchat.late_after allows.",
+        "The node took longer to respond than the chitchat.late_after preference allows.",
         "[Late response] ",
     ),
     "destination-silent": Expert(
         "SEQUENCE",
         "Warning",
         "Destination silent",
-        "When this was sent, the destination had left earlier requests unanswered for too long.",
+        "By the time this was sent, the destination had left earlier requests unanswered for too long.",
         "[Destination silent] ",
     ),
     "response-not-captured": Expert(
         "SEQUENCE",
         "Note",
         "Response not captured",
-        "Another frame shows that the capture lacks this response, or other messages. So the node is not to blame.",
+        "Another frame shows that the capture missed this response or other messages, so the node probably responded.",
         "[Response not captured] ",
     ),
     "not-yet-seen": Expert(
         "SEQUENCE",
         "Note",
         "Not yet seen",
-        "The capture has no response to this message, and shows a node at its destination only later.",
+        "There is no response to this message, but its destination doesn't appear until later in the capture.",
         "[Not yet seen] ",
     ),
     "bad-cluster": Expert(
         "RESPONSE_CODE",
         "Warning",
         "Refused by another cluster",
-        "The node has sent a Syn to a node of another cluster.",
+        "The node sent a Syn to a node in a different cluster, which rejected it.",
         "[Refused] ",
     ),
     "tree-limit": Expert(
         "UNDECODED",
         "Warning",
         "Not all shown",
-        "The details lack some items of this message. Raise the preference chitchat.tree_items.",
+        "This message has too many items to show in the packet details. Increase the chitchat.tree_items preference.",
         "[Not all shown] ",
     ),
     "restart": Expert(
         "SEQUENCE",
         "Warning",
         "Restart",
-        "A known node ID has a new generation: the node has restarted, or a second node has its name.",
+        "A known node ID has a new generation. Either the node restarted, or a second node is using the same name.",
         "[Restart] ",
     ),
     "shared-node-id": Expert(
         "SEQUENCE",
         "Warning",
         "Shared node ID",
-        "Two generations with this node ID send in turn, from different addresses: both are running.",
+        "Two generations of this node ID are both running. Their messages are interleaved and come from different "
+        "addresses.",
         "[Shared node ID] ",
     ),
     "deletion": Expert("PROTOCOL", "Note", "Key deleted", "The delta deletes at least one key.", "[Deleted] "),

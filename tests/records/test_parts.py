@@ -91,16 +91,16 @@ def test_ids_are_replaced_in_whichever_list_a_message_has():
 
 @pytest.mark.parametrize("delta", [[KEY], [KEY, NODE]])
 def test_sections_begin_with_a_node(delta):
-    with pytest.raises(ValueError, match="before any Node"):
+    with pytest.raises(ValueError, match="before its first Node"):
         sections(delta)
 
 
 @pytest.mark.parametrize(
     ("item", "reason"),
     [
-        (KeyValueOp("k", "v", 1, "Gone"), "KeyValueOp.status: 'Gone' is none of Set, "),
+        (KeyValueOp("k", "v", 1, "Gone"), "KeyValueOp.status: 'Gone' is not one of Set, "),
         (KeyValueOp("k", "v", -1, "Set"), "KeyValueOp.version: -1 does not fit"),
-        ("text", "'text' (is no item|does not belong)"),
+        ("text", "'text' (is not a digest entry|does not belong)"),
     ],
 )
 def test_a_wrong_item_is_named_alone_and_after_right_ones(item, reason):
@@ -113,7 +113,7 @@ def test_a_wrong_item_is_named_alone_and_after_right_ones(item, reason):
 def test_a_type_of_a_later_version_is_explained(monkeypatch):
     assert errors.why_unencodable(Ack()) == ""
     monkeypatch.setattr(errors, "first_version", lambda _: 1)
-    assert errors.why_unencodable(Ack()) == "version: Ack needs 1"
+    assert errors.why_unencodable(Ack()) == "version: Ack needs version 1"
     assert errors.why_refused(encode(Ack()), STREAM_LIMIT).reason == "type 2 needs version 1"
 
 

@@ -143,16 +143,19 @@ def test_the_limit_of_a_stream_is_kept() -> None:
 def test_a_value_that_no_wire_can_hold_is_refused_by_encode() -> None:
     message = decoded(classes.SynAck, bytes(FULL))
     for change, why in (
-        ({"node_id": "x" * 70000}, "NodeDigest.node_id: 70,000 bytes, at most 65,535"),
-        ({"heartbeat": -1}, "NodeDigest.heartbeat: -1 does not fit 64 bits"),
+        ({"node_id": "x" * 70000}, "NodeDigest.node_id: 70,000 bytes, but the maximum is 65,535"),
+        ({"heartbeat": -1}, "NodeDigest.heartbeat: -1 does not fit in 64 bits"),
         ({"gossip_advertise_addr": "1.2.3:4"}, "NodeDigest.gossip_advertise_addr: '1.2.3'"),
-        ({"gossip_advertise_addr": "[::1]:65536"}, "NodeDigest.gossip_advertise_addr: '[::1]:65536': the port is not"),
-        ({"gossip_advertise_addr": "[1.2.3.4]:5"}, "'[1.2.3.4]:5' is no IP address with a port"),
-        ({"gossip_advertise_addr": "1.2.3.4: 5"}, "the port is not a number"),
-        ({"gossip_advertise_addr": "::1:5"}, "'::1:5' is no IP address with a port"),
-        ({"gossip_advertise_addr": None}, "NodeDigest.gossip_advertise_addr: None is no text"),
+        (
+            {"gossip_advertise_addr": "[::1]:65536"},
+            "NodeDigest.gossip_advertise_addr: '[::1]:65536': the port must be a number",
+        ),
+        ({"gossip_advertise_addr": "[1.2.3.4]:5"}, "'[1.2.3.4]:5' is not an IP address with a port"),
+        ({"gossip_advertise_addr": "1.2.3.4: 5"}, "the port must be a number"),
+        ({"gossip_advertise_addr": "::1:5"}, "'::1:5' is not an IP address with a port"),
+        ({"gossip_advertise_addr": None}, "NodeDigest.gossip_advertise_addr: None is not a string"),
         ({"node_id": "\udcff"}, "NodeDigest.node_id: 'utf-8' codec can't encode"),
-        ({"heartbeat": "1"}, "NodeDigest.heartbeat: '1' is no number"),
+        ({"heartbeat": "1"}, "NodeDigest.heartbeat: '1' is not an integer"),
     ):
         entry = msgspec.structs.replace(message.digest[0], **change)
         with pytest.raises(ValueError, match=re.escape(why)):
@@ -176,19 +179,19 @@ def test_records_and_errors_can_be_pickled() -> None:
 def test_a_message_that_no_wire_can_hold_is_refused_by_encode() -> None:
     syn = decoded(classes.Syn, bytes(Chitchat() / ChitchatSyn(cluster_id="c", digest=[NodeDigest(node_id="n")])))
     for change, why in (
-        ({"version": 7}, "version: there is no 7"),
+        ({"version": 7}, "version: 7 is not a known protocol version"),
         ({"cluster_id": "\udcff"}, "cluster_id: 'utf-8' codec can't encode"),
-        ({"cluster_id": "x" * 65536}, "cluster_id: 65,536 bytes, at most 65,535"),
-        ({"digest": syn.digest * 65536}, "digest: 65,536 entries, at most 65,535 in V0"),
-        ({"cluster_id": None}, "cluster_id: None is no text"),
-        ({"version": []}, "version: there is no []"),
-        ({"digest": (5,)}, "digest: 5 does not belong there"),
-        ({"digest": (classes.NodeOp("n", 1, "127.0.0.1:1", 0, 0),)}, "NodeOp(node_id='n', "),
-        ({"digest": 5}, "digest: 5 is no list"),
+        ({"cluster_id": "x" * 65536}, "cluster_id: 65,536 bytes, but the maximum is 65,535"),
+        ({"digest": syn.digest * 65536}, "digest: 65,536 entries, but V0 allows at most 65,535"),
+        ({"cluster_id": None}, "cluster_id: None is not a string"),
+        ({"version": []}, "version: [] is not a known protocol version"),
+        ({"digest": (5,)}, "digest: 5 does not belong in a digest"),
+        ({"digest": (classes.NodeOp("n", 1, "127.0.0.1:1", 0, 0),)}, "NodeOpRecord(node_id='n', "),
+        ({"digest": 5}, "digest: 5 is not a list"),
     ):
         with pytest.raises(ValueError, match=re.escape(why)):
             encode(msgspec.structs.replace(syn, **change))
-    with pytest.raises(ValueError, match="is no message"):
+    with pytest.raises(ValueError, match="is not a message record"):
         encode(syn.digest[0])  # type: ignore[arg-type]
 
 

@@ -42,7 +42,7 @@ def test_the_time_after_which_an_answer_is_late_is_a_preference(tshark, tmp_path
     story.answer(0.3, "bob", "alice")
     capture, option = story.written(tmp_path), f"-ochitchat.late_after:{milliseconds}"
     assert flags(tshark, capture, option).get(2) == mark
-    assert ("where 200 ms is late" in tshark.run(capture, option, "-V")) == bool(mark)
+    assert ("and the limit is 200 ms" in tshark.run(capture, option, "-V")) == bool(mark)
 
 
 def test_the_dissector_leaves_alone_what_all_plugins_share() -> None:

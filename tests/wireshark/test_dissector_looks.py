@@ -45,7 +45,7 @@ def test_the_tree_and_the_info_column_summarise(tshark: Tshark, tmp_path: Path) 
     lines = [line.strip() for line in shown.splitlines()]
     assert (
         lines[lines.index("Type: SynAck (1)") + 1]
-        == "[Exchange: n0 → 10.0.0.2:7280 [not linked: messages are missing, or several fit]]"
+        == "[Exchange: n0 → 10.0.0.2:7280 [not linked: messages are missing, or more than one matches]]"
     )
     assert {
         "Digest (6 nodes)",

@@ -137,7 +137,7 @@ def test_a_refusal_names_both_clusters(tshark, tmp_path):
 def test_a_text_says_that_it_goes_on_after_a_nul_byte(tshark, tmp_path):
     delta = (NodeOp("a", 1, "10.0.0.1:7280", 0, 0), KeyValueOp("k", "v\0w", 1, "Set"))
     shown = tshark.run(write_capture(tmp_path / "nul.pcap", [encode(Ack(delta=delta))]), "-V")
-    assert re.findall(r"(\w+): \w \[goes on after a NUL byte\]", shown) == ["Value"]
+    assert re.findall(r"(\w+): \w \[continues after a NUL byte\]", shown) == ["Value"]
 
 
 @both_dissectors

@@ -238,7 +238,7 @@ def test_a_filter_chooses_the_messages(tshark: Tshark) -> None:
 @every_tshark
 @pytest.mark.parametrize(
     ("wish", "trouble"),
-    [("keys,no ==", 'Filter "no ==" is invalid'), ("messages=node-0", "this table cannot be limited to a node")],
+    [("keys,no ==", 'Filter "no ==" is invalid'), ("messages=node-0", "this table cannot be filtered by node")],
 )
 def test_what_cannot_be_had_is_one_line(tshark: Tshark, wish: str, trouble: str) -> None:
     command = [*tshark.command(), "-X", f"lua_script:{tshark.path_of(DISSECTOR)}", "-q", "-z", f"chitchat,{wish}"]

@@ -12,9 +12,10 @@ from tools.reference.markdown import code, paragraph, table
 def page() -> Iterator[str]:
     yield "# Finding codes"
     yield paragraph(
-        """The decoder reports a finding when a message is invalid or unusual; `read --findings` prints these findings.
-        The severity `error` means that a node drops the message, and `warning` and `note` mean that it does not.
-        The fuzzer and Wireshark use the word [in other senses](../glossary.md#words-with-several-meanings)."""
+        """When a message is invalid or unusual, the decoder reports a *finding* with one of the codes below. To see the
+        findings in a capture, run `read --findings`. An `error` means that a node would drop the message, while a
+        `warning` or a `note` is not a reason to drop it. The fuzzer and Wireshark also use the word "finding", but with
+        [different meanings](../glossary.md#words-with-several-meanings)."""
     )
     rows = ((code(name), known.severity, known.text) for name, known in CODES.items())
     yield table(("code", "severity", "meaning"), rows)

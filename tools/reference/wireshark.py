@@ -20,23 +20,27 @@ _PREFERENCE = re.compile(r'PREFS\.(\w+) = Pref\.(\w+)\(\s*"([^"]+)",\s*(\w+),\s*
 def page() -> Iterator[str]:
     yield "# Wireshark filters and fields"
     yield paragraph(
-        """Use these names in display filters, in columns and with `tshark -T fields -e NAME`. The Lua dissector and the
-        C dissector have the same names."""
+        """This page lists the fields, expert items and preferences that the chitchat dissector adds to Wireshark. You
+        can use the field names in display filters, in custom columns and with `tshark -T fields -e NAME`. They're the
+        same in the Lua and C dissectors. For an introduction, see [the Wireshark guide](../wireshark.md)."""
     )
     yield "## Filters"
-    yield "The profile has a button for each of these."
+    yield "Here are some useful display filters. If you install the chitchat profile, you get a button for each one."
     yield table(("filter", "shows"), ((code(each.condition), each.shows) for each in FILTERS))
     yield "## Fields"
     yield table(("field", "label", "type", "meaning"), _fields())
     yield "## Expert items"
-    yield "The name of an expert item is a display filter, too: it selects the messages that have this item."
+    yield paragraph(
+        """These are the entries that the dissector can add to Expert Information. Each name also works as a display
+        filter, which matches the messages that have that entry."""
+    )
     experts = (
         (code(f"{CHITCHAT.filter}.{name.replace('-', '_')}"), each.severity, each.summary, each.meaning)
         for name, each in EXPERTS.items()
     )
     yield table(("expert item", "severity", "summary", "meaning"), experts)
     yield "## Preferences"
-    yield "Set them in Wireshark's preferences for the protocol, or with `tshark -o NAME:VALUE`."
+    yield "In Wireshark, set these under *Preferences > Protocols > Chitchat*. With tshark, use `-o NAME:VALUE`."
     preferences = (
         (code(f"{CHITCHAT.filter}.{name}"), label, kind, code(default.replace("DEFAULT_PORTS", CHITCHAT.ports)), text)
         for name, kind, label, default, text in _PREFERENCE.findall(_with_constants(lua()))

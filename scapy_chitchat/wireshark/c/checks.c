@@ -137,7 +137,7 @@ static void check_node_digest(reader_t *reader, unsigned start, const node_diges
             remark(message, CODE_DUPLICATE_DIGEST, reader->tree, "node '%s' (at byte %u of the %s)",
                    printable(message, entry->node_id), start, counted_in);
         else if (!is_in_order)
-            remark(message, CODE_UNSORTED_DIGEST, reader->tree, "'%s' is out of place (at byte %u of the %s)",
+            remark(message, CODE_UNSORTED_DIGEST, reader->tree, "'%s' is out of order (at byte %u of the %s)",
                    printable(message, entry->node_id), start, counted_in);
     }
     wmem_array_append_one(checks->identities, identity);
@@ -187,7 +187,7 @@ static void check_node_op(reader_t *reader, unsigned start, const node_op_t *op)
     const identity_t identity = { op->node_id, op->generation_id, op->ip, op->port };
     if (add_identity(message, &checks->nodes, &identity) && checks->trouble == NO_TROUBLE)
         out_of_sequence(checks, CODE_DUPLICATE_NODE, reader->tree,
-                        wmem_strdup_printf(message->pinfo->pool, "a second section of node '%s'%s",
+                        wmem_strdup_printf(message->pinfo->pool, "a second section for node '%s'%s",
                                            printable(message, op->node_id), where(reader, start)));
     checks->version = 0;
     checks->has_deletion = false;
@@ -197,7 +197,7 @@ static void check_node_op(reader_t *reader, unsigned start, const node_op_t *op)
     if (op->from_version_excluded == 0 && op->last_gc_version > 0 && !is_idle(message, &identity, op->last_gc_version)) {
         message->section.flag = " [Reset]";
         const char *node = printable(message, op->node_id);
-        about(remark(message, CODE_RESET, reader->tree, "node '%s', collected up to version %" PRIu64 "%s", node,
+        about(remark(message, CODE_RESET, reader->tree, "node '%s', garbage-collected up to version %" PRIu64 "%s", node,
                      op->last_gc_version, where(reader, start)),
               node, NULL);
     }
@@ -247,7 +247,7 @@ static void check_key_value_op(reader_t *reader, unsigned start, const key_value
         note_change(reader, checks, *section, op);
     if (section && op->version <= checks->version && checks->trouble == NO_TROUBLE)
         out_of_sequence(checks, CODE_VERSION_ORDER, reader->tree,
-                        wmem_strdup_printf(message->pinfo->pool, "version %" PRIu64 " of key '%s' does not rise%s",
+                        wmem_strdup_printf(message->pinfo->pool, "version %" PRIu64 " of key '%s' is not higher than the previous version%s",
                                            op->version, printable(message, op->key), where(reader, start)));
     if (op->key.size > 0 && op->key.bytes[0] >= 0x80)
         remark(message, CODE_NON_ASCII_KEY, reader->tree, "the key is '%s'%s", printable(message, op->key),
@@ -259,7 +259,7 @@ static void check_set_max_version_op(reader_t *reader, unsigned start, const set
 {
     struct checks *checks = checks_of(reader->message);
     if (section_around(reader, checks, start) && op->max_version < checks->version)
-        remark(reader->message, CODE_LOWERED_MAX_VERSION, reader->tree, "%" PRIu64 " is set%s", op->max_version,
+        remark(reader->message, CODE_LOWERED_MAX_VERSION, reader->tree, "max version set to %" PRIu64 "%s", op->max_version,
                where(reader, start));
     checks->version = op->max_version;
 }

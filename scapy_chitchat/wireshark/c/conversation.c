@@ -170,7 +170,7 @@ static void report_answer(message_t *message, const sighting_t *sighting, code_t
     const char *more = NULL, *detail = NULL;
     if (seconds > 0) {
         more = duration(message, seconds);
-        detail = wmem_strdup_printf(pool, "after %s, where %s is late", more, duration(message, late_after()));
+        detail = wmem_strdup_printf(pool, "after %s, and the limit is %s", more, duration(message, late_after()));
     } else if (code == CODE_RESPONSE_NOT_CAPTURED) {
         detail = why_not_captured(pool, sighting);
     } else {

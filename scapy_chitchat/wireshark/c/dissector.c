@@ -43,7 +43,7 @@ static void read_message(message_t *message)
     } else if (reader.at < size) {
         proto_item *rest = show(&reader, field_trailing_data, reader.at, size - reader.at, ENC_NA);
         const bool is_repeated = reader.at >= 3 && size - reader.at >= 2 && !memcmp(reader.bytes + reader.at, reader.bytes, 2);
-        const char *hint = is_repeated ? "; they begin like a message, so Linux may have coalesced datagrams (GRO)" : "";
+        const char *hint = is_repeated ? "; they look like another message, so Linux may have coalesced datagrams (GRO)" : "";
         remark(message, CODE_TRAILING_BYTES, rest, "bytes: %u%s", size - reader.at, hint);
     }
     if (is_captured_short && message->trouble != CODE_CUT)
@@ -100,12 +100,12 @@ static void register_preferences(void)
     range_convert_str(wmem_epan_scope(), &home_ports, DEFAULT_PORTS, 65535);
     range_convert_str(wmem_epan_scope(), &ports, DEFAULT_PORTS, 65535);
     prefs_register_range_preference(preferences, "ports", "UDP ports", "@PORTS_MEANING@", &ports, 65535);
-    prefs_register_uint_preference(preferences, "skip_bytes", "Bytes before a message", "@SKIP_BYTES_MEANING@", 10, &skip_bytes);
-    prefs_register_uint_preference(preferences, "tree_items", "Items of one message", "@TREE_ITEMS_MEANING@", 10, &tree_items);
+    prefs_register_uint_preference(preferences, "skip_bytes", "Bytes to skip", "@SKIP_BYTES_MEANING@", 10, &skip_bytes);
+    prefs_register_uint_preference(preferences, "tree_items", "Maximum items per message", "@TREE_ITEMS_MEANING@", 10, &tree_items);
     prefs_register_bool_preference(preferences, "decompress", "Decompress streams",
-                                   "Show the content of compressed blocks", &decompress_streams);
+                                   "Show the contents of compressed blocks", &decompress_streams);
     prefs_register_uint_preference(preferences, "stream_limit", "Decompressed size limit (KiB)",
-                                   "How much of one stream is decompressed; the rest is not read", 10,
+                                   "The maximum amount to decompress from one digest or delta. The rest is skipped", 10,
                                    &stream_limit);
     prefs_register_uint_preference(preferences, "late_after", "Late after (ms)", "@LATE_AFTER_MEANING@", 10, &late_after_ms);
 }

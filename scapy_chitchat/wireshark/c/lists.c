@@ -120,7 +120,7 @@ static kind_id_t kind_at(reader_t *reader, const list_t *list)
             wmem_strbuf_append_printf(known, "%s%u (%s)", wmem_strbuf_get_len(known) ? ", " : "", each,
                                       KINDS[list->by_tag[each]].name);
     }
-    refuse(reader->message, list->refused_as, reader->tree, "tag %u; a node knows %s%s", tag,
+    refuse(reader->message, list->refused_as, reader->tree, "tag %u; expected one of %s%s", tag,
            wmem_strbuf_get_str(known), where(reader, reader->at));
     return KIND_COUNT;
 }

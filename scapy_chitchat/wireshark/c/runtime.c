@@ -134,8 +134,8 @@ static const char *where(const reader_t *reader, unsigned at)
 static void break_off_short(reader_t *reader, code_t code, const char *name, uint64_t size)
 {
     const bool is_cut = reader->message->is_cut && !reader->stream;
-    refuse(reader->message, is_cut ? CODE_CUT : code, reader->tree, "%s needs %" PRIu64 " bytes, %u are left%s", name, size,
-           reader->stop - reader->at, where(reader, reader->at));
+    refuse(reader->message, is_cut ? CODE_CUT : code, reader->tree, "%s needs %" PRIu64 " byte%s, found %u%s", name, size,
+           size == 1 ? "" : "s", reader->stop - reader->at, where(reader, reader->at));
 }
 
 /* "0 (V0), 1 (V1)" */
@@ -209,7 +209,7 @@ static inline bool take_known_byte(reader_t *reader, int field, const char *name
         reader->at = at;
     proto_item *item = is_known || !breaks ? show(reader, field, at, 1, ENC_NA) : reader->tree;
     if (!is_known)
-        refuse(reader->message, refused_as, item, "%s is %u; a node knows %s%s", name, (unsigned)*value,
+        refuse(reader->message, refused_as, item, "%s is %u; expected one of %s%s", name, (unsigned)*value,
                known_values(reader->message, names), where(reader, at));
     return is_known || !breaks;
 }
@@ -221,7 +221,7 @@ static bool take_magic(reader_t *reader, int field, const char *name, unsigned s
     unsigned at;
     const unsigned left = reader->stop - reader->at;
     if (left < room && !reader->message->is_cut)
-        refuse(reader->message, short_as, reader->tree, "%u bytes, a header has at least %u", left, room);
+        refuse(reader->message, short_as, reader->tree, "a header needs at least %u bytes, found %u", room, left);
     TRY(take(reader, name, size, short_as, &at));
     *value = little_endian(reader->bytes + at, size);
     proto_item *item = show(reader, field, at, size, ENC_LITTLE_ENDIAN);
@@ -242,7 +242,7 @@ static inline bool take_text(
         proto_item_append_text(item, "@AFTER_NUL@");
     const unsigned wrong = is_checked ? utf8_error(*value) : value->size;
     if (wrong < value->size)
-        refuse(reader->message, CODE_BAD_UTF8, item, "%s is no UTF-8%s", name, where(reader, at + wrong));
+        refuse(reader->message, CODE_BAD_UTF8, item, "%s is not valid UTF-8%s", name, where(reader, at + wrong));
     return true;
 }
 

@@ -53,7 +53,7 @@ static void hold(reader_t *reader, const field_t *blocks, text_t data, bool is_c
     if (held->size > limit) {
         held->size = limit;
         held->is_stopped = true;
-        refuse(message, CODE_STREAM_LIMIT, reader->tree, "%s holds more than %zu bytes, the rest is left", list, limit);
+        refuse(message, CODE_STREAM_LIMIT, reader->tree, "%s holds more than %zu bytes, so the rest was not decoded", list, limit);
     }
 }
 

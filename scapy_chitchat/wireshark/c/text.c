@@ -82,7 +82,7 @@ static bool is_control(const uint8_t *at, unsigned length)
 }
 
 /* Text off the wire made fit for one line on a screen: control characters and what turns the reading direction escaped,
- * all that is not ASCII where it is no UTF-8, and not too long. */
+ * all that is not ASCII where it is not valid UTF-8, and not too long. */
 static const char *printable_up_to(const message_t *message, text_t text, unsigned longest)
 {
     unsigned size = text.size, plain = 0;

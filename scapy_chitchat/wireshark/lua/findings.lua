@@ -94,14 +94,14 @@ end
 
 -- A field ends behind the message. When there is only the first part of it, that says nothing about the message.
 local function too_short(reader, at, tree, name, size, code)
-  local detail = format("%s needs %d bytes, %d are left", name, size, reader.stop - at)
+  local detail = format("%s needs %s, found %d", name, Values.plural(size, "byte"), reader.stop - at)
   return break_off(reader, at, tree, is_cut(reader.message) and not reader.stream and "cut" or code or "field-short", detail)
 end
 
 -- A node wants to see `room` bytes before it looks at the magic number.
 local function need_room(reader, at, tree, room, code)
   if reader.stop - at < room and not is_cut(reader.message) then
-    refuse(reader.message, code, tree, format("%d bytes, a header has at least %d", reader.stop - at, room))
+    refuse(reader.message, code, tree, format("a header needs at least %d bytes, found %d", room, reader.stop - at))
   end
 end
 
@@ -112,18 +112,18 @@ end
 local function check_text(reader, at, leaf, name, text)
   local wrong = Values.utf8_error(text)
   if wrong then
-    refuse(reader.message, "bad-utf8", leaf, format("%s is no UTF-8%s", name, where(reader, at + wrong)))
+    refuse(reader.message, "bad-utf8", leaf, format("%s is not valid UTF-8%s", name, where(reader, at + wrong)))
   end
 end
 
--- "type is 9; a node knows 0 (Syn), 1 (SynAck)"
+-- "type is 9; expected one of 0 (Syn), 1 (SynAck)"
 local function not_among(reader, at, what, names)
   local known = {}
   for value, name in pairs(names) do
     known[#known + 1] = value .. " (" .. name .. ")"
   end
   table.sort(known)
-  return format("%s %d; a node knows %s", what, byte(reader.bytes, at + 1), concat(known, ", "))
+  return format("%s %d; expected one of %s", what, byte(reader.bytes, at + 1), concat(known, ", "))
 end
 
 local function unknown_value(reader, at, leaf, name, names, code)

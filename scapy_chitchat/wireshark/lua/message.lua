@@ -40,7 +40,7 @@ local function remark_on_trailing_bytes(message, tvb, at)
   local bytes = message.bytes
   local rest = add(message.root, F.trailing_data, range(tvb, at, #bytes - at))
   local is_repeated = at >= 3 and sub(bytes, at + 1, at + 2) == sub(bytes, 1, 2)
-  local hint = is_repeated and "; they begin like a message, so Linux may have coalesced datagrams (GRO)" or ""
+  local hint = is_repeated and "; they look like another message, so Linux may have coalesced datagrams (GRO)" or ""
   Findings.remark(message, "trailing-bytes", rest, "bytes: %d%s", #bytes - at, hint)
 end
 

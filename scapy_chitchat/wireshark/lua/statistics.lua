@@ -204,7 +204,7 @@ function answers.start(node)
       end
       local late = Conversation.duration(Pairing.late_after())
       return text(
-        format("Requests (Late: over %s; Refused: BadCluster; Unknown: not provable)", late),
+        format("Requests (Late: over %s; Refused: BadCluster; Unknown: can't tell)", late),
         { "Sent", "Answered", "Late", "Refused", "Unanswered", "Unknown" },
         Tables.sorted(chosen, "-missed", "to", "type", "-Unanswered", "from")
       ) .. text("Response times (ms)", { "Median", "90%", "99%", "Max" }, Tables.sorted(timed, "to", "type", "from"))
@@ -214,7 +214,7 @@ end
 
 ---------------------------------------------------------------------------------------------------------------------------
 
-local members = new_statistic("members", "Members of the cluster", {
+local members = new_statistic("members", "Cluster members", {
   "cluster_id", "node_digest.node_id", "node_digest.generation_id", "node_digest.ip_version", "node_digest.ip",
   "node_digest.ipv6", "node_digest.port", "node_digest.heartbeat", "node_digest.last_gc_version", "node_digest.max_version",
 })
@@ -260,7 +260,7 @@ function members.start()
       end,
     },
     text = function(write)
-      local title = "Nodes in digests (Frame: the first; Last Beat: when the heartbeat last rose, s)"
+      local title = "Nodes in digests (Frame: first seen; Last Beat: last heartbeat increase, in s)"
       local columns = { "Frame", "Heartbeat", "Last Beat", "Max Version", "GC Version" }
       local sorted = Tables.sorted(runs, "cluster", "node", "run", "address")
       return write(title, "Cluster / Node / Generation", columns, sorted, function(row)
@@ -277,7 +277,7 @@ local KEY_VALUE = {
   "node_op.node_id", "node_op.generation_id", "key_value_op", "key_value_op.key", "key_value_op.value",
   "key_value_op.version", "key_value_op.status",
 }
-local keys = new_statistic("keys", "Keys of nodes", KEY_VALUE)
+local keys = new_statistic("keys", "Keys by node", KEY_VALUE)
 keys.by_node = true
 
 -- Statistics over key-values: `take` is called with each, and the node and run that it is of.
@@ -316,7 +316,7 @@ function keys.start()
     on = on_key_value(take),
     text = function(write)
       local columns, sorted = { "Frame", "Version", "Changes", "Sent" }, Tables.sorted(rows, "node", "run", "key")
-      local title = "Last value of each key (Frame: the first with this value)"
+      local title = "Last value of each key (Frame: where this value first appeared)"
       return write(title, "Node (Generation) / Key", columns, sorted, function(row)
         return format("%s (%s)", shortened(row.node), generation_text(row.run)), key_text(row)
       end)
@@ -326,7 +326,7 @@ end
 
 ---------------------------------------------------------------------------------------------------------------------------
 
-local prefixes = new_statistic("prefixes", "Bytes by prefix of keys", KEY_VALUE)
+local prefixes = new_statistic("prefixes", "Bytes by key prefix", KEY_VALUE)
 prefixes.by_node = true
 
 function prefixes.start()
@@ -530,7 +530,7 @@ end
 local function gather_for_tshark(statistic, argument)
   local node, filter = string.match(argument, "^chitchat,%a+=([^,]*),?(.*)$")
   filter = filter or string.match(argument, "^chitchat,%a+,?(.*)$")
-  local worked, trouble = false, "this table cannot be limited to a node"
+  local worked, trouble = false, "this table cannot be filtered by node"
   if not node or statistic.by_node then
     worked, trouble = pcall(gather, statistic, node, filter ~= "" and filter or nil, Tables.for_terminal, io.write)
   end
@@ -584,7 +584,7 @@ local function open_window(statistic)
   if tap and not read_again() and window then
     -- a tap with a filter must not meet the pass that goes on: that has no trees, and Wireshark would end itself
     stop()
-    window:set("No capture is open, or Wireshark is still reading it. Open this window again when it has finished.")
+    window:set("No capture is open, or Wireshark is still reading it. Reopen this window once the capture has loaded.")
   end
 end
 

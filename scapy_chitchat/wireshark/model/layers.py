@@ -64,13 +64,13 @@ class ShownField(NamedTuple):
 
 ALWAYS = {
     "malformed.load": ("bytes", "Undecoded Data", "The rest of the message after the first error."),
-    "malformed": ("string", "Malformed", "A node drops the message. The value is the code of the finding."),
+    "malformed": ("string", "Malformed", "Present if a node would drop the message. The value is the finding code."),
     "trailing_data": ("bytes", "Trailing Data", "Bytes after the end of the message. Nodes ignore them."),
     "finding": ("string", "Finding", "The code of an expert item, such as bad-utf8 or no-response."),
-    "finding.severity": ("string", "Severity", "Error if a node drops the message, otherwise Warning or Note."),
+    "finding.severity": ("string", "Severity", "Error if a node would drop the message, otherwise Warning or Note."),
     "finding.meaning": ("string", "Meaning", "What the expert item means for a node."),
-    "finding.node": ("string", "Node", "The node that a finding is about, unless it is about the message itself."),
-    "finding.detail": ("string", "Detail", "The place, names or values that a finding is about."),
+    "finding.node": ("string", "Node", "The node that a finding is about. Absent if it's about the message itself."),
+    "finding.detail": ("string", "Detail", "The specifics of a finding, such as a byte offset, key or node."),
 }
 """Fields that every dissector has: type, label and meaning."""
 
@@ -81,7 +81,7 @@ def kind_of(field: Any) -> str:
     is_number = type(field).getfield is Field.getfield and (field.sz == 1 or field.fmt in ("<H", "<I", "<Q"))
     if callable(getattr(field, "length_from", None)) or (kind == "number" and not is_number):
         owner = next((f"{layer.__name__}." for layer in field.owners), "")
-        raise CannotDescribeError(f"{owner}{field.name}: there is no dissector for a {type(field).__name__}")
+        raise CannotDescribeError(f"{owner}{field.name}: cannot generate a dissector for a {type(field).__name__}")
     return kind
 
 
@@ -105,14 +105,14 @@ class Tables:
         self.items = list(dict.fromkeys(self._items_in(self.messages)))
         for layer in (*self.messages, *self.items):
             if not getattr(layer, "is_described", False):
-                raise CannotDescribeError(f"{layer.__name__}: is no WirePacket")
+                raise CannotDescribeError(f"{layer.__name__}: is not a WirePacket")
         fields = [field for layer in (*self.messages, *self.items) for field in self.fields(layer)]
         self.lists = [field for field in fields if kind_of(field) == "items"]
         self.names: dict[str, dict[int, str]] = {}
         self.shown: dict[str, ShownField] = {}
         for key, shown in self._all_shown({**ALWAYS, **(extra or {})}):
             if self.shown.setdefault(key, shown) != shown:
-                raise CannotDescribeError(f"{key}: two fields of this name that are not alike")
+                raise CannotDescribeError(f"{key}: two different fields have this name")
 
     def _items_in(self, layers: Iterable[Layer]) -> Iterator[Layer]:
         """Yield the layers of the items in the lists of ``layers``. The layers of items within items come first."""
@@ -183,7 +183,7 @@ class Tables:
                 yield f"{key}v6", ShownField("ipv6", f"{name}v6", f"{text}v6", meaning)
             if field.name in TIMES and layer in self.items and owner is layer:
                 time, number = TIMES[field.name], title(field.name, inside=True)
-                meaning = f"The {number} as a date, where it counts seconds or nanoseconds since 1970."
+                meaning = f"The {number} as a date, if it looks like a Unix time in seconds or nanoseconds."
                 yield self.key(layer, time), ShownField("absolute_time", f"{prefix}.{time}", label(time), meaning)
 
     def _names(self, key: str, field: Any) -> str:
@@ -218,7 +218,7 @@ class Tables:
                 form["texts"][-1] += text
                 if name is not None:
                     if fields.get(name) not in (*NUMBERS, "text", "address"):
-                        raise CannotDescribeError(f"{layer.__name__}.{name}: no field that a summary can show")
+                        raise CannotDescribeError(f"{layer.__name__}.{name}: is not a field that a summary can show")
                     form["fields"].append(name)
                     form["texts"].append("")
             forms.append({**form, "when": (when.field, int(when.equals))} if when else form)
@@ -236,7 +236,7 @@ class Tables:
         return {
             "known": "The kind of item that follows.",
             "ip_version": "The version of the IP address that follows: 4 or 6.",
-            "blocks": f"The compressed stream that holds the {getattr(field, 'holds', '')}, block by block.",
+            "blocks": f"The blocks of the compressed stream that holds the {getattr(field, 'holds', '')}.",
         }.get(kind_of(field), "")
 
     # --- what the readers know ---
@@ -336,9 +336,9 @@ class Tables:
         """Return the condition of a field: ``only_if`` or ``unless``, with the name and value of another field."""
         when, place = conditional.cond, f"{layer.__name__}.{conditional.name}"
         if not hasattr(when, "equals"):
-            raise CannotDescribeError(f"{place}: its condition is no OnlyIf and no Unless")
+            raise CannotDescribeError(f"{place}: its condition must be an OnlyIf or an Unless")
         if layer in self.items and when.field not in ("version", *(field.name for field in self.fields(layer))):
-            raise CannotDescribeError(f"{place}: in an item, a condition is on the version or on a field of the item")
+            raise CannotDescribeError(f"{place}: a condition in an item must test the version or a field of that item")
         return {"only_if" if when.holds(when.equals) else "unless": (when.field, int(when.equals))}
 
     def _block(self, field: Any) -> Row:
@@ -347,7 +347,7 @@ class Tables:
         types = {unpack: int(value) for value, unpack in packed.packings.items() if unpack is not as_is}
         compressed = types.pop(decompress_block, None)
         if types or field.last.field != packed.packed_as:
-            raise CannotDescribeError(f"{field.block.__name__}.{packed.name}: the dissectors know zstd alone")
+            raise CannotDescribeError(f"{field.block.__name__}.{packed.name}: the dissectors only support zstd")
         return {
             "type": packed.packed_as, "last": int(field.last.equals), "compressed": compressed, "data": packed.name,
             "size_from": packed.length_from, "refused_as": packed.refused_as,
