@@ -4,8 +4,8 @@
     python examples/anonymize.py gossip.pcapng -o public.pcapng [--keep readiness]
 
 Every message is rebuilt from scratch, but timestamps, ports, lengths, heartbeats and versions are preserved. Before you
-publish the result, read what it still reveals in docs/recipes.md. Keep the printed list of aliases private. With -o -,
-that list goes to standard error.
+publish the result, read what it still reveals in docs/anonymizing.md. Keep the printed list of aliases private. With
+-o -, that list goes to standard error.
 """
 
 from __future__ import annotations

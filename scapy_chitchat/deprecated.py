@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Python names of earlier versions that still work. Each use gives a DeprecationWarning that names the successor.
 
-A class that had such names inherits them from a class of this module. docs/reference/compatibility.md lists them.
+A class that had such names inherits them from a class of this module.
 Every package may import this module, so it imports from them only for type annotations.
 """
 

@@ -53,7 +53,7 @@ def test_chmodbpf_is_not_offered_for_any_alone(monkeypatch):
     monkeypatch.setattr(sys, "platform", "darwin")
     monkeypatch.setattr(privileges, "is_root", lambda: False)
     assert privileges.how_to_get_the_right().endswith("ChmodBPF")
-    assert privileges.how_to_get_the_right(on_any=True).endswith("name one interface, such as en0")
+    assert privileges.how_to_get_the_right(on_any=True).endswith("specify one interface, such as en0")
 
 
 def test_the_answering_machine_asks_for_a_large_send_buffer(monkeypatch):

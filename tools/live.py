@@ -114,7 +114,7 @@ def compare(ours: Path, theirs: Path, said: str) -> Figures:
         refused=refused,
         largest=largest,
         fragments=_number(said, "IP fragments"),
-        dropped=_number(said, "lost: frames that the kernel dropped"),
+        dropped=_number(said, "lost: frames dropped by the kernel"),
     )
 
 

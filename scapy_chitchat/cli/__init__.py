@@ -31,19 +31,19 @@ SECTIONS = {
     },
     "Send messages": {
         "probe": "Ask a node for its cluster's members and keys, without joining the cluster.",
-        "replay": "Send the messages in captures again, rewritten and timed as you choose.",
-        "fuzz": "Generate hostile messages, run them against your own node, and minimize what makes it fail.",
+        "replay": "Resend captured messages, optionally rewriting them or changing the speed.",
+        "fuzz": "Test your own node with hostile messages, and minimize any that make it fail.",
     },
     "Analyze a cluster": {
-        "diagnose": "Report what is wrong with the clusters in captures, or on an interface.",
-        "state": "Show the clusters in captures: nodes, who considers them alive, versions, keys.",
-        "timeline": "Show what happened in the clusters in captures, one line per event.",
-        "follow": "Show how the versions of a key spread through the cluster.",
+        "diagnose": "Find out what is wrong with a cluster, from captures or live traffic.",
+        "state": "Show a captured cluster's nodes, who considers them alive, and their keys.",
+        "timeline": "Show what happened in a captured cluster, one line per event.",
+        "follow": "Show how each change to a key spread through the cluster.",
     },
-    "Analyze a cluster (each needs the extra of its name)": {
+    "Analyze a cluster (each needs the pip extra of the same name)": {
         "watch": "Watch a cluster in the terminal, live or from captures.",
-        "report": "Write an HTML page about the clusters in captures: problems, charts, tables.",
-        "export": "Write the messages and events in captures as tables: Parquet, JSON Lines or CSV.",
+        "report": "Write an HTML report on a captured cluster, with problems, charts and tables.",
+        "export": "Export captured messages and events as Parquet, JSON Lines or CSV tables.",
     },
 }
 """The sections of ``-h``, with the first sentence of each command's help. The module of the command has the rest."""

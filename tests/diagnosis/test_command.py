@@ -74,7 +74,7 @@ def test_without_a_problem_the_exit_code_is_0() -> None:
     done = run("diagnose", THREE)
     assert (done.returncode, done.stderr) == (0, "")
     assert done.stdout.startswith(
-        "No problem found in 564 messages of 6.0 s (+0.000 to +6.000): all 3 members were live"
+        "No problem found in 564 messages over 6.0 s (+0.000 to +6.000): all 3 members were live"
     )
     assert run("diagnose", PCAPS / "v1-emptied-nodes.pcap.gz").returncode == 0, "a note is no problem"
 
@@ -82,12 +82,12 @@ def test_without_a_problem_the_exit_code_is_0() -> None:
 @pytest.mark.parametrize(
     ("arguments", "code", "says"),
     [
-        ([], 2, "name files, or an interface with -i"),
-        (["-i", "lo", THREE], 2, "name files, or an interface with -i"),
+        ([], 2, "specify either capture files or an interface with -i"),
+        (["-i", "lo", THREE], 2, "specify either capture files or an interface with -i"),
         (["-w", "x.pcapng", THREE], 2, "cannot be used with files"),
-        ([__file__], 1, "no pcap or pcapng capture"),
-        ([KNOWN_FAULTS / "without-times.pcap.gz"], 1, "the packets have no times"),
-        (["--port", "9", THREE], 1, "nothing from or to port 9"),
+        ([__file__], 1, "not a pcap or pcapng capture"),
+        ([KNOWN_FAULTS / "without-times.pcap.gz"], 1, "the packets have no timestamps"),
+        (["--port", "9", THREE], 1, "no traffic to or from port 9"),
     ],
 )
 def test_what_cannot_be_judged_is_no_healthy_cluster(arguments: list[object], code: int, says: str) -> None:
@@ -133,7 +133,7 @@ def test_an_interface_is_listened_to(tmp_path: Path) -> None:
             send(port, SYN)
             time.sleep(0.2)
         assert process.stderr
-        assert "do not show which nodes are alive" in process.stderr.read()
+        assert "not enough traffic to tell which nodes are alive" in process.stderr.read()
     assert process.returncode == 1
     messages = list(read_messages(kept))
     assert len(messages) > 1
@@ -150,4 +150,4 @@ def test_a_capture_that_is_cut_off_is_judged_as_far_as_it_goes(tmp_path: Path) -
     cut.write_bytes(whole[:5_000])
     done = run("diagnose", cut)
     assert (done.returncode, done.stdout) == (1, "")
-    assert "do not show which nodes are alive" in done.stderr
+    assert "not enough traffic to tell which nodes are alive" in done.stderr

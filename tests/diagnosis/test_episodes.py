@@ -290,8 +290,8 @@ def test_captures_of_several_hosts_are_no_rotated_files(tmp_path):
 
 def test_a_part_that_the_capture_does_not_fill_is_said_to_be_shorter():
     _, text = said("--since", "+2", "--until", "+80", PCAPS / "quickwit-healthy.pcap.gz")
-    assert "cover less than was asked for: only +2.0" in text
-    assert "cover less" not in said("--since", "+2", "--until", "+40", PCAPS / "quickwit-healthy.pcap.gz")[1]
+    assert "only cover part of the requested period: +2.0" in text
+    assert "only cover part" not in said("--since", "+2", "--until", "+40", PCAPS / "quickwit-healthy.pcap.gz")[1]
 
 
 def test_an_all_clear_for_a_time_of_day_names_the_date():
@@ -303,7 +303,9 @@ def test_a_stray_syn_gets_a_line_and_no_table(tmp_path):
         writer.datagram(
             Endpoints("127.0.0.9", 9, "127.0.0.1", 7280), encode(Syn(0, cluster_id="other", digest=())), SECOND
         )
-    assert run("state", tmp_path / "stray.pcapng").stdout.strip() == "No node is named in 1 message of cluster other."
+    assert (
+        run("state", tmp_path / "stray.pcapng").stdout.strip() == "No nodes were found in 1 message from cluster other."
+    )
 
 
 def test_a_twin_that_ends_is_not_a_node_that_is_gone():

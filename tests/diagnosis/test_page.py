@@ -10,4 +10,4 @@ from tests.support import ROOT
 def test_the_table_has_every_kind_of_problem() -> None:
     page = (ROOT / "docs" / "reference" / "diagnosis.md").read_text("utf-8")
     table = page.partition("## Kinds of problems")[2].partition("\n## ")[0]
-    assert sorted(re.findall(r"^\| `([\w-]+)` \|", table, re.MULTILINE)) == sorted(KINDS)
+    assert sorted(re.findall(r"\[`([\w-]+)`\]\(#\1\)", table)) == sorted(KINDS)

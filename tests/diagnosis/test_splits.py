@@ -64,7 +64,7 @@ def test_the_timeline_names_a_split() -> None:
     begun, ended = run("timeline", "--kind", "split", capture).stdout.splitlines()
     assert "the cluster has been partitioned for 11." in begun
     assert "messages between 2 nodes (quickwit-indexer-0 and " in begun
-    assert "is whole again after 30." in ended
+    assert "has reconnected after 30." in ended
     first, second = map(json.loads, run("timeline", "--kind", "split", "--json", capture).stdout.splitlines())
     assert "until" not in first
     assert second["until"] > second["since"] == first["since"]

@@ -29,7 +29,7 @@ def test_what_comes_again_and_again_is_folded(arguments: list[object], times: in
     assert len(every) == times
     assert shown[:3] == every[:3]
     [last] = shown[3:]
-    assert last == f"{every[-1]} (after {times - 4} more like it: --all shows them)"
+    assert last == f"{every[-1]} ({times - 4} similar events hidden; use --all to see them)"
     objects = run("timeline", "--json", *arguments).stdout.splitlines()
     assert len(objects) == times
 

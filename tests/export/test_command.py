@@ -183,7 +183,7 @@ def test_without_the_extra_one_line_says_how_to_get_it(tmp_path: Path, monkeypat
     monkeypatch.setitem(sys.modules, "pyarrow", None)
     done = run("export", THREE, "-o", tmp_path / "tables")
     assert (done.returncode, done.stdout) == (1, "")
-    assert done.stderr.startswith("scapy-chitchat: an export needs pyarrow, from the extra 'export': run ")
+    assert done.stderr.startswith("scapy-chitchat: an export needs pyarrow, from the 'export' extra: run ")
     assert not list(tmp_path.iterdir())
 
 

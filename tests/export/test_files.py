@@ -44,7 +44,7 @@ def test_an_export_that_ends_early_says_what_was_corrected() -> None:
             exporter.take(message)
     exporter.stop()
     (correction,) = exporter.corrections
-    assert correction.endswith("copies of messages skipped")
+    assert correction.endswith(" duplicate messages")
 
 
 def test_long_texts_make_a_batch_full(monkeypatch: pytest.MonkeyPatch) -> None:

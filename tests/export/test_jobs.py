@@ -51,7 +51,7 @@ class OnFullDisk(parallel.MessageExporter):
 def test_a_worker_that_dies_is_told_in_a_line(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(parallel, "MessageExporter", Dying)
     done = run("export", "--jobs", 2, MIXED, "-o", tmp_path / "tables")
-    assert done == (1, "", "scapy-chitchat: a worker process ended with exit code 3\n")
+    assert done == (1, "", "scapy-chitchat: a worker process exited with code 3\n")
 
 
 def test_a_disk_that_is_full_for_a_worker_leaves_one_line_and_no_half_file(

@@ -23,7 +23,7 @@ CAPTURED = [
     ("A node has left the cluster.", PCAPS / "quickwit-metastore-killed.pcap.gz", 46, r"metastore\S+ .* has been gone"),
     ("A node has left the cluster.", RECORDED / "faults" / "gone-before-the-capture.pcap.xz", 0, r"searcher-1 .* gone"),
     ("Nodes flap between alive and dead.", STORY, 34, r"silent +searcher-0 sent nothing"),
-    ("Nodes flap between alive and dead.", STORY, 34, r"not-read .* of 127\.0\.0\.5:7280"),
+    ("Nodes flap between alive and dead.", STORY, 34, r"not-read .* from 127\.0\.0\.5:7280"),
     (
         "Nodes disagree about the members.",
         RECORDED / "split-in-two.pcap.gz",
@@ -32,7 +32,12 @@ CAPTURED = [
     ),
     ("A new node does not join.", STORY, 45, r"staging-searcher-0 \(cluster staging\) sent Syns to nodes in"),
     ("A new node does not join.", RECORDED / "faults" / "alone.pcap.xz", 10, r"searcher-9 is alone: .* never answers"),
-    ("A change does not arrive.", STORY, 45, r"(?s)janitor-0 .* indexer-0 .* janitor-0 fits no datagram"),
+    (
+        "A change does not arrive.",
+        STORY,
+        45,
+        r"(?s)janitor-0 .* indexer-0 .* janitor-0 is too large to fit in a datagram",
+    ),
     ("A node keeps restarting.", RECORDED / "nine-restarts.pcap.xz", 71, r"(?s)(indexer-2 \(earlier\).*){9}"),
 ]
 NOT_READY, STOPPED = "Quickwit is not ready.", "Gossip has stopped, but the processes are still running."
@@ -83,5 +88,5 @@ def test_probe_shows_that_a_running_process_has_stopped_gossiping(tmp_path):
                 entry = NodeDigest(name * 33_000, 1, ours, 1, 0, 0)
                 udp.sendto(encode(Syn(cluster_id="test", digest=[entry])), (host, int(port)))
             assert eventually(lambda: "mtu >= 100" in log.read_text())
-        assert eventually(lambda: "no program listens" in probed(STOPPED, address).stderr)
+        assert eventually(lambda: "nothing is listening" in probed(STOPPED, address).stderr)
         assert nodes.process.poll() is None

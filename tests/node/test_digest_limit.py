@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""From which byte on a node's own digest makes it panic or silences it: the numbers in docs/protocol.md."""
+"""The digest sizes at which a node panics or stops sending, as given in docs/reference/protocol-details.md."""
 
 from __future__ import annotations
 

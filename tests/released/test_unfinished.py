@@ -90,7 +90,7 @@ def test_tables_of_messages_survive_an_update(copied: Path, monkeypatch: pytest.
 
 def test_an_unfinished_export_of_other_captures_is_not_started_over(copied: Path) -> None:
     work = unfinished.work_of(unfinished.CAPTURES[:2], "../unfinished")
-    with pytest.raises(plan.NotOurs, match="of other captures"):
+    with pytest.raises(plan.NotOurs, match="with different captures"):
         ExportPlan(work)
     assert list((copied / "unfinished" / "events").rglob("*.parquet"))
 
@@ -114,5 +114,6 @@ def test_the_command_says_that_an_export_is_started_over_or_refused(
     shutil.copytree(RELEASED / "unfinished", copied / "unfinished")
     notes.write_text(before)
     assert run(*export).stderr == (
-        "scapy-chitchat: ../unfinished: an earlier version of scapy-chitchat began this export; it is started over\n"
+        "scapy-chitchat: ../unfinished: this export was started by an earlier version of scapy-chitchat, "
+        "so it will start over\n"
     )

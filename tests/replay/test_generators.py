@@ -140,7 +140,7 @@ def test_an_exception_from_the_generator_reaches_the_caller(replay, sent, error,
 
 
 def test_an_unusable_item_is_reported_with_its_position(replay):
-    with pytest.raises(ValueError, match="captures: packet 2: it begins with Chitchat"):
+    with pytest.raises(ValueError, match="captures: packet 2: it starts with Chitchat"):
         replay(iter([syn(1), Chitchat()]))
 
 

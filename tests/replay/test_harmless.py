@@ -137,7 +137,7 @@ def test_a_pipe_is_looped_or_refused(tmp_path: Path, monkeypatch: pytest.MonkeyP
     monkeypatch.setattr("scapy_chitchat.replay.messages.KEPT_BYTES", 1000)
     done = looped()
     assert done.returncode == 1
-    assert "a pipe cannot be read again" in done.stderr
+    assert "a pipe cannot be read twice" in done.stderr
 
 
 def test_losses_are_reported_once_however_often_the_capture_is_read(tmp_path: Path) -> None:

@@ -50,7 +50,7 @@ class Sink:
 
 
 def store(members: list[Member], message: Message) -> None:
-    """Change the members as a node would (docs/protocol.md, "What a reader does with a section")."""
+    """Change the members as a node would (docs/protocol.md, "Applying changes")."""
     known = {id_of(member): member for member in members}
     for entry in digest_of(message):
         known.setdefault(id_of(entry), Member(entry.node_id, entry.gossip_advertise_addr, entry.generation_id))

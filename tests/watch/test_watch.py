@@ -91,10 +91,10 @@ def test_the_problems_that_last_stand_first_and_their_nodes_too() -> None:
     async def script(pilot: Pilot[None]) -> None:
         await stand_at(pilot, 50)
         lines = screen_text(pilot).split("\n")
-        beginnings = ["The cluster is partitioned: ", "searcher-0 (", "janitor-0 has a key-value "]
+        beginnings = ["The cluster is partitioned: ", "searcher-0 (", "janitor-0 has a value "]
         shown = [any(f"problem  {beginning}" in line for line in lines) for beginning in beginnings]
         assert shown == [True, True, False]
-        assert "are lost. problem " in " ".join(" ".join(lines).split()), "the first one is whole"
+        assert "are being lost. problem " in " ".join(" ".join(lines).split()), "the first one is whole"
         assert any("more: press p to see all problems" in line for line in lines)
         assert column(pilot, "members", 0)[:4] == ["indexer-0", "searcher-0", "janitor-0", "control-plane-0"]
         assert column(pilot, "members", COLUMNS["members"].index("state"))[:4] == ["split", "dead", "stuck", ""]
@@ -488,7 +488,7 @@ def test_without_the_extra_one_line_says_how_to_get_it() -> None:
     )
     done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True)
     assert done.returncode == 1
-    assert done.stderr.startswith("scapy-chitchat: watch needs textual, from the extra 'watch': run ")
+    assert done.stderr.startswith("scapy-chitchat: watch needs textual, from the 'watch' extra: run ")
 
 
 def test_other_commands_do_not_import_it() -> None:

@@ -85,8 +85,10 @@ def test_what_the_fuzzer_prints_for_a_finding_can_be_typed() -> None:
 
 
 def test_what_is_for_other_systems_says_so() -> None:
-    assert "for Linux only" in typed("scapy-chitchat replay --as-captured -i lo three.pcap", 1)
-    assert "Linux and macOS only" in typed("scapy-chitchat fuzz run --to 127.0.0.1:17290 --spawn node", 3)
+    assert "only works on Linux" in typed("scapy-chitchat replay --as-captured -i lo three.pcap", 1)
+    assert "can only start nodes on Linux and macOS" in typed(
+        "scapy-chitchat fuzz run --to 127.0.0.1:17290 --spawn node", 3
+    )
     assert "install Wireshark" in typed("scapy-chitchat sniff -i Ethernet", 1)
 
 

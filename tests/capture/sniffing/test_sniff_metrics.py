@@ -95,7 +95,7 @@ def test_an_address_that_others_reach_is_said() -> None:
         _, said = process.communicate(timeout=PATIENCE)
     assert (
         said.splitlines()[0]
-        == f"scapy-chitchat: other machines can read the metrics, too: http://0.0.0.0:{served}/metrics"
+        == f"scapy-chitchat: the metrics are also reachable from other machines: http://0.0.0.0:{served}/metrics"
     )
 
 
@@ -112,7 +112,7 @@ def test_more_clusters_than_labels_are_said_once() -> None:
         process.send_signal(signal.SIGINT)
         _, said = process.communicate(timeout=PATIENCE)
     assert said.splitlines()[1:] == [
-        "scapy-chitchat: 16 clusters have metrics of their own; those of all others are summed up"
+        "scapy-chitchat: only 16 clusters get their own metrics; the rest are added together"
     ]
 
 

@@ -205,7 +205,9 @@ def test_of_a_node_that_is_not_known_nothing_is_shown() -> None:
     for arguments in (["state", "--node"], ["state", "--observer"], ["timeline", "--node"]):
         done = run(*arguments, "nobody", THREE)
         assert (done.returncode, done.stdout) == (0, "")
-        assert re.fullmatch(r"scapy-chitchat: no.* in 564 messages; there is no node .nobody., but .*\n", done.stderr)
+        assert re.fullmatch(
+            r"scapy-chitchat: no.* in 564 messages; there is no node .nobody.: the nodes seen are .*\n", done.stderr
+        )
 
 
 # --- what goes wrong ---
@@ -215,7 +217,7 @@ def test_of_a_node_that_is_not_known_nothing_is_shown() -> None:
     ("arguments", "code", "says"),
     [
         (["state", "nowhere.pcap"], 1, "nowhere.pcap: No such file or directory"),
-        (["timeline", __file__], 1, "no pcap or pcapng capture"),
+        (["timeline", __file__], 1, "not a pcap or pcapng capture"),
         (["follow", "k", "nowhere.pcap"], 1, "nowhere.pcap: No such file"),
         (
             ["state", "--at", "yesterday", THREE],
@@ -232,15 +234,15 @@ def test_of_a_node_that_is_not_known_nothing_is_shown() -> None:
         ),
         (["timeline", "--since", "x", THREE], 2, "is not a valid time"),
         (["timeline", "--from", "+20", "--to", "+10", THREE], 2, "--since +20 is after --until +10"),
-        (["timeline", "--kind", "died", THREE], 2, "there is no kind 'died'; there are joined, restarted"),
+        (["timeline", "--kind", "died", THREE], 2, "unknown kind 'died'; choose from joined, restarted"),
         (["timeline", "--json", "--summary", THREE], 2, "choose one of --json and --summary"),
         (["timeline", "--from", "+999", THREE], 0, "no events match the filters in 564 messages"),
         (["state", "--rules", "0.8", THREE], 2, "'0.8' is not one of 0.9, 0.10.0, 0.10.1"),
         (["state", "--cluster", "no", THREE], 0, "no match for cluster 'no' in 564 messages"),
         (["state", "--cluster-id", "no", THREE], 0, "no match for cluster 'no' in 564 messages"),
-        (["state", "--node", "no", THREE], 0, "there is no node 'no', but there are node-0, node-1 and node-2"),
-        (["timeline", "--observer", "no", THREE], 0, "there is no node 'no', but there are node-0, node-1"),
-        (["follow", "*", "--node", "no", THREE], 0, "there is no node 'no', but there are node-0, node-1"),
+        (["state", "--node", "no", THREE], 0, "there is no node 'no': the nodes seen are node-0, node-1 and node-2"),
+        (["timeline", "--observer", "no", THREE], 0, "there is no node 'no': the nodes seen are node-0, node-1"),
+        (["follow", "*", "--node", "no", THREE], 0, "there is no node 'no': the nodes seen are node-0, node-1"),
         (["follow", "no", THREE], 0, "no match for key 'no' in 564 messages"),
         (["follow", "--last", "0", "k", THREE], 2, "--last"),
     ],
@@ -272,7 +274,7 @@ def test_digests_that_are_cut_off_are_not_said_to_be_missing(tmp_path: Path, com
     path.write_bytes(cut)
     done = run(*command, path)
     assert done.stdout == ""
-    assert "cut by the capture's snap length: capture with -s 0" in done.stderr
+    assert "truncated by the capture's snap length: capture with -s 0" in done.stderr
     assert "all digests in this capture are truncated" in done.stderr
 
 

@@ -95,7 +95,7 @@ def test_a_period_has_both_its_ends_and_nothing_else() -> None:
 def test_no_time_is_said() -> None:
     done = run("read", "--since", "yesterday", THREE)
     assert (done.returncode, done.stdout, done.stderr.count("\n")) == (2, "", 1)
-    assert "'yesterday' is no time: write 2026" in done.stderr
+    assert "'yesterday' is not a valid time: use 2026" in done.stderr
 
 
 # --- between whom ---

@@ -65,7 +65,7 @@ def test_the_advised_pipe_has_the_filter(command, reader):
 def test_a_kind_of_problem_leads_to_diagnose(kind):
     done = run("timeline", "--kind", f"dead,{kind}", SEVERAL_PORTS)
     assert done.returncode == 2
-    assert f"{kind!r} is a kind of problem, not of event: 'scapy-chitchat diagnose'" in done.stderr
+    assert f"{kind!r} is a kind of problem, not a kind of event: run 'scapy-chitchat diagnose'" in done.stderr
 
 
 def test_another_unknown_kind_lists_the_kinds_of_events():

@@ -112,9 +112,11 @@ class Judge:
         """Whether an intended end is worth a verdict, or looks like a fault. Then it must name both readings."""
         machine = incident.machines[0]
         if incident.kind == "rollout":
-            is_repeated = len(incident.spans) > len(incident.machines) and "crashes, or rollouts" in verdict.text
+            is_repeated = len(incident.spans) > len(incident.machines) and "crashes or rollouts" in verdict.text
             is_unclear = "unknown role" in verdict.text or self.is_hidden(incident)
-            return is_repeated or (is_unclear and verdict.severity == "warning" and "roll out" in verdict.advice)
+            return is_repeated or (
+                is_unclear and verdict.severity == "warning" and "wasn't a rollout" in verdict.advice
+            )
         if incident.kind == "scale-down":
             is_announced = machine.role == "indexer" and not self.is_hidden(incident)
             # nodes that stop together may have lost their host
@@ -357,11 +359,11 @@ def unnamed_end(judge):
 def wrong_count(judge):
     """No node restarted less often than an entry says, and no role had fewer nodes."""
     for entry in judge.entries:
-        if restarts := re.search(r"restarted (\d+)( to \d+)? times", entry.text):
+        if restarts := re.search(r"restarted (\d+)( to \d+)? times", entry.text.replace("twice", "2 times")):
             for name in entry.said["nodes"]:
                 if sum(pod.name == name for pod in judge.story.machine_of(name).pods) <= int(restarts[1]):
                     yield entry
-        counts = r"(\w+) nodes? ended and \d+ started(?:\. For [^,]+, [^,.]+)?, with never fewer than (\d+)"
+        counts = r"(\w+) nodes? left and \d+ joined(?:\. For [^,]+, [^,.]+)?, with at least (\d+) running"
         for role, fewest in re.findall(counts, entry.text):
             pods = [pod for machine in judge.story.machines if machine.role == role for pod in machine.pods]
             # a last heartbeat may reach the capture some rounds late

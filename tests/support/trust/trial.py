@@ -155,7 +155,7 @@ def _other_views(capture, said):
     optional = Counter(
         (each["kind"], each["severity"])
         for each in lasting
-        if "left the digests" in each["text"] or not members >= {*each["nodes"]}
+        if "no longer listed in the digests" in each["text"] or not members >= {*each["nodes"]}
     )
     if not expected - optional <= +measured <= expected:
         yield "metrics"
