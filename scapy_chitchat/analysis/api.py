@@ -26,14 +26,16 @@ _LEAST_NANOSECONDS = 10**10
 
 @dataclass(frozen=True, kw_only=True)
 class Analysis:
-    """The result of an analysis. Its strings are worded as in the ``diagnose`` command, and mention its options."""
+    """The result of an analysis. Its text matches ``diagnose``, so it may mention command-line options."""
 
     states: list[ClusterState] = field(repr=False)
     """The state of each cluster at the end, or at the time ``until``."""
     problems: list[Problem]
-    """Problems, warnings and notes, worst first. An empty list doesn't prove that all is well, so check ``ok``."""
+    """Problems, warnings and notes, most serious first. An empty list doesn't prove that all is well, so check
+    ``ok``."""
     why_not_judged: str
-    """If nothing worse than a note was found but there is no all-clear, the reason (such as a short capture)."""
+    """Why the cluster didn't get the all-clear even though no problems or warnings were found, for example because the
+    capture is too short."""
     all_clear: str
     """A sentence saying that no problems were found. Empty unless the captures support that conclusion."""
     warnings: list[str]

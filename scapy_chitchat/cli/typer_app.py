@@ -139,7 +139,7 @@ def _help(first: str, more: str, examples: tuple[str, ...]) -> str:
     return "\n\n".join([*paragraphs, "Examples:" if len(examples) > 1 else "Example:", shown])
 
 
-LAST_PANELS = ("Reading", "Settings of the nodes", "As in tcpdump")
+LAST_PANELS = ("Reading", "Node settings", "As in tcpdump")
 """The headings at the end of the help, with options that few people need."""
 
 

@@ -46,7 +46,7 @@ _WATCHED_KEYS = ("readiness", "ingester.status")
 
 
 class Diagnosis(ProblemsInFigures):
-    """Finds the problems in the gossip that a ``Cluster`` follows, including past ones. You can ask at any time:
+    """Finds current and past problems in the traffic that a ``Cluster`` has seen. You can ask for them at any time:
 
         cluster = Cluster()
         diagnosis = Diagnosis(cluster)

@@ -27,7 +27,9 @@ class Column(NamedTuple):
 
 _MESSAGE = (
     Column("message", "u64", "The message's number in this export, starting at 1. Use it to join the tables."),
-    Column("frame", "u64", "The frame number, as in Wireshark. A fragmented message has that of its last frame."),
+    Column(
+        "frame", "u64", "The frame number, as in Wireshark. A fragmented message has the number of its last fragment."
+    ),
     Column("time", "time", "When the message was captured. Null if that was after the year 2262."),
     Column("cluster_id", "text", "The cluster named in the Syn that started the handshake. Null if unknown."),
     Column("source", "text", "The sender's address and port."),
@@ -55,7 +57,7 @@ _MESSAGES = (
         "The decompressed digest or delta that the offset refers to. Null if it refers to the message itself.",
     ),
     Column("error_text", "text", "What this means for a node. A given code always has the same text."),
-    Column("error_detail", "text", "The specific place, names or values involved."),
+    Column("error_detail", "text", "The specific values and names involved."),
 )
 
 _POSITION = Column("position", "u64", "The item's position in its list, starting at 0.")
@@ -95,7 +97,7 @@ _FINDINGS = (
         "The decompressed digest or delta that the offset refers to. Null if it refers to the message itself.",
     ),
     Column("text", "text", "What this means for a node. A given code always has the same text."),
-    Column("detail", "text", "The specific place, names or values involved."),
+    Column("detail", "text", "The specific values and names involved."),
 )
 
 _EVENTS = (
@@ -105,7 +107,7 @@ _EVENTS = (
     ),
     Column("cluster_id", "text", "The cluster's name."),
     Column("event", "text", "The kind of event."),
-    Column("observer", "text", "The node that decided or noticed it. Null if the event has no observer."),
+    Column("observer", "text", "The node from whose point of view the event happened. Null if there isn't one."),
     Column("observer_generation_id", "u64", "The observer's generation."),
     Column("node_id", "text", "The node that the event is about."),
     Column("generation_id", "u64", "The node's generation."),
@@ -121,9 +123,13 @@ _EVENTS = (
     Column("seconds", "f64", "propagated, restarted, silent: the duration in seconds."),
     Column("first", "text", "propagated: the first observer to receive the version."),
     Column("last", "text", "propagated: the last observer to receive the version."),
-    Column("from_version_excluded", "u64", "reset, gap, inapplicable, stuck: the delta section's field of this name."),
-    Column("max_version", "u64", "reset, gap, inapplicable: the delta section's field of this name."),
-    Column("last_gc_version", "u64", "reset, gap, inapplicable: the delta section's field of this name."),
+    Column(
+        "from_version_excluded",
+        "u64",
+        "reset, gap, inapplicable, stuck: the section contains the changes made after this version.",
+    ),
+    Column("max_version", "u64", "reset, gap, inapplicable: the highest version in the delta section."),
+    Column("last_gc_version", "u64", "reset, gap, inapplicable: the last_gc_version in the delta section."),
     Column("behind", "u64", "stuck: how many versions the other nodes are missing."),
     Column("to", "text", "The message's receiver. TO is a keyword in SQL, so quote the name there."),
     Column("source", "text", "not-read: the message's sender."),

@@ -209,7 +209,7 @@ class _Probe:
             if self.is_news:
                 fruitless = 0
                 if self.answers > MOST_ANSWERS:
-                    return "it kept sending new members and keys without end"
+                    return "it never stopped sending new members and keys"
                 continue
             fruitless += 1
             if fruitless > MOST_FRUITLESS:

@@ -33,10 +33,10 @@ class ToldMember(Member):
     stuck: bool = False
     """True if the next key-value is too large to fit in a datagram. No node will receive it, or any later change."""
     heartbeat_rise: int | None = None
-    """How much the member's heartbeat increased between the first and last digests, or None without ``watch``."""
+    """How much the member's heartbeat increased between the first and last digests, or None if ``watch`` is 0."""
     state: Literal["alive", "silent", "ghost"] | None = None
     """Whether the member is running. It is "alive" if its heartbeat increased. If not, it is a "ghost" if another
-    generation with the same node ID is newer or alive, and "silent" otherwise. None without ``watch``."""
+    generation with the same node ID is newer or alive, and "silent" otherwise. It is None if ``watch`` is 0."""
 
 
 @dataclass

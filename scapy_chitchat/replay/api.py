@@ -76,7 +76,7 @@ def replay_captures(
 
     Before anything is sent, this raises TypeError or ValueError for an invalid argument, and CaptureError if a capture
     can't be opened. Later errors are reported in the result's ``failures`` instead. However, if a generator raises an
-    exception or yields an unusable item, the replay stops and the exception is raised to you.
+    exception or yields an unusable item, the replay stops and the exception propagates.
     """
     check_type("allow_remote", allow_remote, bool, "True or False")
     address = _address(to, allow_remote=allow_remote)

@@ -14,7 +14,7 @@ class Pace:
     rate: float | None = None
     asap: bool = False
     max_gap: float | None = None
-    """The longest pause in seconds."""
+    """Longer pauses in the capture are shortened to this many seconds."""
 
 
 SET_BACK = 10**9

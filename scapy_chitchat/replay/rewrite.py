@@ -44,7 +44,7 @@ class LoopbackAddresses:
     """
 
     def __init__(self, taken: Iterable[str] = ()) -> None:
-        """``taken``: IP addresses that must not be assigned, such as the receiver's. A port is ignored."""
+        """``taken``: IP addresses that must not be assigned, such as the receiver's. Any port is ignored."""
         self._taken = {split_address(address)[0] for address in taken}
         self._given: dict[str, str] = {}
         self._used: set[str] = set()

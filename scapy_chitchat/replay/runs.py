@@ -44,7 +44,7 @@ _OUTPUT_ERRORS = errno.EPIPE, errno.EIO, errno.ENOSPC, errno.EDQUOT, errno.EFBIG
 
 @dataclass(frozen=True, kw_only=True)
 class ReplayResult:
-    """The outcome of a replay. Its strings are worded as in the ``replay`` command, and mention its options."""
+    """The result of a replay. Its text matches the ``replay`` command, so it may mention command-line options."""
 
     tally: Tally
     """The numbers of sent, skipped and answered messages."""
@@ -53,8 +53,9 @@ class ReplayResult:
     warnings: list[str]
     """Things that you might not expect, such as messages skipped because they contain remote addresses."""
     verified: bool = False
-    """Whether the node was asked afterwards, and everything that you selected had reached it. If something hadn't,
-    ``failures`` or ``warnings`` say what and why. Also False if the messages don't name any member."""
+    """True if a probe after the replay confirmed that the node received everything you selected. If something is
+    missing, ``failures`` or ``warnings`` say what and why. It is also False if the messages don't mention any
+    members."""
     members: int = 0
     """The number of members that verification looked for on the node."""
     keys: int = 0

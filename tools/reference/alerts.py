@@ -22,7 +22,7 @@ def page() -> Iterator[str]:
     yield paragraph(
         """These Prometheus alerts are based on the exporter's [metrics](metrics.md). You'll find their expressions in
         [dashboards/alerts.yml](../../dashboards/alerts.yml). An alert fires once its expression has been true for the
-        time in the *for* column. Words in capitals, such as CLUSTER, are filled in when it fires."""
+        time in the "for" column. Words in capitals, such as CLUSTER, are filled in when it fires."""
     )
     for group in yaml.safe_load(FILE.read_text("utf-8"))["groups"]:
         yield f"## {group['name']}"

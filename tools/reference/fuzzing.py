@@ -60,7 +60,7 @@ FIXED = (
 )
 
 BLIND_SPOTS = (
-    "Nodes don't report which members they consider live, so the checks infer it from the stored heartbeats.",
+    "Nodes don't report which members they consider live, so the checks infer that from the stored heartbeats.",
     "A tombstone that is dropped too early goes unnoticed if its grace period ends before the next check.",
     "A forged update goes unnoticed if the node writes the same update at that moment.",
     "Memory and CPU time are measured for the whole process, so the checks cannot tell chitchat from the application.",

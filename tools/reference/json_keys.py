@@ -144,7 +144,7 @@ def probe() -> Keys:
                 the node is newer or alive, and `silent` otherwise. Null if the probed node sent only one digest.""",
         ),
         **described(KeyValue, "members[].key_values[]."),
-        "untold": "Deprecated, so use `told_up_to` instead. The members that have keys, none of which were sent.",
+        "untold": "The members for which none of the keys were sent. Deprecated: use `told_up_to` instead.",
     }
 
 
@@ -181,7 +181,7 @@ def state() -> Keys:
         **described(
             ReplicaState,
             "observers[].replicas[].",
-            alive="Whether the observer last considered the node alive, or null if the capture doesn't show.",
+            alive="Whether the observer last considered the node alive, or null if that is unknown.",
             phi="The failure detector's suspicion level for the node at `time`, or null if it is unknown.",
             in_digest="Whether the observer still lists the node in its digests.",
             key_values="The keys in this copy, as an object indexed by name.",
@@ -199,7 +199,7 @@ def timeline() -> Keys:
         Event,
         time="When the event happened.",
         event="The [kind of event](#kinds-of-events).",
-        observer="The name of the node that decided or noticed the event, or null if the event has no observer.",
+        observer="The node from whose point of view the event happened, or null if there isn't one.",
         node_id="The node that the event is about.",
         earlier_generation_id="The previous generation with this node_id.",
         earlier_node_id="The node that previously had the address.",
@@ -223,7 +223,8 @@ def timeline() -> Keys:
         other_cluster="The responding node's cluster, or null if it is unknown.",
         bytes="The digest's size in bytes.",
         entries="The number of entries in the digest.",
-        why="What is wrong with the address. In `bad-cluster`, only if the responder has a member's address.",
+        why="""What is wrong with the address. A `bad-cluster` event only has this key if the responding node is using
+            an address that belonged to a member.""",
         what="What the messages disagree about.",
         silent="Which node stopped sending: `subject` (the node that was considered dead) or `observer`.",
         sides="A list of node_ids for each side of the partition, largest side first.",

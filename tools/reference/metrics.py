@@ -56,7 +56,7 @@ def page() -> Iterator[str]:
     )
     yield _table(each for each in TABLE.values() if each not in per_node)
     yield paragraph(
-        f"""A *member* is a node that other nodes list in their digests. An *observer* is a member that has sent a
+        f"""A member is a node that other nodes list in their digests. An observer is a member that has sent a
         message within the last five gossip rounds or the last ten seconds. The histogram's buckets end at
         {", ".join(f"{bound:g}" for bound in BUCKETS)} seconds."""
     )

@@ -19,7 +19,7 @@ COMPLETION = {
 }
 """The help of the options that typer adds. Its own texts depend on its version."""
 
-SHARED = ("Capture", "Reading", "Settings of the nodes", "As in tcpdump")
+SHARED = ("Capture", "Reading", "Node settings", "As in tcpdump")
 """The headings of ``-h`` whose options the page lists once, for all commands that have them."""
 
 _HEAD = ("argument or option", "default", "meaning")

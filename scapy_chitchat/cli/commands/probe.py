@@ -83,7 +83,7 @@ class Asking:
 
 
 def probe(
-    target: Annotated[str, Argument("HOST:PORT", "Gossip address of the node; the default port is 7280.")],
+    target: Annotated[str, Argument("HOST:PORT", "The node's gossip address. The port defaults to 7280.")],
     how: Asking,
     json: Json = False,
     node: Node = (),

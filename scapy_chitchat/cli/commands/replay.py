@@ -145,12 +145,12 @@ class RewritingOptions:
 
     PANEL: ClassVar[str] = "Rewriting"
     cluster_id: Annotated[str | None, CLUSTER_ID] = None
-    map_node: Annotated[list[str], Option("--map-node OLD=NEW", "Rename a node_id; can be repeated.")] = field(
+    map_node: Annotated[list[str], Option("--map-node OLD=NEW", "Rename a node. Can be repeated.")] = field(
         default_factory=list
     )
     map_addr: Annotated[
         list[str],
-        Option("--map-addr OLD=NEW", "Change an address (IP or IP:PORT) in messages and packets; can be repeated."),
+        Option("--map-addr OLD=NEW", "Change an address (IP or IP:PORT) in messages and packets. Can be repeated."),
     ] = field(default_factory=list)
     to_loopback: Annotated[
         bool, Option("--to-loopback", "Move gossip addresses into 127.0.0.0/8, except those changed by --map-addr.")

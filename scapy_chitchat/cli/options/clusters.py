@@ -47,7 +47,7 @@ class Times:
 class DetectorOptions:
     """The options for settings of the nodes that no message contains, such as those of the failure detector."""
 
-    PANEL: ClassVar[str] = "Settings of the nodes"
+    PANEL: ClassVar[str] = "Node settings"
     interval: Annotated[
         float,
         Option(

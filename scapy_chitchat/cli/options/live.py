@@ -78,7 +78,13 @@ class LiveOptions:
         Option("-C, --file-size MB", "With -w: start a new file after this many million bytes.", min=0, max=MOST),
     ] = 0.0
     file_count: Annotated[
-        int, Option("-W, --file-count N", "With -C: rotate through N files, FILE0, FILE1, ….", min=0, max=_MOST_FILES)
+        int,
+        Option(
+            "-W, --file-count N",
+            "With -C: rotate through N files, named FILE0, FILE1 and so on.",
+            min=0,
+            max=_MOST_FILES,
+        ),
     ] = 0
     seconds: Seconds = 0
     any_port: Annotated[bool, Option("--any-port", "Find messages on all UDP ports.")] = False

@@ -155,7 +155,7 @@ To = Annotated[str, Option("--to HOST:PORT", "The node's gossip address. The por
 AllowRemote = Annotated[bool, Option("--allow-remote", "Allow sending to other machines.")]
 CLUSTER_ID = Option(
     "--cluster-id, --cluster ID",
-    "The cluster ID to put in the messages. A node only accepts its own.",
+    "The cluster ID to put in the messages. It must match the node's.",
     callback=check_cluster_id,
 )
 """Declares ``--cluster-id`` of the commands that send. Some require a value, others have None as the default."""

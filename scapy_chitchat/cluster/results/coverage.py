@@ -52,7 +52,7 @@ class Coverage(Result, frozen=True, kw_only=True, gc=False):
     share: float | None
     """The fraction of the messages read by the captured nodes that is in the capture, or None if they read none."""
     pairs: list[PairCoverage]
-    """The senders and receivers with captured messages."""
+    """One entry per sender and receiver pair that has messages in the capture."""
     text: str
     """A sentence describing what is missing from the capture. Empty if the capture is complete."""
 

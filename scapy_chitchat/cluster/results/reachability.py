@@ -84,7 +84,7 @@ class Reach(NamedTuple):
     interval: int = 0
     """The gossip interval in nanoseconds; 0 if it is unknown."""
     share: float | None = None
-    """The share of the messages read by live nodes that the capture holds, as in ``Coverage``."""
+    """Of the messages that live nodes read, the fraction that is in the capture, as in ``Coverage``."""
     began: int = 0
     """The time of the first message."""
     ended: int = 0
@@ -98,9 +98,10 @@ class Reach(NamedTuple):
     isolated: Sequence[Isolated] = ()
     misaddressed: Sequence[Misaddressed] = ()
     starved: frozenset[str] = frozenset()
-    """The nodes that have long been missing keys that others have. Only known for senders on links with problems."""
+    """The nodes that are still missing keys long after other nodes received them. This is only known for nodes that
+    send over a link with problems."""
     lags: dict[str, int] = {}
-    """The nodes whose changes reach no other node in time, and how many versions the closest node is behind."""
+    """The nodes that none of their peers can keep up with, and how many versions the most up-to-date peer is behind."""
     changes: dict[str, int] = {}
     """How many versions per second each active node has written, measured over at least the last ten seconds."""
     living: Sequence[ChitchatId] = ()

@@ -97,13 +97,13 @@ class NodeState(msgspec.Struct, frozen=True, gc=False):
     last_spoke: int | None
     """When it last sent a message, or None if it never did."""
     heartbeat_rate: float | None
-    """How much its heartbeat increases per second, counting both gossip rounds and the messages it reads. None if it
-    sent fewer than two digests."""
+    """How much its heartbeat increases per second, counting both gossip rounds and the messages it reads. It is None if
+    the node sent fewer than two digests."""
     stuck: bool
     """Whether its next value is too large to fit in a datagram, which stops other nodes from receiving its changes."""
     rules: str | None
-    """The oldest chitchat version that matches the node's behaviour, or None if it did nothing that tells them
-    apart."""
+    """The oldest chitchat version that matches the node's behaviour, or None if its behaviour doesn't reveal the
+    version."""
 
 
 class ClusterState(Result, frozen=True, gc=False):
@@ -117,7 +117,7 @@ class ClusterState(Result, frozen=True, gc=False):
     predicted: float | None
     """The fraction of the digest entries that were predicted correctly, or None if there were none to predict."""
     nodes: list[NodeState]
-    """Each generation of each node, with the newest values that any message showed."""
+    """Each generation of each node, with the latest values seen in any message."""
     observers: list[ObserverState]
     """What each node that sent a digest knows about the others."""
 

@@ -115,7 +115,8 @@ class CampaignFinding(msgspec.Struct):
 
     @property
     def cause(self) -> str:
-        """A description of what makes the node fail. Empty unless the failure was reproduced and its control passed."""
+        """A description of what makes the node fail. Empty unless the cause was proven, meaning that the failure was
+        reproduced and a control test without the fault passed."""
         is_proven = self.reproduced and not self.unfinished and len(self.deviations) <= MOST_CULPRITS
         return "; and ".join(self.deviations.values()) if is_proven else ""
 

@@ -196,7 +196,8 @@ class Report(msgspec.Struct):
     trouble: str
     """Why the node couldn't be tested, or why the test ended early. Empty if there was no such problem."""
     keys: list[str] = []
-    """The application's keys that were tested, meaning that it had time to read a faulty version of each."""
+    """The application's keys that were tested. A key counts once the application has had time to read a faulty version
+    of it."""
     members: int = 0
     """The number of members that were simulated with these keys."""
     live_members: int = 0
@@ -206,7 +207,8 @@ class Report(msgspec.Struct):
     unvaried: list[str] = []
     """The application's keys, and the parts of their values, that weren't tested."""
     seconds_needed: int = 0
-    """Roughly how long a run needs for all planned tests, if it finds no more bugs. 0 if this run finished them."""
+    """Roughly how many seconds it would take to run all the planned tests, assuming that no more bugs are found. It is
+    0 if this run finished them."""
 
     @classmethod
     def of(cls, campaign: Campaign, trouble: str = "") -> Report:

@@ -100,7 +100,7 @@ class Case(NamedTuple):
 
     @property
     def name(self) -> str:
-        """Strategy, seed and number, as in the comments of a capture."""
+        """The case's strategy, seed and number, as they appear in a capture's packet comments."""
         return f"{self.strategy} seed={self.seed} case={self.number}"
 
 

@@ -100,7 +100,7 @@ def _about_application(search: KeySearch) -> Iterable[str]:
     if not player.live_members:
         yield "  only the application's key listeners saw these members"
     if not search.checks.while_live:
-        yield "  the check fails even with normal members, so it only counted once they had died"
+        yield "  the check fails even with normal members, so it was ignored until they had died"
 
 
 def _advice(campaign: Campaign, search: KeySearch) -> Iterable[str]:

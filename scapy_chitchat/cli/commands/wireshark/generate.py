@@ -25,7 +25,7 @@ class LayerOptions:
         str,
         Option("--layer MODULE:LAYER", "Dissect this Scapy layer instead of chitchat.", role="module"),
     ] = ""
-    name: Annotated[str, Option("--name NAME", "Prefix for its filter names, as in NAME.field.")] = ""
+    name: Annotated[str, Option("--name NAME", "Prefix for the layer's filter names, as in NAME.field.")] = ""
     port: Annotated[
         list[str], Option("--port PORT[/tcp]", "Port to dissect instead of those bound in Scapy. Can be repeated.")
     ] = field(default_factory=list)
