@@ -186,9 +186,21 @@ class CaptureSet:
             return f"no traffic to or from port {named} among {datagrams}: leave out --port to search all ports"
         line = f"no chitchat messages in {one_line(', '.join(self.arguments))}"
         if counters.datagrams:
-            return f"{line} ({datagrams}); if you expected gossip, specify its port with --port"
+            return f"{line} ({datagrams}); {_where_to_look(counters)}"
         readable = "readable " if counters.unknown_inside else ""
         return f"{line}: {counted(counters.frames, 'frame')}, but no {readable}UDP datagrams"
+
+
+def _where_to_look(counters: Counters) -> str:
+    """Return the advice for a capture that has UDP datagrams, but no messages."""
+    name_the_port = "if you expected gossip, specify its port with --port"
+    if not counters.on_tunnel_ports:
+        return name_the_port
+    tunnels = " or ".join(sorted(counters.on_tunnel_ports))
+    capture_inside = f"looks like encrypted {tunnels}, so capture the gossip before it enters the tunnel"
+    if sum(counters.on_tunnel_ports.values()) == counters.other:
+        return f"the traffic {capture_inside}"
+    return f"some of the traffic {capture_inside}; otherwise, specify the gossip port with --port"
 
 
 def _can_be_read_again(source: Source) -> bool:

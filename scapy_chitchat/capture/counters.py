@@ -30,7 +30,7 @@ class Counters:
     other: int = 0
     """Datagrams that aren't chitchat messages."""
     old: int = 0
-    """Datagrams that look like messages from a chitchat release older than 0.9. Included in ``other``."""
+    """Datagrams that look like messages from a chitchat release older than 0.8. Included in ``other``."""
     strange: int = 0
     """Datagrams on chitchat's own ports that don't look like any version of the protocol. Included in ``other``."""
     magic_at: dict[int, int] = field(default_factory=dict)
@@ -59,6 +59,8 @@ class Counters:
     """Messages that a live capture skipped because it had reached its limit on decompressed data."""
     oversized_from: str = ""
     """The sender of the most recent ``oversized`` message."""
+    on_tunnel_ports: dict[str, int] = field(default_factory=dict)
+    """How many of the ``other`` datagrams use the usual port of IPsec or WireGuard, by the tunnel's name."""
 
 
 def notes(counters: Counters, *, duplicates: bool = True) -> Iterator[str]:
@@ -86,7 +88,7 @@ def _losses(counters: Counters) -> Iterator[tuple[int, str, str]]:
     else:
         why = "before reaching the capture, for example by a traffic mirror: raise the mirror session's packet length"
     yield counters.cut, "message", f"truncated {why}"
-    fix = f"if Linux coalesced them (GRO), run {TURN_OFF} and capture again"
+    fix = f"if Linux coalesced them (GRO), capture again after running {TURN_OFF}"
     yield counters.several_messages, "datagram", f"with several messages, of which only the first was read: {fix}"
     yield counters.short, "frame", "skipped: the headers are truncated or corrupt"
     links = ", ".join(map(link_name, sorted(counters.unreadable_links)))
@@ -97,7 +99,7 @@ def _losses(counters: Counters) -> Iterator[tuple[int, str, str]]:
     yield counters.too_deep, "packet", "skipped: too many nested tunnels"
     why = f"too much decompressed data for a live capture; the last one came from {counters.oversized_from}"
     yield counters.oversized, "message", f"not read: {why}"
-    why = "probably encrypted (see --unwrap), or from a chitchat older than 0.9, which is not supported"
+    why = "probably encrypted (see --unwrap), or from a chitchat older than 0.8, which is not supported"
     yield counters.old, "datagram", f"skipped: {why}"
     why = "possibly encrypted (see --unwrap), signed (see --skip-bytes), or from another program"
     if counters.magic_at:

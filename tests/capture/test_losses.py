@@ -365,7 +365,7 @@ RUN, PLACE, VERSIONS = bytes(8), b"\x04\x7f\0\0\1\x70\x1c", bytes(16)
 def test_only_what_names_nodes_is_called_an_old_message(data: bytes, said: int) -> None:
     found, counters = read(capture([(0, sealed(10000, data))]))
     assert (found, counters.old) == ([], said)
-    assert ["older than 0.9" in line for line in notes(counters)] == [True] * said
+    assert ["older than 0.8" in line for line in notes(counters)] == [True] * said
 
 
 def in_vxlan(snap: int) -> bytes:

@@ -65,9 +65,8 @@ def page() -> Iterator[str]:
     yield paragraph("Messages are also found inside these tunnels, even if they are nested:")
     yield table(("tunnels", "names in `read -v`"), ((name, code(*shown)) for name, shown in TUNNEL_FAMILIES.items()))
     yield paragraph(
-        """Encrypted tunnels can't be read, but a line at the end of the output counts their packets. This covers IPsec
-        (ESP, on its own or on UDP port 4500) and WireGuard (on port 51820, or Cilium's 51871). To see the gossip,
-        capture it before it is encrypted, for example on the WireGuard interface."""
+        """Encrypted tunnels such as IPsec and WireGuard can't be read. To see the gossip, capture it before it is
+        encrypted, for example on the WireGuard interface."""
     )
     yield paragraph(
         """Wireshark uses its own dissectors to decapsulate packets. With its default preferences, it misses some of

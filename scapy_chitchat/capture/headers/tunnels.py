@@ -90,13 +90,11 @@ def _l2tp_over_ip(data: bytes, offset: int) -> NextHeader | None:
     return _l2tp_3(data, offset + 4, session) if session else None
 
 
-ESP = "encrypted IPsec (ESP)"
-
 OVER_IPV4: dict[int, Opener] = {
     4: partial(_inner_ip, text="ipip", versions=(4,)),
     41: partial(_inner_ip, text="6in4", versions=(6,)),
     47: gre,
-    50: after(0, unknown, ESP),
+    50: after(0, unknown, "encrypted IPsec (ESP)"),
     97: _ether_ip,
     115: _l2tp_over_ip,
     137: mpls,
@@ -262,19 +260,6 @@ def _wireguard(data: bytes, offset: int) -> NextHeader | None:
     return NextHeader(unknown, offset, "encrypted WireGuard") if data[offset : offset + 4] == b"\4\0\0\0" else None
 
 
-_NAT_TRAVERSAL_PORT = 4500
-_ESP_HEADER_SIZE = 8
-
-
-def is_esp_in_udp(ports: tuple[int, int], data: bytes) -> bool:
-    """Return True if a datagram between these ``ports`` looks like ESP in UDP (RFC 3948).
-
-    IKE shares the port, but starts with four zeros. Almost anything else passes for ESP, even a signed chitchat
-    message, so this port is not in PORTS: only ask about datagrams that have turned out not to be messages.
-    """
-    return _NAT_TRAVERSAL_PORT in ports and len(data) >= _ESP_HEADER_SIZE and any(data[:4])
-
-
 PORTS: dict[int, Opener] = {
     1701: _l2tp,
     2152: _gtp_u,
@@ -291,6 +276,12 @@ PORTS: dict[int, Opener] = {
     8472: _vxlan,
     37008: tzsp,
     51820: _wireguard,
-    51871: _wireguard,  # Cilium
 }
 """Tunnels by UDP port."""
+
+ENCRYPTED_PORTS = {4500: "IPsec", 51820: "WireGuard", 51871: "WireGuard"}
+"""The usual UDP ports of encrypted tunnels. 51871 is Cilium's.
+
+These only choose the advice for a capture with no messages. Gossip can use the same ports, signed or encrypted, so a
+datagram is never skipped because of this table.
+"""

@@ -99,14 +99,15 @@ def test_an_unknown_inside_is_named() -> None:
 
 
 ENCRYPTED = {
-    "WireGuard": (51820, b"\4\0\0\0" + bytes(range(60)), "encrypted WireGuard"),
-    "Cilium's WireGuard": (51871, b"\4\0\0\0" + bytes(range(60)), "encrypted WireGuard"),
-    "ESP in UDP": (4500, b"\xc1\x02\x03\x04\0\0\0\1" + bytes(range(60)), "encrypted IPsec (ESP)"),
+    "a WireGuard handshake": (51820, b"\1\0\0\0" + bytes(range(60)), "WireGuard"),
+    "Cilium's WireGuard": (51871, b"\4\0\0\0" + bytes(range(60)), "WireGuard"),
+    "ESP in UDP": (4500, b"\xc1\x02\x03\x04\0\0\0\1" + bytes(range(60)), "IPsec"),
+    "a NAT keepalive": (4500, b"\xff", "IPsec"),
 }
 
 
-def _udp_capture(port: int, payload: bytes) -> bytes:
-    return capture(101, bytes(IP(src="10.0.0.1", dst="10.0.0.2") / UDP(sport=40000, dport=port) / Raw(payload)))
+def _udp(port: int, payload: bytes) -> bytes:
+    return bytes(IP(src="10.0.0.1", dst="10.0.0.2") / UDP(sport=40000, dport=port) / Raw(payload))
 
 
 @pytest.mark.parametrize("jobs", [1, 2])
@@ -114,23 +115,28 @@ def _udp_capture(port: int, payload: bytes) -> bytes:
 def test_an_encrypted_tunnel_is_reported_without_advice_about_ports(name: str, jobs: int, tmp_path: Path) -> None:
     port, payload, tunnel = ENCRYPTED[name]
     path = tmp_path / "encrypted.pcap"
-    path.write_bytes(_udp_capture(port, payload))
+    path.write_bytes(capture(101, _udp(port, payload)))
     said = output_of("read", "--jobs", jobs, path)
-    assert f"1 packet skipped: cannot look inside {tunnel}\n" in said
-    assert "1 frame, but no readable UDP datagrams" in said
+    assert f"(1 UDP datagram); the traffic looks like encrypted {tunnel}" in said
     assert "--port" not in said
 
 
-@pytest.mark.parametrize("payload", [b"\xff", bytes(4) + b"x" * 40], ids=["keepalive", "IKE"])
-def test_other_traffic_on_the_port_of_ipsec_is_not_reported_as_esp(payload: bytes) -> None:
-    counters = Counters()
-    assert list(read_messages(io.BytesIO(_udp_capture(4500, payload)), counters=counters)) == []
-    assert (counters.other, counters.unknown_inside) == (1, {})
+def test_traffic_outside_an_encrypted_tunnel_keeps_the_advice_about_ports(tmp_path: Path) -> None:
+    path = tmp_path / "mixed.pcap"
+    path.write_bytes(capture(101, _udp(4500, b"\xff"), _udp(9999, b"sealed")))
+    said = output_of("read", path)
+    assert "some of the traffic looks like encrypted IPsec" in said
+    assert "--port" in said
 
 
-def test_a_signed_message_on_the_port_of_ipsec_is_still_read() -> None:
-    (found,) = read_messages(io.BytesIO(_udp_capture(4500, b"signature" + SYN)), skip_bytes=9)
+@pytest.mark.parametrize("port", [4500, 51871])
+def test_a_tunnels_usual_port_does_not_change_what_is_read_or_counted(port: int) -> None:
+    signed = capture(101, _udp(port, b"\4\0\0\0" + SYN))
+    (found,) = read_messages(io.BytesIO(signed), skip_bytes=4)
     assert found.data == SYN
+    counters = Counters()
+    assert list(read_messages(io.BytesIO(signed), counters=counters)) == []
+    assert (counters.datagrams, counters.other, counters.tunnels) == (1, 1, 0)
 
 
 def test_a_message_to_a_tunnels_port_is_a_message() -> None:
