@@ -5,10 +5,12 @@ from __future__ import annotations
 
 import gc
 import os
+from typing import Any
 
 from scapy_chitchat.cli import PROGRAM
 from scapy_chitchat.cli.common import WRONG_USAGE, complain, hush_scapy
 from scapy_chitchat.cli.typer_app import application
+from scapy_chitchat.util.text import printable
 
 _COLLECT_AFTER = 50_000
 """How many new objects Python waits for before it looks for garbage again. With its own 700, the cluster engine, which
@@ -34,7 +36,22 @@ def run(arguments: list[str]) -> int:
             raise
         # one line instead of typer's box; none where the help was printed
         context = getattr(error, "ctx", None)
-        if text := error.format_message().removeprefix("Invalid value: "):
+        if text := _missing_key(error) or error.format_message().removeprefix("Invalid value: "):
             see = " See" if text.endswith("?") else "; see"
             complain(f"{text.rstrip('.')}{see} {context.command_path if context else PROGRAM} -h")
         return WRONG_USAGE
+
+
+def _missing_key(error: Any) -> str:
+    """Return the message for ``follow FILE``, or "" for any other usage error.
+
+    The parser assigns arguments from the left, so it takes the file for the key and complains that FILE is missing.
+    """
+    if type(error).__name__ != "MissingParameter":
+        return ""
+    key = error.ctx.params.get("key")
+    if not isinstance(key, str):
+        return ""
+    if key == "-" or os.path.exists(key):
+        return f"Missing argument 'KEY': put the key to follow before {printable(key)}"
+    return ""

@@ -61,7 +61,7 @@ def _vacancy(history: OutageHistory, outages: Sequence[Outage]) -> str:
             by_service[service] += vacant
         vacancies += [(vacant, service, _total(vacant, group)) for service, vacant in by_service.items()]
     vacant, service, length = max(vacancies)
-    return f" For {length}, no {short(service)} node was seen running." if vacant >= SECOND else ""
+    return f" For {length}, no {short(service)} node was seen in service." if vacant >= SECOND else ""
 
 
 def _spans(outages: Sequence[Outage]) -> list[Span]:
@@ -89,7 +89,7 @@ def _role_counts(history: OutageHistory, outages: Sequence[Outage]) -> str:
             length = _total(short_for, _timed(group))
             text += f". For {length}, {'this role' if role else 'the cluster'} was {missing} short"
         if fewest:
-            text += f", with at least {fewest:,} running throughout"
+            text += f", with at least {fewest:,} in service throughout"
         text += "."
     return text
 

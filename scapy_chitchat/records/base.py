@@ -20,7 +20,10 @@ class Record(msgspec.Struct, frozen=True, gc=False):
 
     def __repr__(self) -> str:
         # Users import the record KeyValueOp as KeyValueOpRecord, because their KeyValueOp is the Scapy layer.
-        return super().__repr__().replace("(", "Record(", 1)
+        text = super().__repr__()
+        if not type(self).__module__.startswith("scapy_chitchat."):
+            return text
+        return text.replace("(", "Record(", 1)
 
 
 def as_in_json(value: Record | JsonObject) -> JsonObject:

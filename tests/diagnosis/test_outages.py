@@ -207,7 +207,7 @@ def test_a_slow_renewal_says_how_many_nodes_were_missing_at_once():
         "g": (0, None),
     }
     (entry,) = problems(*(node(name, *life, services="searcher") for name, life in lives.items()))
-    assert "For 49.0 s, this role was up to 2 nodes short, with at least 2 running throughout." in entry.text
+    assert "For 49.0 s, this role was up to 2 nodes short, with at least 2 in service throughout." in entry.text
 
 
 @pytest.mark.parametrize("start", [0, 40])

@@ -123,7 +123,7 @@ def test_tables_and_pages_replace_earlier_ones() -> None:
         typed(f"scapy-chitchat export three.pcap -o tables {form}")
     assert {path.suffix for path in Path("tables").rglob("*.*")} == {".parquet"}
     with open(next(Path("tables/messages").rglob("*.parquet")), "rb"):  # as in another program
-        assert "earlier export are gone" in typed("scapy-chitchat export three.pcap -o tables --force", 1)
+        assert "have been deleted" in typed("scapy-chitchat export three.pcap -o tables --force", 1)
     typed("scapy-chitchat report three.pcap -o page.html")
     with open("page.html", "rb"):
         typed('scapy-chitchat report "my files\\killed.pcap.gz" -o page.html')

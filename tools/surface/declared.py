@@ -95,7 +95,7 @@ EVERYDAY = {
         Name("node.probe_answers.ToldMember", "* keys", result_of="probe().members"),
         Name("ProbeError"),
     ],
-    "Analyse a cluster": [
+    "Analyze a cluster": [
         Name("analyze_captures"),
         Name("Analysis", "ok *"),
         Name("diagnosis.Problem", _JSON),

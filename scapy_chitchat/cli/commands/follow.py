@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import os
 import sys
 from collections import Counter
 from dataclasses import dataclass
@@ -15,7 +14,7 @@ from scapy_chitchat.analysis.formatting.nodes import EARLIER, gaps, start_text
 from scapy_chitchat.analysis.formatting.times import SECOND, Clock
 from scapy_chitchat.analysis.formatting.views import WHY_BEHIND
 from scapy_chitchat.analysis.reader import EngineReader
-from scapy_chitchat.cli.common import WrongUsage, complain, console, counted
+from scapy_chitchat.cli.common import complain, console, counted
 from scapy_chitchat.cli.declarations import Argument, Command, Option
 from scapy_chitchat.cli.options.clusters import DetectorOptions, Times
 from scapy_chitchat.cli.options.shared import FILTERS, OUTPUT, ClusterId, FileOptions, Files, Json, Node
@@ -43,12 +42,8 @@ class FollowOptions(FileOptions, Times, DetectorOptions):
     json: Json = False
 
 
-def follow(key: Key, options: FollowOptions, files: Files = []) -> int:  # noqa: B006
+def follow(key: Key, files: Files, options: FollowOptions) -> int:
     """Read the files and print when each node had each version of the key. Return the exit code."""
-    if not files:  # checked here, because the parser would take a lone file for the key and ask for FILE
-        if key == "-" or os.path.exists(key):
-            raise WrongUsage(f"Missing argument 'KEY': put the key to follow before {printable(key)}")
-        raise WrongUsage("Missing argument 'FILE': specify a key, followed by at least one capture")
     nodes = tuple(map(literal, options.node or ["*"]))
     settings = options.settings(follow=(literal(key), nodes), follow_limit=options.last + 1)
     source = FileInput(files, options)

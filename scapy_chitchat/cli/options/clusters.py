@@ -20,7 +20,7 @@ def check_rules(value: str) -> str:
     known = get_args(RulesName)
     if value and value not in known:
         raise ValueError(
-            f"{value!r} is not one of {', '.join(known)}; for any other version, use the closest earlier one"
+            f"{value!r} is not one of {', '.join(known)}; for a newer version, use the closest earlier one"
         )
     return value
 

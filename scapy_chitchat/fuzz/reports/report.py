@@ -81,7 +81,7 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
     path: str = ""
     """The source file of a panic, as it appears in the node's log."""
     subject: str = ""
-    """The key or member behavior involved, which tells apart findings that share a group."""
+    """The key or member behaviour involved, which tells apart findings that share a group."""
     heartbeats: int = 0
     """The number of additional messages that only carry the heartbeats of simulated members; absent if there are none.
     They don't count towards ``messages`` and ``bytes``."""

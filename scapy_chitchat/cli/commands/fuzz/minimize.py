@@ -35,7 +35,7 @@ def minimize(
     ] = 120.0,
 ) -> int:
     """Make the case of the finding in ``folder`` smaller for at most ``seconds``, and save it. Return the exit code."""
-    finding = options.read(folder)
+    finding = options.read(folder, needs_fresh_node=True)
     target = options.target(finding)
     if not target.command:
         target.close()

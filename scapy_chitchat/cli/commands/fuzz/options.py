@@ -234,16 +234,18 @@ class RetryOptions:
     cluster_id: Annotated[str | None, CLUSTER_ID] = None
     start_timeout: StartTimeout = START_SECONDS
 
-    def read(self, folder: str | Path) -> CampaignFinding:
+    def read(self, folder: str | Path, *, needs_fresh_node: bool = False) -> CampaignFinding:
         """Return the finding in ``folder``. Raises WrongUsage if there is none, or if its command may not be run."""
         try:
             finding = read_finding(Path(folder))
         except ValueError as error:
             raise WrongUsage(str(error)) from None
         if not self.trust and finding.spawn and self.spawn is None and not self.to:
+            alternatives = "specify your own with --spawn, or use --to for a node that is already running"
+            if needs_fresh_node:
+                alternatives = "or specify your own with --spawn"
             raise WrongUsage(
-                f"this finding would run the command: {finding.spawn}; add --trust to allow it, specify your own with "
-                "--spawn, or use --to for a node that is already running"
+                f"this finding would run the command: {finding.spawn}; add --trust to allow it, {alternatives}"
             )
         if not self.trust and finding.check and self.check is None:
             raise WrongUsage(
