@@ -29,7 +29,7 @@ from tests.support.large_messages import SHAPES, write_exchanges
 from tests.support.tsharks import DISSECTOR, Tshark, last_tshark
 
 FEW, MANY = 25, 100
-MOST_GROWTH = 8
+MAX_GROWTH = 8
 """Four times the items run a line four times as often, or 16 times as often if it compares all with all."""
 NEGLIGIBLE = 30 * MANY
 """A line may always run this often. Caches make small counts vary."""
@@ -98,7 +98,7 @@ def assert_proportional(count: Callable[[Path], Counter[str]], captures: list[Pa
     few, many = map(count, captures)
     assert many.total() > MANY
     assert not {
-        line: (few[line], times) for line, times in many.items() if times > max(MOST_GROWTH * few[line], NEGLIGIBLE)
+        line: (few[line], times) for line, times in many.items() if times > max(MAX_GROWTH * few[line], NEGLIGIBLE)
     }
 
 

@@ -30,7 +30,7 @@ from scapy_chitchat.cli import main as run_command
 from tests.support.tsharks import Tshark
 
 SUFFIXES = (".pcap", ".pcapng", ".cap", ".trace", ".gz", ".zst", ".xz", ".lz4")
-MOST_SECONDS = 120
+MAX_SECONDS = 120
 POINTER = re.compile(r"\b0x[0-9a-f]{12}\b")
 """An address in tshark's own memory, which the dissector of HTTP/3 prints; it differs each time."""
 
@@ -51,7 +51,7 @@ def read(path: Path) -> Ended:
     streams = [io.TextIOWrapper(io.BytesIO(), encoding="utf-8") for _ in range(2)]
     sys.argv, sys.stdout, sys.stderr = ["scapy-chitchat", "read", "--json", str(path)], *streams
     code, wrong = 0, ""
-    signal.alarm(MOST_SECONDS)
+    signal.alarm(MAX_SECONDS)
     try:
         run_command()
     except SystemExit as ended:
@@ -72,7 +72,7 @@ def read(path: Path) -> Ended:
 
 def too_long(*_: object) -> None:
     """The alarm of a read that does not end. Raises TimeoutError."""
-    raise TimeoutError(f"no end after {MOST_SECONDS} s")
+    raise TimeoutError(f"no end after {MAX_SECONDS} s")
 
 
 def shown(tshark: Tshark, dissector: list[str], capture: Path) -> list[str]:

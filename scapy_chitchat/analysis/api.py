@@ -20,7 +20,7 @@ from scapy_chitchat.diagnosis import Problem
 from scapy_chitchat.util import shell
 from scapy_chitchat.util.arguments import check_type
 
-_LEAST_NANOSECONDS = 10**10
+_MIN_NANOSECONDS = 10**10
 """A smaller number is surely meant as seconds."""
 
 
@@ -108,7 +108,7 @@ def _time_text(until: str | int | datetime | None) -> str:
         return ""
     check_type("until", until, str | int | datetime, 'a string such as "+30", a datetime, or nanoseconds since 1970')
     if isinstance(until, int):
-        if until < _LEAST_NANOSECONDS:
+        if until < _MIN_NANOSECONDS:
             raise ValueError(f'until: a number means nanoseconds since 1970; write "+{until}" or "{until}" for seconds')
         until = f"{until // SECOND}.{until % SECOND:09}"
     text = until.isoformat() if isinstance(until, datetime) else until

@@ -12,9 +12,9 @@ from typing import NamedTuple
 
 from scapy_chitchat.cluster import Event
 
-MOST_ENTRIES = 500
+MAX_ENTRIES = 500
 """The number of entries that are kept."""
-MOST_EVENTS = 200
+MAX_EVENTS = 200
 """The number of different events in an entry. The next one begins a new entry."""
 MERGED_WITHIN = {
     **dict.fromkeys(("alive", "dead", "dropped", "forgotten", "reset", "gap", "inapplicable", "changed"), 5 * 10**9),
@@ -70,7 +70,7 @@ class Log:
         self._count += 1
         entry = self._entries[self._count] = Entry(self._count, (event,), 1, event.time)
         self._latest.update(dict.fromkeys(topics, self._count))
-        if len(self._entries) > MOST_ENTRIES:
+        if len(self._entries) > MAX_ENTRIES:
             _, oldest = self._entries.popitem(last=False)
             for topic in {topic for event in oldest.events for topic in _topics(event)}:
                 if self._latest.get(topic) == oldest.number:
@@ -81,7 +81,7 @@ class Log:
         """Return a copy of an entry that also has the event, or None if the event needs a new entry."""
         events, identity = entry.events, _identity(event)
         repeats = any(_identity(other) == identity for other in events)
-        if (repeats and event.event not in REPEATING) or (not repeats and len(events) >= MOST_EVENTS):
+        if (repeats and event.event not in REPEATING) or (not repeats and len(events) >= MAX_EVENTS):
             return None
         if not repeats or event.event == "changed":
             events = (event,) if repeats else (*events, event)

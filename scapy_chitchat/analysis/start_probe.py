@@ -18,7 +18,7 @@ from scapy_chitchat.util.text import counted, printable
 if TYPE_CHECKING:
     from scapy_chitchat.cluster import Cluster, Event
 
-_MOST_CLUSTERS = 16
+_MAX_CLUSTERS = 16
 """The number of cluster_ids that are tried."""
 
 
@@ -54,7 +54,7 @@ class StartProbe:
         try:
             answer = asked.result()
         except (ProbeError, TargetError) as error:
-            self._is_over = not isinstance(error, BadClusterError) or len(self._tried) == _MOST_CLUSTERS
+            self._is_over = not isinstance(error, BadClusterError) or len(self._tried) == _MAX_CLUSTERS
             why = f"{error}; keys set before the capture will remain unknown"
             if not self._is_over:
                 why = f"not in cluster {self._tried[-1]}; will try again if another cluster appears in the capture"

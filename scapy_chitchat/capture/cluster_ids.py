@@ -14,7 +14,7 @@ from scapy_chitchat.wire.protocol import MessageType
 
 LOOK_AHEAD = 500
 """How many messages are read ahead at most to find a Syn from one of a message's two ends."""
-MOST_SENDERS = 100_000
+MAX_SENDERS = 100_000
 """How many addresses are remembered. Beyond that, all are forgotten and learned again."""
 
 
@@ -45,7 +45,7 @@ def with_clusters(datagrams: Iterable[Datagram]) -> Iterator[tuple[Datagram, str
         return found.cluster_id if found else None
 
     def learn(sender: tuple[str, int], cluster_id: str | None) -> None:
-        if len(named) >= MOST_SENDERS:
+        if len(named) >= MAX_SENDERS:
             named.clear()
         if cluster_id is not None:
             encoded = cluster_id.encode()

@@ -18,7 +18,7 @@ from scapy_chitchat.capture.counters import Counters
 from scapy_chitchat.capture.duplicates import Duplicates, Sight
 from scapy_chitchat.capture.files.frame import RAW_IP, Frame
 from scapy_chitchat.capture.gro import joined_size
-from scapy_chitchat.capture.headers.ethertypes import MOST_STEPS, Opener, ip, unknown
+from scapy_chitchat.capture.headers.ethertypes import MAX_STEPS, Opener, ip, unknown
 from scapy_chitchat.capture.headers.link_types import LINKS, USUAL_HEADERS
 from scapy_chitchat.capture.headers.tunnels import OVER_IPV4, OVER_IPV6, PORTS, VXLAN_START, vxlan_on_any_port
 from scapy_chitchat.capture.reassembly import LossHandler, Piece, Reassembler
@@ -28,7 +28,7 @@ from scapy_chitchat.wire.protocol import MAGIC
 
 NO_FRAME = Frame(0, 0, 0, 0, b"", 0)
 """Stands for the frame before the first one."""
-MOST_TUNNELS = 8
+MAX_TUNNELS = 8
 """How many tunnels inside each other are opened at most."""
 
 
@@ -276,7 +276,7 @@ class DatagramReader:
         """
         tunnel, network = around[4] if around else _PLAIN_WAY
         ends = f" {address_text(around[0])} > {address_text(around[1])}" if around else ""
-        for _ in range(MOST_STEPS):
+        for _ in range(MAX_STEPS):
             step = opener(data, at)
             if step is None:
                 return None
@@ -292,7 +292,7 @@ class DatagramReader:
                 tunnel, ends = (*tunnel, text + ends), ""
             if inside:
                 network = f"{network}, {inside}" if network else inside
-            if len(tunnel) > MOST_TUNNELS:
+            if len(tunnel) > MAX_TUNNELS:
                 break
             if opener is ip:
                 return self._ip(frame, data, at, _Way(tunnel, network))

@@ -48,9 +48,9 @@ def rest_of_json(message: Message | JsonObject | None, more: dict[str, Any]) -> 
     return harmless_json(msgspec.json.encode(message)[1:-1] + b"," + end[1:] if message else end[1:])
 
 
-MOST_RECENT = 256
+MAX_RECENT = 256
 """How many datagrams are remembered at most."""
-MOST_RECENT_BYTES = 1 << 21
+MAX_RECENT_BYTES = 1 << 21
 """How many bytes are remembered at most, with the decompressed ones."""
 
 
@@ -71,7 +71,7 @@ class _Recent(dict[tuple[bytes, int], Contents]):
         for _, held, _, _ in decoded.streams:
             size += len(held)
         self._bytes += size
-        if len(self) >= MOST_RECENT or self._bytes > MOST_RECENT_BYTES:
+        if len(self) >= MAX_RECENT or self._bytes > MAX_RECENT_BYTES:
             self.clear()
             self._bytes = 0
         found = self[key] = Contents(data, decoded, decoded.message)

@@ -24,11 +24,11 @@ from scapy_chitchat.wire.protocol import MessageType
 
 DUPLICATE_WITHIN = 0.01
 """The largest number of seconds between a datagram and its copy."""
-MOST_REMEMBERED = 8192
+MAX_REMEMBERED = 8192
 """How many different datagrams are remembered at most."""
 _MOST_OF_ONE = 16
 """How many equal datagrams are remembered at most."""
-_MOST_DISTANCES = 64
+_MAX_DISTANCES = 64
 
 
 class Sight(NamedTuple):
@@ -71,7 +71,7 @@ class Duplicates:
             del seen[:-_MOST_OF_ONE]
         else:
             self._seen[key] = [sight]
-            if len(self._seen) > MOST_REMEMBERED:
+            if len(self._seen) > MAX_REMEMBERED:
                 self._seen.popitem(last=False)
         self._seen.move_to_end(key)
         return False
@@ -94,5 +94,5 @@ class Duplicates:
             self._has_two_ways = True
             return
         frames = second.frame - first.frame
-        if frames in self._distances or len(self._distances) < _MOST_DISTANCES:
+        if frames in self._distances or len(self._distances) < _MAX_DISTANCES:
             self._distances[frames] = max(second.time - first.time, self._distances.get(frames, 0.0))

@@ -23,13 +23,13 @@ from scapy_chitchat.capture.files.frame import Frame
 
 FRAGMENT_TIMEOUT = 30
 """Seconds of capture time after which a fragment belongs to another packet (Linux: net.ipv4.ipfrag_time)."""
-MOST_WAITING = 4096
+MAX_WAITING = 4096
 """How many packets can be incomplete at a time. The oldest is given up for a new one."""
-MOST_WAITING_BYTES = 64 * 1024 * 1024
+MAX_WAITING_BYTES = 64 * 1024 * 1024
 """How many bytes of memory incomplete packets may take."""
-MOST_REMEMBERED = 256
+MAX_REMEMBERED = 256
 """How many complete packets are remembered, to recognise copies of their fragments."""
-MOST_REMEMBERED_PIECES = 64
+MAX_REMEMBERED_PIECES = 64
 """A complete packet with more fragments is not remembered."""
 
 PIECE_COST, PACKET_COST, FRAME_COST = 256, 2048, 256
@@ -182,7 +182,7 @@ class Reassembler:
             self._remember(key, now, packet)
             self.counters.reassembled += 1
             return packet.whole()
-        while len(self._waiting) > MOST_WAITING or self._cost > MOST_WAITING_BYTES:
+        while len(self._waiting) > MAX_WAITING or self._cost > MAX_WAITING_BYTES:
             self._give_up(next(iter(self._waiting)))
         return None
 
@@ -226,11 +226,11 @@ class Reassembler:
         return done.pieces.get(piece.offset) == crc32(piece.data)
 
     def _remember(self, packet_id: Hashable, now: float, packet: _Waiting) -> None:
-        if len(packet.pieces) > MOST_REMEMBERED_PIECES:
+        if len(packet.pieces) > MAX_REMEMBERED_PIECES:
             return
         self._done.pop(packet_id, None)
         self._done[packet_id] = _Done(now, {offset: crc32(piece.data) for offset, piece in packet.pieces.items()})
-        if len(self._done) > MOST_REMEMBERED:
+        if len(self._done) > MAX_REMEMBERED:
             self._done.popitem(last=False)
 
     def _give_up(self, packet_id: Hashable) -> None:

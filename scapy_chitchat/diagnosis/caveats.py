@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from math import inf
 
-from scapy_chitchat.cluster.inference.loss_accounting import MOST_COUNTED
+from scapy_chitchat.cluster.inference.loss_accounting import MAX_COUNTED
 from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.diagnosis.problem import duration, extent, names, short
@@ -65,7 +65,7 @@ def doubts(reach: Reach, messages: int, start: float = -inf, end: float = inf) -
     losses = Counter((source, destination) for time, source, destination in reach.past.losses if start <= time <= end)
     if losses:
         (((source, destination), most),) = losses.most_common(1)
-        least = "At least " if len(reach.past.losses) == MOST_COUNTED else ""
+        least = "At least " if len(reach.past.losses) == MAX_COUNTED else ""
         yield (
             f"{least}{counted(losses.total(), 'request')} got no answer "
             f"(1 in {round(messages / losses.total()):,} messages), "

@@ -22,7 +22,7 @@ from scapy_chitchat.diagnosis.episode import MANY_REQUESTS, Episode, Failures, W
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.problem import ProblemKind
 
-_LEAST_SHARE, _LEAST_LENGTH = 0.1, 8 * SECOND
+_MIN_SHARE, _MIN_LENGTH = 0.1, 8 * SECOND
 """The share of failed requests and the time from the first to the last that are a problem, if they are many."""
 _LEAST_OF_ALL = 4
 """The number of failed requests that is enough if nearly all of their sort fail, and the others do not."""
@@ -98,7 +98,7 @@ class Series(NamedTuple):
 
 
 def _series(
-    links: Sequence[Link], has_failed: _Test, now: int, least: int = MANY_REQUESTS, length: int = _LEAST_LENGTH
+    links: Sequence[Link], has_failed: _Test, now: int, least: int = MANY_REQUESTS, length: int = _MIN_LENGTH
 ) -> Iterator[Series]:
     """Yield the series of at least so many failed requests that last. A pause of ten times the usual one ends one."""
     failed = {link: some for link in links if link.is_troubled and (some := list(filter(has_failed, link.outcomes)))}
@@ -158,7 +158,7 @@ def _too_large(links: Sequence[Link], facts: ClusterFacts) -> Iterator[tuple[Ser
         failed = [each for some in series.failed.values() for each in some]
         of_large = series.share(is_held_up, lambda each: each.is_large)
         of_small = series.share(is_held_up, lambda each: not each.is_large)
-        if of_large >= _NEARLY_ALL and of_small < (0.5 if len(failed) >= MANY_REQUESTS else _LEAST_SHARE):
+        if of_large >= _NEARLY_ALL and of_small < (0.5 if len(failed) >= MANY_REQUESTS else _MIN_SHARE):
             is_late = 2 * sum(each.response_time is None for each in failed) < len(failed)
             ends = _ends(series.end, series.directions)
             yield series, series.episode("lossy", partial(wording.too_large, is_late, ends, series.ways()))
@@ -189,9 +189,7 @@ def _lost(links: Sequence[Link], facts: ClusterFacts) -> Iterator[tuple[Series, 
         # In a large cluster, a link has so few requests that a single loss is a large share of them.
         is_scattered = median_low(map(len, series.failed.values())) == 1
         around = [link for link in links if not link.ends.isdisjoint(series.end)] if is_scattered else None
-        if series.share(lambda each: each.is_lost, links=around) < max(
-            _LEAST_SHARE, _UNSURE * (1 - (reach.share or 1))
-        ):
+        if series.share(lambda each: each.is_lost, links=around) < max(_MIN_SHARE, _UNSURE * (1 - (reach.share or 1))):
             continue
         ways, fates = [], set[wording.Fate]()
         for link, losses in series.failed.items():
@@ -244,9 +242,7 @@ def _slow(_: Sequence[Link], facts: ClusterFacts) -> Iterator[tuple[Series, Epis
     """Find the links on which nearly all answers take much longer than on the others, also if some are lost."""
     usual = _usual(facts.reach.links)
     limit = max(SLOW, _SLOW_RATIO * usual)
-    for series in _series(
-        facts.reach.links, lambda each: each.took(limit), facts.now, _LEAST_OF_ALL, _LEAST_LENGTH // 2
-    ):
+    for series in _series(facts.reach.links, lambda each: each.took(limit), facts.now, _LEAST_OF_ALL, _MIN_LENGTH // 2):
         if series.share(lambda each: each.took(limit), lambda each: each.is_timed) >= _NEARLY_ALL:
             taken = median_low(each.response_time or 0 for some in series.failed.values() for each in some)
             answers = _ends(series.end, ((link.destination, link.source) for link in series.failed))
@@ -259,7 +255,7 @@ def _late_in_bursts(links: Sequence[Link], facts: ClusterFacts) -> Iterator[tupl
     for series in _series(links, lambda each: each.took(limit + 1), facts.now):
         share = partial(series.share, lambda each: each.took(limit + 1), lambda each: each.is_timed)
         # if the other links are late, too, the capturing host may be busy
-        if share() >= max(_LEAST_SHARE, 2 * share([link for link in links if link.ends.isdisjoint(series.end)])):
+        if share() >= max(_MIN_SHARE, 2 * share([link for link in links if link.ends.isdisjoint(series.end)])):
             ends = {name for link in series.failed for name in link.ends}
             cleared = {name for link in links if not link.ends <= ends for name in link.ends}
             words = partial(wording.late_in_bursts, share(), series.ways())

@@ -19,7 +19,7 @@ from scapy_chitchat.cluster.results.reachability import Link, Reach
 from scapy_chitchat.diagnosis.episode import Episode
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 
-_MOST_ENDED = 1000
+_MAX_ENDED = 1000
 """The number of ended episodes that are remembered. The shortest are forgotten first."""
 
 _Key = tuple[object, ...]
@@ -38,7 +38,7 @@ class EpisodeLog:
         """Remember the episodes that the rules have ``found`` in these facts."""
         self._lasting, ended = self._compare(found, facts)
         self._ended += ended
-        shortest = set(nsmallest(len(self._ended) - _MOST_ENDED, self._ended, key=lambda each: each.end - each.since))
+        shortest = set(nsmallest(len(self._ended) - _MAX_ENDED, self._ended, key=lambda each: each.end - each.since))
         if shortest:
             self._ended = deque(each for each in self._ended if each not in shortest)
 

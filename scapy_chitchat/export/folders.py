@@ -26,10 +26,10 @@ NOWHERE = f"cluster={NULL}/hour={NULL}"
 OTHER = "__other__"
 """Stands for clusters without a folder of their own."""
 
-MOST_CLUSTERS = 200
+MAX_CLUSTERS = 200
 """The most clusters that have folders of their own. Later ones share a folder."""
 
-MOST_HOURS = 10_000
+MAX_HOURS = 10_000
 """The most hours that have folders of their own: more than a year has."""
 
 _LONGEST = 64 if sys.platform == "win32" else 200
@@ -57,11 +57,11 @@ class Folders:
         cluster = self._clusters.get(cluster_id)
         if cluster is None:
             cluster = re.sub(r"\.\Z", "%2E", quote(cluster_id or "", safe=""))  # Windows drops a last dot
-            if cluster in ("", NULL, OTHER) or len(cluster) > _LONGEST or len(self._clusters) > MOST_CLUSTERS:
+            if cluster in ("", NULL, OTHER) or len(cluster) > _LONGEST or len(self._clusters) > MAX_CLUSTERS:
                 cluster = OTHER
             else:
                 self._clusters[cluster_id] = cluster
-        if hour is not None and len(self._hours) < MOST_HOURS:
+        if hour is not None and len(self._hours) < MAX_HOURS:
             self._hours.add(hour)
         date = f"{_EPOCH + timedelta(hours=hour):%Y-%m-%dT%H}" if hour in self._hours else NULL
         return f"cluster={cluster}/hour={date}"

@@ -25,7 +25,7 @@ from scapy_chitchat.export.writer import Writer
 from scapy_chitchat.util.output_files import UNFINISHED
 from scapy_chitchat.util.workers import Worker, Workers
 
-MOST_DATAGRAMS, MOST_BYTES = 2000, 1 << 20
+MAX_DATAGRAMS, MAX_BYTES = 2000, 1 << 20
 """The most datagrams that a worker is given at once, and the most bytes."""
 
 Written: TypeAlias = "tuple[Counter[str], Counter[str], list[str]]"
@@ -132,7 +132,7 @@ class SharingExporter(TableExporter):
         self._datagrams.append(message.datagram)
         self._cluster_ids.append(cluster_id)
         self._size += len(message.data)
-        if len(self._datagrams) >= MOST_DATAGRAMS or self._size > MOST_BYTES:
+        if len(self._datagrams) >= MAX_DATAGRAMS or self._size > MAX_BYTES:
             self._hand_out()
 
     def _hand_out(self) -> None:

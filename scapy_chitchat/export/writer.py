@@ -18,10 +18,10 @@ from scapy_chitchat.export.folders import NOWHERE
 from scapy_chitchat.export.formats import FORMATS, TableFile
 from scapy_chitchat.util.output_files import UNFINISHED, naming
 
-MOST_WAITING = 1 << 24
+MAX_WAITING = 1 << 24
 """The most bytes of rows that wait in memory, so that a few large pieces are written instead of many small ones."""
 
-MOST_OPEN = 200
+MAX_OPEN = 200
 """The most files that are open at a time."""
 
 
@@ -98,7 +98,7 @@ class Writer:
         place = batch.table, batch.folder
         file = self._files.pop(place, None)
         if file is None:
-            if len(self._files) >= MOST_OPEN:
+            if len(self._files) >= MAX_OPEN:
                 self._close_oldest()
             # the number keeps names different where two folders are one, as where case does not count
             name = f"{self._name}-{next(self._numbers):06}.{self._kind}"
@@ -106,7 +106,7 @@ class Writer:
         self._files[place] = file
         file.waiting.append(batch.rows)
         self._waiting += batch.rows.nbytes
-        if self._waiting > MOST_WAITING:
+        if self._waiting > MAX_WAITING:
             self._waiting = 0
             for waiting in self._files.values():
                 waiting.flush()

@@ -9,7 +9,7 @@ import tempfile
 import time
 from typing import IO, NamedTuple
 
-MOST_LOG = 64 * 1024
+MAX_LOG = 64 * 1024
 """Bytes of a log that a finding keeps. One panic, with its message, is assumed to take no more."""
 
 CHUNK = 1024 * 1024
@@ -155,7 +155,7 @@ class NodeLog:
         """Return True if the process has logged a panic since ``begin_test``."""
         size = self._size()
         while self._test_start is not None and self._panic_chunk is None and self._searched < size:
-            start = max(self._searched - MOST_LOG, self._test_start)  # a panic may be logged in several writes
+            start = max(self._searched - MAX_LOG, self._test_start)  # a panic may be logged in several writes
             self._searched = min(self._searched + CHUNK, size)
             has_word = b"panic" in os.pread(self.file.fileno(), self._searched - start, start).lower()
             if has_word and _first_panic(self._read(start, self._searched - start)):
@@ -165,5 +165,5 @@ class NodeLog:
     def text(self) -> str:
         """Return the part of the log that a finding keeps: that around the test's first panic, or else its end."""
         if self.has_panic():
-            return excerpt(self._read(self._panic_chunk or 0, CHUNK + 2 * MOST_LOG), MOST_LOG)
-        return self._read(max(self._size() - MOST_LOG, self._test_start or 0), MOST_LOG)
+            return excerpt(self._read(self._panic_chunk or 0, CHUNK + 2 * MAX_LOG), MAX_LOG)
+        return self._read(max(self._size() - MAX_LOG, self._test_start or 0), MAX_LOG)

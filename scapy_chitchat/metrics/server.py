@@ -30,7 +30,7 @@ from scapy_chitchat.metrics.families import written
 PATIENCE = 5.0
 """The longest time in seconds for a request to arrive, and for the metrics to be ready."""
 
-MOST_AT_ONCE = 16
+MAX_AT_ONCE = 16
 """The largest number of open connections; further ones are closed."""
 
 PATH = "/metrics"
@@ -117,7 +117,7 @@ class Server(socketserver.ThreadingMixIn, HTTPServer):
 
     def __init__(self, host: str, port: int) -> None:
         self.questions = Questions()
-        self._free = BoundedSemaphore(MOST_AT_ONCE)
+        self._free = BoundedSemaphore(MAX_AT_ONCE)
         family, *_, address = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)[0]
         self.address_family = family
         super().__init__((str(address[0]), port), _Handler)

@@ -31,10 +31,10 @@ from scapy_chitchat.util.arguments import check_type
 from scapy_chitchat.util.text import counted
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM, UDP_PORTS, ProtocolVersion
 
-MOST_ANSWERS = 4096
+MAX_ANSWERS = 4096
 """After so many answers, the probe ends: the node would send new members and keys for ever."""
 
-MOST_FRUITLESS = 3
+MAX_FRUITLESS = 3
 """After so many answers in a row without anything new, the probe ends."""
 
 MACOS_HINT = (
@@ -208,11 +208,11 @@ class _Probe:
             silent = silent and not by_syn
             if self.is_news:
                 fruitless = 0
-                if self.answers > MOST_ANSWERS:
+                if self.answers > MAX_ANSWERS:
                     return "it never stopped sending new members and keys"
                 continue
             fruitless += 1
-            if fruitless > MOST_FRUITLESS:
+            if fruitless > MAX_FRUITLESS:
                 return "its answers stopped containing anything new"
             # what a SynAck has no room for, an Ack may have; what not even an Ack has, nobody gets
             by_syn = not by_syn and (not self.collected.finds_stuck_member(message) or not self.syn_is_silent)

@@ -39,7 +39,7 @@ _DeletionStatus_numbers = {each.name: each.value for each in enums.DeletionStatu
 
 
 def read_digest(
-    data: bytes, pos: int, count: int | None, protocol: int, most: int = enums.MOST_ITEMS
+    data: bytes, pos: int, count: int | None, protocol: int, most: int = enums.MAX_ITEMS
 ) -> tuple[list[Any], int]:
     """Return ``count`` items of a digest (None: all in ``data``), and the offset after them.
 
@@ -78,7 +78,7 @@ def read_digest(
 
 
 def read_delta(
-    data: bytes, pos: int, count: int | None, protocol: int, most: int = enums.MOST_ITEMS
+    data: bytes, pos: int, count: int | None, protocol: int, most: int = enums.MAX_ITEMS
 ) -> tuple[list[Any], int]:
     """Return ``count`` items of a delta (None: all in ``data``), and the offset after them.
 
@@ -276,7 +276,7 @@ def cut_delta(data: bytes, protocol: int) -> list[bytes]:
     pos, start, end = 0, 0, len(data)
     if data and data[0] != enums.DeltaOpTag.Node:
         raise ValueError
-    for _ in repeat(None, enums.MOST_ITEMS):
+    for _ in repeat(None, enums.MAX_ITEMS):
         if pos >= end:
             break
         tag = data[pos]

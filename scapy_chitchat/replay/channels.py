@@ -209,7 +209,7 @@ LINK_SECONDS = 1.5
 ECHO_NANOSECONDS, ECHO_SLACK = 10**8, 1000
 """How much later than its sending a packet may be captured, and how much earlier, because timestamps are rounded."""
 
-MOST_REMEMBERED = 100_000
+MAX_REMEMBERED = 100_000
 """How many sent datagrams are remembered, to recognize them in a live capture."""
 
 
@@ -266,8 +266,8 @@ class ToInterface:
             2, "big"
         )
         self._ident += 1
-        if len(self._sent_at) >= MOST_REMEMBERED:
-            self._sent_at = dict(sorted(self._sent_at.items(), key=lambda item: item[1])[MOST_REMEMBERED // 2 :])
+        if len(self._sent_at) >= MAX_REMEMBERED:
+            self._sent_at = dict(sorted(self._sent_at.items(), key=lambda item: item[1])[MAX_REMEMBERED // 2 :])
         self._sent_at[hash((*ends, message.data))] = time.time_ns()
         for packet in ip_packets(ends, message.data, self._ident, self._mtu):
             if self._packets and ":" not in ends.source:

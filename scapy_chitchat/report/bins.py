@@ -10,7 +10,7 @@ from typing import Generic, TypeVar
 Bin = TypeVar("Bin")
 """The figures of one stretch of time."""
 
-MOST_BINS = 240
+MAX_BINS = 240
 """The most bins of a series, and so the most points of a curve."""
 
 FIRST_WIDTH = 1_000_000_000
@@ -39,7 +39,7 @@ class Bins(Generic[Bin]):
     def at(self, time: int) -> Bin:
         """Return the bin for a time in nanoseconds since 1970. Times before the start belong to the first bin."""
         since = max(0, time - self.start)
-        while since // self.width >= MOST_BINS:
+        while since // self.width >= MAX_BINS:
             self.width *= 2
             narrow, self._bins = self._bins, {}
             for number, part in sorted(narrow.items()):

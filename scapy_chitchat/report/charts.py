@@ -28,19 +28,19 @@ from scapy_chitchat.report.traffic import TYPES, DigestSize
 from scapy_chitchat.util.text import short_names
 from scapy_chitchat.wire.protocol import DIGEST_PANICS_ABOVE
 
-MOST_SIDE = 300
+MAX_SIDE = 300
 """The most observers, and the most subjects, of a matrix."""
 
-MOST_ROWS = 80
+MAX_ROWS = 80
 """The most generations that are drawn over time. Generations without a problem are left out first."""
 
-MOST_LADDERS = 80
+MAX_LADDERS = 80
 """The most versions whose propagation can be chosen."""
 
-_MOST_MARKS = 400
-_MOST_RUNGS = 30_000
-_MOST_ADDRESSES = 100
-_MOST_PREFIXES = 20
+_MAX_MARKS = 400
+_MAX_RUNGS = 30_000
+_MAX_ADDRESSES = 100
+_MAX_PREFIXES = 20
 
 ALIVE_FOR_ALL, ALIVE_FOR_SOME, ALIVE_FOR_NONE, NOT_JUDGED = range(4)
 """The verdict on a generation of the observers that judged it."""
@@ -200,7 +200,7 @@ def _members(
     generations = [id_of(node) for node in state.nodes]
     with_problems = {generation for generation, _ in affected}
     notable = [each for each in generations if each in with_problems or _is_notable(stretches[each])]
-    drawn = sorted({*notable[:MOST_ROWS], *generations[: max(0, MOST_ROWS - len(notable))]})
+    drawn = sorted({*notable[:MAX_ROWS], *generations[: max(0, MAX_ROWS - len(notable))]})
     edges = [clock.place(samples.start + number * samples.width) for number in range(len(samples) + 1)]
     segments = []
     for row, generation in enumerate(drawn):
@@ -215,9 +215,9 @@ def _members(
     return MembersChart(
         rows=[names.number(generation) for generation in drawn],
         segments=segments,
-        marks=marks[:_MOST_MARKS],
+        marks=marks[:_MAX_MARKS],
         left_out=len(generations) - len(drawn),
-        marks_left_out=max(0, len(marks) - _MOST_MARKS),
+        marks_left_out=max(0, len(marks) - _MAX_MARKS),
     )
 
 
@@ -270,7 +270,7 @@ def _affected_generations(state: ClusterState, problems: list[Problem]) -> list[
 
 def _phi(liveness: Liveness, names: Names, clock: Clock) -> PhiChart:
     samples = [sample or Sample() for sample in liveness.samples.all()]
-    subjects = sorted({subject for sample in samples for subject in sample.subjects})[:MOST_SIDE]
+    subjects = sorted({subject for sample in samples for subject in sample.subjects})[:MAX_SIDE]
     not_judged = SubjectLiveness()
     worst = {
         names.number(subject): _tenths(sample.subjects.get(subject, not_judged).phi for sample in samples)
@@ -301,8 +301,8 @@ def _matrix(views: Views, names: Names) -> MatrixChart:
     for (observer, subject), versions in behind.items():
         totals[subject] += versions
         totals[observer] += versions
-    observers = _largest(list(views.observers), totals, MOST_SIDE)
-    subjects = _largest([id_of(node) for node in views.current], totals, MOST_SIDE)
+    observers = _largest(list(views.observers), totals, MAX_SIDE)
+    subjects = _largest([id_of(node) for node in views.current], totals, MAX_SIDE)
     return MatrixChart(
         observers=[names.number(observer) for observer in observers],
         subjects=[names.number(subject) for subject in subjects],
@@ -332,7 +332,7 @@ def _spreading(spreading: ChangeTimes, steps: list[Step], names: Names) -> Sprea
     ordered = sorted((step for step in steps if step.rungs), key=urgency)
     for step in ordered:
         rungs += len(step.rungs)
-        if len(ladders) >= MOST_LADDERS or rungs > _MOST_RUNGS:
+        if len(ladders) >= MAX_LADDERS or rungs > _MAX_RUNGS:
             break
         ladders.append(_ladder(step, names))
     return SpreadingChart(list(EDGES), spreading.counts, ladders, len(ordered) - len(ladders))
@@ -373,12 +373,12 @@ def _traffic(collected: Collected, names: Names, clock: Clock) -> TrafficChart:
         unanswered[sender, receiver] += count
         by_sender[sender] += count
         by_receiver[receiver] += count
-    senders = _largest(by_sender, by_sender, _MOST_ADDRESSES)
-    receivers = _largest(by_receiver, by_receiver, _MOST_ADDRESSES)
+    senders = _largest(by_sender, by_sender, _MAX_ADDRESSES)
+    receivers = _largest(by_receiver, by_receiver, _MAX_ADDRESSES)
     return TrafficChart(
         axis=_axis(traffic.types, clock),
         types={kind: counts for kind, counts in types.items() if any(counts)},
-        prefixes=sorted(prefixes, key=lambda prefix: -prefix[1])[:_MOST_PREFIXES],
+        prefixes=sorted(prefixes, key=lambda prefix: -prefix[1])[:_MAX_PREFIXES],
         senders=senders,
         receivers=receivers,
         unanswered=[[unanswered[sender, receiver] for receiver in receivers] for sender in senders],

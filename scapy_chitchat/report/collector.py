@@ -12,11 +12,11 @@ from scapy_chitchat.report.liveness import Liveness
 from scapy_chitchat.report.propagation import ChangeTimes
 from scapy_chitchat.report.traffic import Traffic, figures_of
 
-MOST_CLUSTERS = 8
+MAX_CLUSTERS = 8
 """The most clusters of a capture that have figures. The page only names others."""
 
-_MOST_LEFT_OUT = 256
-_MOST_COUNTED = 100_000
+_MAX_LEFT_OUT = 256
+_MAX_COUNTED = 100_000
 
 
 class Collected:
@@ -50,8 +50,8 @@ class Collector:
     def _collected(self, cluster_id: str) -> Collected | None:
         """Return the figures of a cluster, or None if there are too many clusters. A new cluster gets empty figures."""
         if cluster_id not in self.clusters:
-            if len(self.clusters) >= MOST_CLUSTERS:
-                if len(self.left_out) < _MOST_LEFT_OUT:
+            if len(self.clusters) >= MAX_CLUSTERS:
+                if len(self.left_out) < _MAX_LEFT_OUT:
                     self.left_out.add(cluster_id)
                 return None
             self.clusters[cluster_id] = Collected(self._start, self.cluster.settings.threshold)
@@ -92,9 +92,9 @@ class Collector:
         elif event.event == "propagated":
             collected.spreading.propagated(event)
         elif event.event == "unanswered" and isinstance(event.to, str):
-            count_bounded(collected.unanswered, (event.node_id, event.to), _MOST_COUNTED)
+            count_bounded(collected.unanswered, (event.node_id, event.to), _MAX_COUNTED)
         elif event.event == "reset" and event.node_id is not None:
-            count_bounded(collected.resets, event.node_id, _MOST_COUNTED)
+            count_bounded(collected.resets, event.node_id, _MAX_COUNTED)
         elif event.event == "dead" and isinstance(event.phi, float) and event.observer is not None:
             subject = event.node_id or "", event.generation_id or 0
             collected.liveness.dies(event.observer, subject, event.phi, event.time)

@@ -15,10 +15,10 @@ from scapy_chitchat.cluster import Glance
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.report.bins import Bins
 
-MOST_PAIRS = 600
+MAX_PAIRS = 600
 """The most pairs of observer and subject whose phi is kept over time: all pairs of 25 nodes."""
 
-_MOST_SAMPLED = 300
+_MAX_SAMPLED = 300
 """In a large cluster, pairs with a small phi are added only up to this number, to leave room for others."""
 
 
@@ -80,11 +80,11 @@ class Liveness:
 
     def look(self, time: int, glances: list[Glance]) -> None:
         """Add a sample at ``time``, in nanoseconds since 1970. ``glances``: the verdicts and phi of each observer."""
-        if self.all_kept and sum(len(glance.judged) for glance in glances) > MOST_PAIRS:
+        if self.all_kept and sum(len(glance.judged) for glance in glances) > MAX_PAIRS:
             self.all_kept = False
             kept = [(observer, subject) for observer, subjects in self.pairs.items() for subject in subjects]
             self.pairs, self.kept = {}, 0
-            for observer, subject in kept[:: 1 + len(kept) // _MOST_SAMPLED]:  # leaves room for a large phi
+            for observer, subject in kept[:: 1 + len(kept) // _MAX_SAMPLED]:  # leaves room for a large phi
                 self._keep_pair(observer, subject, self.notable)
         sample = Sample()
         for number, glance in enumerate(glances):
@@ -122,7 +122,7 @@ class Liveness:
 
         In a large cluster, some places are reserved for pairs with a large ``phi``.
         """
-        most = MOST_PAIRS if self.all_kept or phi > self.notable else _MOST_SAMPLED
+        most = MAX_PAIRS if self.all_kept or phi > self.notable else _MAX_SAMPLED
         if self.kept >= most:
             return False
         self.pairs.setdefault(observer, {})[subject] = None

@@ -100,7 +100,7 @@ def _cluster_values(section: ClusterSection, collected: Collected, clock: Clock)
         "coverage": section.coverage,
         "all_clear": section.all_clear,
         "problems": list(texts.problem_items(section.problems, clock)),
-        "problems_left_out": max(0, len(section.problems) - texts.MOST_PROBLEMS),
+        "problems_left_out": max(0, len(section.problems) - texts.MAX_PROBLEMS),
         "messages_with_findings": list(texts.finding_items(traffic)),
         "members": texts.member_rows(state),
         "pairs": collected.liveness.kept,

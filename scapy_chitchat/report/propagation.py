@@ -15,9 +15,9 @@ from scapy_chitchat.report.bins import count_bounded
 EDGES = (0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 60.0)
 """The upper ends, in seconds, of the bars that show how long changes took; the last bar is open."""
 
-_MOST_KEYS = 2000
-_MOST_OBSERVERS = 2000
-_MOST_VERSIONS = 64
+_MAX_KEYS = 2000
+_MAX_OBSERVERS = 2000
+_MAX_VERSIONS = 64
 """The most versions of a generation whose keys are remembered until all nodes have them."""
 
 
@@ -51,7 +51,7 @@ class ChangeTimes:
         if isinstance(event.version, int) and isinstance(event.key, str):
             keys = self._keys_by_version.setdefault((event.node_id, event.generation_id), {})
             keys[event.version] = event.key
-            if len(keys) > _MOST_VERSIONS:
+            if len(keys) > _MAX_VERSIONS:
                 del keys[next(iter(keys))]
 
     def propagated(self, event: Event) -> None:
@@ -62,13 +62,13 @@ class ChangeTimes:
         self.counts[bisect_left(EDGES, seconds)] += 1
         self.longest = max(self.longest, seconds)
         key = self._keys_by_version.get((event.node_id, event.generation_id), {}).get(event.version)
-        if key is not None and ((event.node_id, key) in self.keys or len(self.keys) < _MOST_KEYS):
+        if key is not None and ((event.node_id, key) in self.keys or len(self.keys) < _MAX_KEYS):
             times = self.keys.setdefault((event.node_id, key), KeyTimes())
             times.count += 1
             times.total += seconds
             times.longest = max(times.longest, seconds)
         if isinstance(event.last, str):
-            count_bounded(self.last, event.last, _MOST_OBSERVERS)
+            count_bounded(self.last, event.last, _MAX_OBSERVERS)
 
     @property
     def everywhere(self) -> int:

@@ -26,7 +26,7 @@ from scapy_chitchat.wire.protocol import DIGEST_PANICS_ABOVE
 SHORT_NAME = 16
 """Characters of a name beside a narrow chart."""
 
-MOST_PROBLEMS = 50
+MAX_PROBLEMS = 50
 """The most problems that the summary lists."""
 
 SECTIONS: dict[ProblemKind, str] = {
@@ -41,8 +41,8 @@ SECTIONS: dict[ProblemKind, str] = {
 }
 """The section that shows more about a kind of problem; for other kinds it is "members"."""
 
-_MOST_ROWS = 20
-_MOST_NAMES = 30
+_MAX_ROWS = 20
+_MAX_NAMES = 30
 _SMALL_DIGEST = 1000
 """Bytes of a Syn. Smaller ones compress so differently that larger ones cannot be estimated from them."""
 
@@ -110,10 +110,10 @@ class Item(NamedTuple):
 
 
 def problem_items(problems: Sequence[Problem], clock: Clock) -> Iterator[Item]:
-    """Yield an entry for each of the first MOST_PROBLEMS problems."""
-    for problem in problems[:MOST_PROBLEMS]:
+    """Yield an entry for each of the first MAX_PROBLEMS problems."""
+    for problem in problems[:MAX_PROBLEMS]:
         sides = [problem.nodes] if problem.sides is UNSET else problem.sides
-        nodes = " | ".join(name_list(side, _MOST_NAMES) for side in sides)
+        nodes = " | ".join(name_list(side, _MAX_NAMES) for side in sides)
         yield Item(
             problem.severity,
             f"{problem.text} ({when(problem, clock)}) {problem.check}".rstrip(),
@@ -154,7 +154,7 @@ def member_rows(state: ClusterState) -> list[list[str]]:
 
 def key_rows(spreading: ChangeTimes) -> list[list[str]]:
     """Return rows of the slowest keys: node, key, number of versions, mean and longest time to reach all nodes."""
-    slowest = sorted(spreading.keys.items(), key=lambda item: -item[1].longest)[:_MOST_ROWS]
+    slowest = sorted(spreading.keys.items(), key=lambda item: -item[1].longest)[:_MAX_ROWS]
     return [
         [short(node_id), short(key), f"{times.count:,}", f"{times.total / times.count:.2f} s", f"{times.longest:.2f} s"]
         for (node_id, key), times in slowest
@@ -163,7 +163,7 @@ def key_rows(spreading: ChangeTimes) -> list[list[str]]:
 
 def count_rows(counts: Counter[str]) -> list[list[str]]:
     """Return a row for each of the most frequent names in ``counts``: the name and its count."""
-    return [[short(name), f"{count:,}"] for name, count in counts.most_common(_MOST_ROWS)]
+    return [[short(name), f"{count:,}"] for name, count in counts.most_common(_MAX_ROWS)]
 
 
 def finding_rows(findings: dict[str, FindingCount], names: Names | None) -> list[list[str]]:

@@ -21,13 +21,13 @@ from scapy_chitchat.wire.protocol import MessageType
 TYPES = (*MessageType.__members__, "cut", "refused")
 """The types by which messages are counted: see ``CapturedMessage._kind``."""
 
-MOST_PREFIXES = 200
+MAX_PREFIXES = 200
 """The most prefixes of keys that are distinguished."""
 
 _OTHER_KEYS = "other keys"
 """The name of all further prefixes."""
 
-_MOST_RECEIVERS = 1000
+_MAX_RECEIVERS = 1000
 
 
 class MessageFigures(NamedTuple):
@@ -100,14 +100,14 @@ class Traffic:
         for code in dict.fromkeys(finding.code for finding in figures.findings):
             count = self.findings.setdefault(code, FindingCount(message.frame))
             count.messages += 1
-            count_bounded(count.receivers, message.destination, _MOST_RECEIVERS)
+            count_bounded(count.receivers, message.destination, _MAX_RECEIVERS)
         if figures.type == "Syn" and size > (largest := self.digests.at(time)).size:
             largest.size, largest.entries = size, figures.digest_entries
             largest.protocol_version = figures.protocol_version
         for key, key_size in figures.key_sizes:
             prefix = key_prefix(key)
             if prefix not in self.prefixes:
-                if len(self.prefixes) >= MOST_PREFIXES:
+                if len(self.prefixes) >= MAX_PREFIXES:
                     prefix = _OTHER_KEYS
                 self.prefixes.setdefault(prefix, [0, 0])
             sums = self.prefixes[prefix]

@@ -26,7 +26,7 @@ SLIGHT = MILLISECOND // 20
 """The smallest difference of clocks that is corrected."""
 SET = 50 * MILLISECOND
 """The largest drift of a clock between two comparisons. A clock that moved further was set."""
-MOST_COMPARED = 25_000
+MAX_COMPARED = 25_000
 """The number of exchanges, the latest ones, that a capture whose clock is far ahead can still be compared with."""
 _ENOUGH = 20
 """The number of datagrams in two captures that are compared even if all have the same direction."""
@@ -112,7 +112,7 @@ class Clocks:
         """Note a Syn or SynAck, and how its time differs from those of the same exchange in other captures."""
         direction, heartbeat, answered = statement.direction, statement.heartbeat, statement.answered
         key = (direction.back, answered) if answered else (direction, heartbeat)
-        if len(self._exchanges) >= MOST_COMPARED:
+        if len(self._exchanges) >= MAX_COMPARED:
             self._older, self._exchanges = self._exchanges, {}
         exchange = self._exchanges.get(key) or self._older.get(key) or self._exchanges.setdefault(key, [])
         for other in (each for each in exchange if each.capture != statement.capture):

@@ -22,11 +22,11 @@ IN_ONE_FRAME = 1300
 REMEMBERED = 10**9
 """The nanoseconds for which a datagram is remembered, because it reaches the host of another capture later."""
 
-MOST_REMEMBERED = 20_000
+MAX_REMEMBERED = 20_000
 """The number of different datagrams that are remembered."""
 _COUNTED = 9
 """The number of SynAcks of a direction whose copies are counted."""
-_MOST_EQUAL = 32
+_MAX_EQUAL = 32
 """The number of equal datagrams that are remembered."""
 
 
@@ -111,7 +111,7 @@ class Copies:
             counts = direction.copies.setdefault(capture, deque(maxlen=_COUNTED))
             counts.append(counts.pop() + 1 if earlier and counts else 1)
         if not (earlier if is_syn_ack else earlier % self._copy_count(direction, capture)):
-            seen.sent = [each for each in seen.sent[-_MOST_EQUAL:] if each.time >= now - REMEMBERED]
+            seen.sent = [each for each in seen.sent[-_MAX_EQUAL:] if each.time >= now - REMEMBERED]
             # a rotated file does not repeat the end of the one before
             same = (
                 each.captures
@@ -134,6 +134,6 @@ class Copies:
         else:
             remembered.move_to_end(key)
         seen.time = now
-        while next(iter(remembered.values())).time < now - REMEMBERED or len(remembered) > MOST_REMEMBERED:
+        while next(iter(remembered.values())).time < now - REMEMBERED or len(remembered) > MAX_REMEMBERED:
             remembered.popitem(last=False)
         return seen

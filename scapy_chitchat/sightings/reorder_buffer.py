@@ -31,19 +31,19 @@ TO_COME = 10 * SECOND
 """How long messages are held until the last of several captures has begun, and its clock is known."""
 COMPARED_EVERY = SECOND
 """The time between two comparisons of clocks."""
-MOST_HELD, MOST_BYTES = 20_000, 32 << 20
+MAX_HELD, MAX_BYTES = 20_000, 32 << 20
 """The largest number of messages that are held, whatever their times are, and of their bytes."""
-MOST_VALUES = 500_000
+MAX_VALUES = 500_000
 """The largest number of values from digests that are kept, so that the engine need not read them again."""
 DISORDER = 100 * MILLISECOND
 """How much older than the frame before a frame may be. If it is older, the clock may have been set back."""
 SILENCE = 3 * SECOND
 """The longest time without a message after which the clock cannot have been set ahead."""
-MOST_UNDECIDED = 20
+MAX_UNDECIDED = 20
 """How many messages may pass until one shows whether the clock was set."""
-MOST_NESTED = 100
+MAX_NESTED = 100
 """The longest chain of sightings that each wait for the next one to go first."""
-MOST_INDEXES = 200
+MAX_INDEXES = 200
 """The largest number of layouts of digests for which the entries of each address are remembered."""
 NEVER = 1 << 64
 """A time later than all others."""
@@ -149,7 +149,7 @@ class Sightings:
         elif self._learnt and self._hold != NEVER:
             self._arrange_again({})
         due = self._latest - self._hold
-        if self._held[0].time < due or self._bytes > MOST_BYTES or len(self._held) > MOST_HELD:
+        if self._held[0].time < due or self._bytes > MAX_BYTES or len(self._held) > MAX_HELD:
             return self._release(due)
         return []
 
@@ -187,7 +187,7 @@ class Sightings:
         if digest is None:
             return 0, 0
         layout, numbers = digest
-        if len(numbers) * len(self._held) < MOST_VALUES:
+        if len(numbers) * len(self._held) < MAX_VALUES:
             message.outline = read
         index = self._indexes.get(layout) or self._index(digest)
         sender, receiver = direction.sender, direction.receiver
@@ -218,7 +218,7 @@ class Sightings:
         for entry, generation in enumerate(layout.heads):
             address = generation.gossip_advertise_addr
             index[address] = (*index.get(address, ()), entry)
-        if len(self._indexes) >= MOST_INDEXES:
+        if len(self._indexes) >= MAX_INDEXES:
             self._indexes.clear()
         self._indexes[layout] = index
         return index
@@ -253,14 +253,14 @@ class Sightings:
         """Return the corrected time of a message if its time ``now`` is far from ``last``, the time of the one before.
 
         If the sender's ``heartbeat`` rose too little for so much time, the clock was set, and the result is near
-        ``last``. Otherwise it is ``now``. Up to MOST_UNDECIDED messages without heartbeats get the time ``last``.
+        ``last``. Otherwise it is ``now``. Up to MAX_UNDECIDED messages without heartbeats get the time ``last``.
         """
         capture = message.datagram.capture
         if heartbeat and not sender.heartbeat and self._compares and now > last:
             return now  # at ``last``, it would go before the new node's earlier messages in another capture
         if not heartbeat or not sender.heartbeat:
             self._undecided += 1
-            return last if self._undecided <= MOST_UNDECIDED else now
+            return last if self._undecided <= MAX_UNDECIDED else now
         self._undecided = 0
         rise = heartbeat - sender.heartbeat
         interval = sender.interval()
@@ -331,7 +331,7 @@ class Sightings:
     def _release(self, until: int) -> list[CapturedMessage]:
         held, released = self._held, self._released
         out: list[CapturedMessage] = []
-        while held and (held[0].time < until or self._bytes > MOST_BYTES or len(held) > MOST_HELD):
+        while held and (held[0].time < until or self._bytes > MAX_BYTES or len(held) > MAX_HELD):
             sighting = held.popleft()
             self._bytes -= len(sighting.message.datagram.data)
             if released and sighting.number in released:
@@ -413,7 +413,7 @@ class Sightings:
         Append nothing if ``sighting`` is None, if its time is more than DISORDER after ``next_sent_at``, or if too many
         messages wait for each other.
         """
-        if sighting is None or sighting.time > next_sent_at + DISORDER or self._nested == MOST_NESTED:
+        if sighting is None or sighting.time > next_sent_at + DISORDER or self._nested == MAX_NESTED:
             return False
         self._released.add(sighting.number)
         self._corrects = True

@@ -24,7 +24,7 @@ UNFINISHED = ".unfinished"
 OPEN_OUTPUTS: WeakSet[BinaryIO] = WeakSet()
 """The files that are written in place, any of which may be a pipe that nobody reads."""
 
-_MOST_LINKS = 40  # as many as Linux follows
+_MAX_LINKS = 40  # as many as Linux follows
 
 
 @contextmanager
@@ -73,7 +73,7 @@ def descriptor_of(path: FilePath) -> int | None:
     if is_standard_output(path):
         return sys.stdout.fileno()
     name = os.fspath(path)
-    for _ in range(_MOST_LINKS if os.path.exists(path) else 0):
+    for _ in range(_MAX_LINKS if os.path.exists(path) else 0):
         folder, last = os.path.split(name)
         if last.isdecimal() and os.path.realpath(folder) == os.path.realpath("/dev/fd"):
             return int(last)

@@ -184,7 +184,7 @@ class TableScreen(Screen[None]):
             self.watch_app.save(text)
 
 
-LEAST_EVENTS = 4
+MIN_EVENTS = 4
 """The number of lines that the table of events has at least, with its heading."""
 
 
@@ -220,8 +220,8 @@ class Overview(TableScreen):
         entries = [entry for entry in snapshot.events if entry.events[0].cluster_id == state.cluster_id]
         app = self.watch_app
         yield "events", app.event_rows.rows(entries, app.clock, width, self.short_names, self.nodes_by_address)
-        other_lines = 2 + len(first_lines.plain.splitlines()) + max(LEAST_EVENTS, height // 6)
-        self.tables["members"].styles.max_height = max(height - other_lines, LEAST_EVENTS)
+        other_lines = 2 + len(first_lines.plain.splitlines()) + max(MIN_EVENTS, height // 6)
+        self.tables["members"].styles.max_height = max(height - other_lines, MIN_EVENTS)
 
     def on_row_view_selected(self) -> None:
         """Show the keys of the member under the cursor."""

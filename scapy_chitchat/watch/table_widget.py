@@ -23,7 +23,7 @@ from scapy_chitchat.watch.rows import Row
 
 GAP = 2
 """The blanks after each column."""
-MOST_STRIPS = 1000
+MAX_STRIPS = 1000
 """The number of drawn rows that are kept."""
 
 
@@ -168,7 +168,7 @@ class RowView(ScrollView, can_focus=True):
             return self._strip(cells, self.get_component_rich_style("rows--cursor"))
         style = self._style = self._style or self.rich_style
         drawn_for = (tuple(self._widths), round(self.scroll_x), self.size.width, style)
-        if drawn_for != self._drawn_for or len(self._strips) > MOST_STRIPS:
+        if drawn_for != self._drawn_for or len(self._strips) > MAX_STRIPS:
             self._drawn_for, self._strips = drawn_for, {}
         if id(row) not in self._strips:
             self._strips[id(row)] = row, self._strip(row.cells, style)

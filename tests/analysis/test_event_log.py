@@ -8,7 +8,7 @@ from functools import cache
 from typing import Any
 
 from scapy_chitchat import read_messages
-from scapy_chitchat.analysis.event_log import MOST_ENTRIES, REPEATING, Entry, Log
+from scapy_chitchat.analysis.event_log import MAX_ENTRIES, REPEATING, Entry, Log
 from scapy_chitchat.analysis.formatting.events import together
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.cluster.base.units import SECOND
@@ -35,7 +35,7 @@ def story() -> tuple[Event, ...]:
 
 
 def test_every_event_of_the_story_is_in_an_entry() -> None:
-    parts = [story()[at : at + MOST_ENTRIES] for at in range(0, len(story()), MOST_ENTRIES)]
+    parts = [story()[at : at + MAX_ENTRIES] for at in range(0, len(story()), MAX_ENTRIES)]
     entries = [entry for part in parts for entry in logged(*part)]
     assert sum(entry.times for entry in entries) == len(story())
     told = Counter(id(event) for entry in entries for event in entry.events)
@@ -74,7 +74,7 @@ def test_what_goes_on_counts_where_it_stands_and_rises_with_what_is_new() -> Non
 
 def test_the_log_is_bounded() -> None:
     log = Log()
-    for number in range(MOST_ENTRIES * 3):
+    for number in range(MAX_ENTRIES * 3):
         log.add(event("dead", f"a{number}", number * 10, f"x{number}"))
-    assert len(log.entries()) == MOST_ENTRIES
-    assert len(log._latest) == 2 * MOST_ENTRIES
+    assert len(log.entries()) == MAX_ENTRIES
+    assert len(log._latest) == 2 * MAX_ENTRIES

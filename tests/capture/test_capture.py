@@ -179,9 +179,9 @@ def test_waiting_fragments_are_bounded(
     """Of twelve datagrams that wait, no more than ten are kept, the latest."""
     first, *rest = fragments_of(datagram(LARGE))
     if bound == "number":
-        monkeypatch.setattr(reassembly, "MOST_WAITING", 10)
+        monkeypatch.setattr(reassembly, "MAX_WAITING", 10)
     else:
-        monkeypatch.setattr(reassembly, "MOST_WAITING_BYTES", 10 * (len(first) - 20 + PACKET_COST + PIECE_COST))
+        monkeypatch.setattr(reassembly, "MAX_WAITING_BYTES", 10 * (len(first) - 20 + PACKET_COST + PIECE_COST))
     frames = [numbered(first, number) for number in range(12)]
     counters = Counters()
     whole = pcap([*frames, *(numbered(piece, ident) for piece in rest)], 101)

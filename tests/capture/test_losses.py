@@ -26,7 +26,7 @@ from scapy_chitchat import Chitchat, ChitchatSyn, ChitchatSynAck, NodeDigest, re
 from scapy_chitchat.capture import CaptureError, CaptureFile, Counters, expand, notes
 from scapy_chitchat.capture.files.frame import Frame
 from scapy_chitchat.capture.files.reader import Source, in_time
-from scapy_chitchat.capture.reassembly import MOST_REMEMBERED, MOST_WAITING_BYTES, Piece, Reassembler
+from scapy_chitchat.capture.reassembly import MAX_REMEMBERED, MAX_WAITING_BYTES, Piece, Reassembler
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.net.addresses import address_text
 from tests.support import PCAPS
@@ -151,7 +151,7 @@ def test_what_waits_is_bounded_with_what_it_costs() -> None:
     finally:
         tracemalloc.stop()
     assert counters.incomplete > 0
-    assert most < 1.5 * MOST_WAITING_BYTES
+    assert most < 1.5 * MAX_WAITING_BYTES
 
 
 # --- files in parts ---
@@ -407,7 +407,7 @@ def test_addresses_are_spelt_as_nodes_do(raw: str, text: str) -> None:
     assert address_text(bytes.fromhex(raw)) == text
 
 
-@pytest.mark.parametrize("others", [MOST_REMEMBERED - 1, MOST_REMEMBERED])
+@pytest.mark.parametrize("others", [MAX_REMEMBERED - 1, MAX_REMEMBERED])
 def test_so_many_packets_are_known_when_their_fragments_come_again(others: int) -> None:
     counters = Counters()
     waiting = Reassembler(counters)
@@ -418,4 +418,4 @@ def test_so_many_packets_are_known_when_their_fragments_come_again(others: int) 
     assert counters.reassembled == others + 1
     waiting.add(0, halves[1], 0.0)
     waiting.finish()
-    assert counters.incomplete == (others == MOST_REMEMBERED)
+    assert counters.incomplete == (others == MAX_REMEMBERED)

@@ -16,7 +16,7 @@ from scapy_chitchat.cluster.nodes.key_history import History
 from scapy_chitchat.cluster.nodes.phi_window import DetectorSettings, Window
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.cluster.traffic.digests import Replicas
-from scapy_chitchat.cluster.traffic.inbox import MOST_BYTES, Inbox
+from scapy_chitchat.cluster.traffic.inbox import MAX_BYTES, Inbox
 from scapy_chitchat.cluster.traffic.peers import Peer
 from scapy_chitchat.cluster.traffic.requests import Pair
 from scapy_chitchat.records.classes import KeyValueOp
@@ -136,7 +136,7 @@ def test_an_address_where_nothing_arrived_is_forgotten_too() -> None:
     assert told.cluster.runs()["c"]
 
 
-@pytest.mark.parametrize(("length", "has_room"), [(MOST_BYTES - 1, True), (MOST_BYTES, False)])
+@pytest.mark.parametrize(("length", "has_room"), [(MAX_BYTES - 1, True), (MAX_BYTES, False)])
 def test_a_socket_is_full_of_a_mebibyte(length: int, has_room: bool) -> None:
     inbox = Inbox()
     first = delivered(1)

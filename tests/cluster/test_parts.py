@@ -8,7 +8,7 @@ from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.key_history import History
 from scapy_chitchat.cluster.nodes.owners import Owners
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
-from scapy_chitchat.cluster.traffic.inbox import MOST_BYTES, Inbox
+from scapy_chitchat.cluster.traffic.inbox import MAX_BYTES, Inbox
 from scapy_chitchat.cluster.traffic.peers import Peer
 from scapy_chitchat.cluster.traffic.requests import Pair
 from scapy_chitchat.records.classes import KeyValueOp
@@ -19,7 +19,7 @@ from tests.support.scripted_messages import delivered
 @pytest.mark.parametrize("left", [0, 1])
 def test_a_socket_has_room_again_for_as_much_as_was_read(left: int) -> None:
     inbox = Inbox()
-    for time in range(1, 2 * MOST_BYTES // 10_000):
+    for time in range(1, 2 * MAX_BYTES // 10_000):
         assert inbox.put(delivered(time))
         assert len(inbox.settle(int(time > left), time, False, None).read) == (time > left)
         assert len(inbox.waiting) == left

@@ -22,7 +22,7 @@ MIXED = PCAPS / "v0-v1-mixed-fragmented.pcap.gz"
 
 @pytest.mark.parametrize("wish", [[], ["--tables", "messages,findings"]], ids=["all", "some"])
 def test_several_jobs_write_what_one_writes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, wish: list[str]) -> None:
-    monkeypatch.setattr(parallel, "MOST_DATAGRAMS", 31)
+    monkeypatch.setattr(parallel, "MAX_DATAGRAMS", 31)
     one = run("export", "--jobs", 1, *wish, MIXED, "-o", tmp_path / "one")
     several = run("export", *wish, "--jobs", 3, MIXED, "-o", tmp_path / "several")
     assert (several.returncode, several.stderr) == (one.returncode, one.stderr) == (0, "")

@@ -126,10 +126,10 @@ def flood(count: int) -> Iterable[CapturedMessage]:
 
 @pytest.mark.long
 def test_a_flood_of_clusters_opens_few_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(folders, "MOST_CLUSTERS", 50)
-    monkeypatch.setattr(folders, "MOST_HOURS", 100)
-    monkeypatch.setattr(writer, "MOST_OPEN", 10)
-    monkeypatch.setattr(writer, "MOST_WAITING", 1000)
+    monkeypatch.setattr(folders, "MAX_CLUSTERS", 50)
+    monkeypatch.setattr(folders, "MAX_HOURS", 100)
+    monkeypatch.setattr(writer, "MAX_OPEN", 10)
+    monkeypatch.setattr(writer, "MAX_WAITING", 1000)
     open_files = []
 
     def watched() -> Iterable[CapturedMessage]:

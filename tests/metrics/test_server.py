@@ -101,7 +101,7 @@ def test_answers_are_packed_for_who_takes_gzip(server: Server, accepted: str, pa
 
 def test_one_scrape_after_the_other_is_answered(server: Server) -> None:
     with Answering(server):
-        assert {get(server)[0] for _ in range(module.MOST_AT_ONCE + 4)} == {200}
+        assert {get(server)[0] for _ in range(module.MAX_AT_ONCE + 4)} == {200}
 
 
 def test_nothing_is_worked_out_while_nobody_asks(server: Server) -> None:
@@ -122,7 +122,7 @@ def test_who_is_not_answered_in_time_is_told_so(server: Server, monkeypatch: pyt
 @pytest.mark.long
 def test_there_are_never_more_connections_than_may_be(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     address = ("127.0.0.1", server.server_port)
-    idle = [socket.create_connection(address) for _ in range(module.MOST_AT_ONCE)]
+    idle = [socket.create_connection(address) for _ in range(module.MAX_AT_ONCE)]
     try:
         with socket.create_connection(address, timeout=PATIENCE) as further:
             assert further.recv(1) == b"", "closed without a word"

@@ -10,7 +10,7 @@ import msgspec
 from scapy_chitchat.records import columns
 from scapy_chitchat.records.classes import NodeDigest
 from scapy_chitchat.records.codec import item_bytes
-from scapy_chitchat.records.columns import MOST_REMEMBERED, DigestReader
+from scapy_chitchat.records.columns import MAX_REMEMBERED, DigestReader
 from scapy_chitchat.records.parts import WireValue
 
 
@@ -24,7 +24,7 @@ def test_digests_of_invented_names_are_forgotten_before_they_fill_the_memory() -
         assert layout.heads[0].node_id == name
         assert (values[1:], end) == ((1, 0, 1), len(data))
         most = max(most, read.remembered)
-    assert MOST_REMEMBERED // 2 < most <= MOST_REMEMBERED
+    assert MAX_REMEMBERED // 2 < most <= MAX_REMEMBERED
 
 
 def test_the_layouts_of_several_clusters_are_remembered() -> None:

@@ -10,7 +10,7 @@ import pytest
 
 from scapy_chitchat import Chitchat, ChitchatAck, DecodeError, KeyValueOp, NodeOp, decode
 from scapy_chitchat.records import classes
-from scapy_chitchat.wire.protocol import MOST_ITEMS
+from scapy_chitchat.wire.protocol import MAX_ITEMS
 from scapy_chitchat.wire.stream import split_stream
 from tests.support.legacy import legacy_frame
 from tests.support.typed import decoded
@@ -30,20 +30,20 @@ def operations(count: int) -> bytes:
 
 
 def test_a_list_of_as_many_items_as_are_read_is_read_whole() -> None:
-    assert len(decoded(classes.Ack, ack_of(operations(MOST_ITEMS))).delta) == MOST_ITEMS
+    assert len(decoded(classes.Ack, ack_of(operations(MAX_ITEMS))).delta) == MAX_ITEMS
 
 
 def test_one_item_more_is_refused_where_it_stands() -> None:
     with pytest.raises(DecodeError) as refused:
-        decode(ack_of(operations(MOST_ITEMS + 1)))
+        decode(ack_of(operations(MAX_ITEMS + 1)))
     assert (refused.value.code, refused.value.stream) == ("stream-limit", "delta")
-    assert refused.value.offset == len(operations(MOST_ITEMS))
+    assert refused.value.offset == len(operations(MAX_ITEMS))
 
 
 def test_what_is_wrong_with_the_last_item_that_is_read_is_told() -> None:
     with pytest.raises(DecodeError) as refused:
-        decode(ack_of(operations(MOST_ITEMS - 1) + b"\x09"))
-    assert (refused.value.code, refused.value.offset) == ("bad-tag", len(operations(MOST_ITEMS - 1)))
+        decode(ack_of(operations(MAX_ITEMS - 1) + b"\x09"))
+    assert (refused.value.code, refused.value.offset) == ("bad-tag", len(operations(MAX_ITEMS - 1)))
 
 
 def test_a_stream_of_as_many_bytes_as_the_limit_is_read_whole() -> None:

@@ -200,7 +200,7 @@ def test_an_interface_must_be_of_a_known_kind_and_come_up_soon(interface):
 
 
 def test_an_interface_recognizes_its_latest_packets_for_a_moment(interface, monkeypatch):
-    monkeypatch.setattr(channels, "MOST_REMEMBERED", 4)
+    monkeypatch.setattr(channels, "MAX_REMEMBERED", 4)
     channel, *_ = interface(ETHERNET)
     messages = [outgoing(bytes(second), second=second) for second in range(1, 6)]
     for message in messages:

@@ -31,7 +31,7 @@ from tests.support.trust.simulation import Simulation, write
 from tests.support.trust.stories import Story
 
 DAY = 86_400_000
-MOST_MESSAGES = 2500
+MAX_MESSAGES = 2500
 SHIFT = 1000
 """What ``new_generation`` adds here, in place of the time."""
 NONE = 0, None
@@ -48,10 +48,10 @@ def some_messages(chance, folder):
     if chance.random() < 0.5:
         view = chance.choice(messages).source
         messages = [each for each in messages if view in (each.source, each.destination)]
-    if len(messages) > MOST_MESSAGES:  # most of a long capture has only heartbeats
+    if len(messages) > MAX_MESSAGES:  # most of a long capture has only heartbeats
         messages = [each for each in messages if delta_of(each.message) or chance.random() < 0.02]
     start = chance.choice((0, chance.randrange(len(messages) // 10 + 1), chance.randrange(len(messages))))
-    end = start + chance.choice((MOST_MESSAGES, chance.randint(20, 500)))
+    end = start + chance.choice((MAX_MESSAGES, chance.randint(20, 500)))
     loss = chance.choice((0, 0, 0.1, 0.6))
     kept = [messages[start], *(each for each in messages[start + 1 : end] if chance.random() >= loss)]
     return f"{capture.name}, view of {view}, [{start}:{end}], loss {loss}", kept

@@ -18,7 +18,7 @@ from scapy_chitchat.records.sections import delta_of, digest_of
 from scapy_chitchat.report import charts, propagation
 from scapy_chitchat.report import collector as collect
 from scapy_chitchat.report import liveness as report_liveness
-from scapy_chitchat.report.bins import FIRST_WIDTH, MOST_BINS
+from scapy_chitchat.report.bins import FIRST_WIDTH, MAX_BINS
 from scapy_chitchat.report.charts import _largest
 from scapy_chitchat.report.collector import Collector
 from scapy_chitchat.report.liveness import Liveness
@@ -87,10 +87,10 @@ def test_a_death_between_two_samples_counts() -> None:
 
 
 def test_what_a_flood_of_names_leaves_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(collect, "_MOST_LEFT_OUT", 5)
+    monkeypatch.setattr(collect, "_MAX_LEFT_OUT", 5)
     collector = Collector(Cluster())
-    for number in range(collect.MOST_CLUSTERS + 9):
-        assert (collector._collected(f"c{number}") is not None) == (number < collect.MOST_CLUSTERS)
+    for number in range(collect.MAX_CLUSTERS + 9):
+        assert (collector._collected(f"c{number}") is not None) == (number < collect.MAX_CLUSTERS)
     assert len(collector.left_out) == 5
     times = propagation.ChangeTimes()
     for version in range(2002):
@@ -130,14 +130,14 @@ def test_a_long_capture_has_wider_bins_with_the_same_sums() -> None:
     gossip = Gossip()
     gossip.syn(A, B)
     traffic = Traffic(0)
-    for place in (0, 1, MOST_BINS):
+    for place in (0, 1, MAX_BINS):
         traffic.add(gossip.sent[0], place * FIRST_WIDTH, figures_of(gossip.sent[0]))
     assert traffic.types.width == 2 * FIRST_WIDTH
-    assert traffic.types.all() == [[2, 0, 0, 0, 0, 0], *[None] * (MOST_BINS // 2 - 1), [1, 0, 0, 0, 0, 0]]
+    assert traffic.types.all() == [[2, 0, 0, 0, 0, 0], *[None] * (MAX_BINS // 2 - 1), [1, 0, 0, 0, 0, 0]]
 
 
 def test_resets_are_counted_while_there_is_room(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(collect, "_MOST_COUNTED", 2)
+    monkeypatch.setattr(collect, "_MAX_COUNTED", 2)
     collector = Collector(Cluster())
     for name in ("a", "b", "b", "c", "b"):
         collector.event(Event(time=0, decimals=9, frame=1, event="reset", cluster_id="x", node_id=name))
@@ -166,7 +166,7 @@ def test_phi_is_drawn_in_tenths_with_its_gaps() -> None:
 
 
 def test_of_too_many_pairs_no_more_are_kept(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(report_liveness, "MOST_PAIRS", 3)
+    monkeypatch.setattr(report_liveness, "MAX_PAIRS", 3)
     observers, subject = [ChitchatId(name, 1, "") for name in "acde"], ChitchatId("b", 1, "")
     liveness = Liveness(0, 8.0)
     liveness.look(0, [Glance(each, [(subject, True, 9.0)]) for each in observers[:3]])

@@ -29,15 +29,15 @@ def test_a_clock_that_is_set_before_an_ack_is_noticed_with_the_next_heartbeat(by
     assert len(corrections) == 1
 
 
-@pytest.mark.parametrize(("bound", "most"), [("MOST_BYTES", 2000), ("MOST_HELD", 20)])
+@pytest.mark.parametrize(("bound", "most"), [("MAX_BYTES", 2000), ("MAX_HELD", 20)])
 def test_no_more_is_held_than_may_be(monkeypatch: pytest.MonkeyPatch, bound: str, most: int) -> None:
     monkeypatch.setattr(reorder_buffer, bound, most)
     sightings, sent = Sightings(["a.pcap", "b.pcap"]), Gossip().rounds(3)
     held, released = 0, 0
     for message in sent:
         released += len(out := sightings.take(message))
-        held += (len(message.data) if bound == "MOST_BYTES" else 1) - sum(
-            len(each.data) if bound == "MOST_BYTES" else 1 for each in out
+        held += (len(message.data) if bound == "MAX_BYTES" else 1) - sum(
+            len(each.data) if bound == "MAX_BYTES" else 1 for each in out
         )
         assert held <= most
     assert 0 < released < len(sent)
@@ -52,7 +52,7 @@ def test_a_clock_was_set_where_all_datagrams_differ_from_then_on(late: int, plac
 
 @pytest.mark.parametrize("depth", [0, 1])
 def test_messages_wait_for_each_other_to_a_bounded_depth(monkeypatch: pytest.MonkeyPatch, depth: int) -> None:
-    monkeypatch.setattr(reorder_buffer, "MOST_NESTED", depth)
+    monkeypatch.setattr(reorder_buffer, "MAX_NESTED", depth)
     gossip = Gossip()
     gossip.round(A, B)
     captured = swapped(gossip.sent, 0)

@@ -18,7 +18,7 @@ from scapy_chitchat.cluster.inference.propagation import Why
 from scapy_chitchat.cluster.results.state import ClusterState, KeyValueState, NodeState, ObserverState, ReplicaState
 from scapy_chitchat.diagnosis.problem import KINDS, Problem
 from scapy_chitchat.fuzz.findings.finding import Kind as FailureKind
-from scapy_chitchat.fuzz.reports.report import MOST_STDERR, Report, ReportedFinding
+from scapy_chitchat.fuzz.reports.report import MAX_STDERR, Report, ReportedFinding
 from scapy_chitchat.node.members import FORMAT, KeyValue
 from scapy_chitchat.node.probe_answers import ToldMember
 from scapy_chitchat.records.checks import Finding
@@ -382,7 +382,7 @@ def fuzz_run() -> Keys:
             crate_version="The crate's version. Absent if the crate was built from a checkout.",
             file="The source file of the panic, within the crate.",
             line="The line of the panic.",
-            stderr=f"The last {MOST_STDERR:,} characters of the node's standard error. Absent if it was empty.",
+            stderr=f"The last {MAX_STDERR:,} characters of the node's standard error. Absent if it was empty.",
             unfinished="True if time ran out while the case was being minimized. Absent otherwise.",
             unconfirmed="True if the case was not tried on a fresh node. Absent otherwise.",
         ),

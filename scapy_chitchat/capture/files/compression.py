@@ -20,7 +20,7 @@ PIECE = 1 << 18
 """Bytes after which a decompressor stops, if it can."""
 ZSTD_PIECE = 256
 """Compressed bytes that zstd gets at a time: it cannot stop, and 4 bytes may decompress to 128 KiB."""
-MOST_MEMORY = 1 << 27
+MAX_MEMORY = 1 << 27
 """The largest window or dictionary in bytes: the same limit as in the zstd program."""
 
 
@@ -49,7 +49,7 @@ class _Zstd:
     eof, needs_input, unused_data = False, True, b""
 
     def __init__(self) -> None:
-        self._engine = zstandard.ZstdDecompressor(max_window_size=MOST_MEMORY).decompressobj()
+        self._engine = zstandard.ZstdDecompressor(max_window_size=MAX_MEMORY).decompressobj()
         self._waiting, self._at = b"", 0
 
     def decompress(self, data: bytes, max_length: int) -> bytes:
@@ -72,7 +72,7 @@ def _lz4() -> Any:
 DECOMPRESSORS: dict[bytes, Callable[[], Any]] = {
     b"\x1f\x8b": _Gzip,
     b"\x28\xb5\x2f\xfd": _Zstd,
-    b"\xfd7zXZ\0": partial(lzma.LZMADecompressor, lzma.FORMAT_XZ, memlimit=MOST_MEMORY),
+    b"\xfd7zXZ\0": partial(lzma.LZMADecompressor, lzma.FORMAT_XZ, memlimit=MAX_MEMORY),
     b"\x04\x22\x4d\x18": _lz4,
     b"BZh": bz2.BZ2Decompressor,
 }

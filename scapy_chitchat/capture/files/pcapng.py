@@ -164,8 +164,8 @@ class _BlockReader:
             return self._frame(block, 28, index, high << 32 | low, captured, total - 32, length)
         elif kind == _SECRETS and struct.unpack_from(order + "I", block, 12)[0] > total - 20:
             raise self._feed.error(self._number, "is damaged")
-        elif kind in _CUSTOM_BLOCKS and total >= _LEAST_PROCESS and block[8:16] == struct.pack(order + "II", *_PROCESS):
-            if kind == _COPIED and total <= _LARGEST_PROCESS and len(self._processes.blocks) < MOST_PROCESSES:
+        elif kind in _CUSTOM_BLOCKS and total >= _MIN_PROCESS and block[8:16] == struct.pack(order + "II", *_PROCESS):
+            if kind == _COPIED and total <= _LARGEST_PROCESS and len(self._processes.blocks) < MAX_PROCESSES:
                 self._processes.blocks.append(_process(block[8:-4], order))
         elif kind in _COUNTED:
             self._number += 1
@@ -215,12 +215,12 @@ _COPIED = 0x0BAD
 """The type of custom blocks that programs may copy to another file."""
 _COUNTED = _CUSTOM_BLOCKS | {_JOURNAL, 0x204, 0x216, 0x221}
 """Blocks that Wireshark shows as frames: journal entries of systemd, events of Sysdig, custom blocks."""
-_PROCESS, _LEAST_PROCESS = (32622, 3), 28
+_PROCESS, _MIN_PROCESS = (32622, 3), 28
 """Owner and type of the custom blocks in which Wireshark 5 describes processes, and their smallest size.
 
 Wireshark does not count these as frames.
 """
-MOST_PROCESSES, _LARGEST_PROCESS = 1 << 14, 1 << 13
+MAX_PROCESSES, _LARGEST_PROCESS = 1 << 14, 1 << 13
 """How many processes of a section are kept at most, and the size of the largest block for one."""
 
 

@@ -31,7 +31,7 @@ Source: TypeAlias = "str | os.PathLike[str] | IO[bytes]"
 
 CHUNK = 1 << 18
 """How many bytes are read at a time."""
-MOST_PACKINGS = 4
+MAX_PACKINGS = 4
 """How often a capture may be compressed: gzip in gzip, for example."""
 LONGEST_MAGIC = 6
 """How many of the first bytes show the format of a file."""
@@ -162,7 +162,7 @@ class Feed:
 
     def _decompress(self) -> None:
         """Decompress the source as often as its first bytes show that it is compressed."""
-        for _ in range(MOST_PACKINGS):
+        for _ in range(MAX_PACKINGS):
             if not (magic := magic_of(self.start)):
                 return
             pieces = decompressed(magic, self.start, partial(self._read, CHUNK))
@@ -176,7 +176,7 @@ class Feed:
                 ) from None
         if magic_of(self.start):
             self.close()
-            raise CaptureError(f"{self.name}: the file has more than {MOST_PACKINGS} layers of compression")
+            raise CaptureError(f"{self.name}: the file has more than {MAX_PACKINGS} layers of compression")
 
     def more(self, rest: bytes, needed: int) -> bytes:
         """Return ``rest``, the caller's unused bytes, and the next: at least ``needed`` in all, fewer at the end."""

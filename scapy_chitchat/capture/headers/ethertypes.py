@@ -15,7 +15,7 @@ from typing import NamedTuple, TypeAlias
 
 Opener: TypeAlias = "Callable[[bytes, int], NextHeader | None]"
 
-MOST_STEPS = 32
+MAX_STEPS = 32
 """How many headers in front of an IP packet are opened at most."""
 
 
@@ -64,13 +64,13 @@ def ethernet(data: bytes, offset: int) -> NextHeader | None:
 def ethertype(data: bytes, offset: int) -> NextHeader | None:
     """Read an EtherType, or the length of an LLC frame in its place, and return the header that follows."""
     kind = u16(data, offset)
-    if kind < LEAST_ETHERTYPE:
+    if kind < MIN_ETHERTYPE:
         return NextHeader(llc, offset + 2)
     opener = ETHERTYPES.get(kind)
     return NextHeader(opener, offset + 2) if opener else None
 
 
-LEAST_ETHERTYPE = 0x0600
+MIN_ETHERTYPE = 0x0600
 """The smallest EtherType; a smaller number in its place is the length of an LLC frame."""
 
 
@@ -154,7 +154,7 @@ def mpls(data: bytes, offset: int) -> NextHeader | None:
         offset += 4
         if entry & 0x100:
             break
-        if len(labels) == MOST_STEPS:
+        if len(labels) == MAX_STEPS:
             return None
     text = f"mpls {'/'.join(labels)}"
     version = data[offset] >> 4
@@ -216,7 +216,7 @@ def fits_ip(data: bytes, offset: int) -> bool:
 def leads_to_ip(opener: Opener, data: bytes, offset: int) -> bool:
     """Return True if the headers from an offset on lead to a whole IP packet. ``opener``: reads the first of them."""
     try:
-        for _ in range(MOST_STEPS):
+        for _ in range(MAX_STEPS):
             if opener is ip:
                 return fits_ip(data, offset)
             step = opener(data, offset)

@@ -13,8 +13,8 @@ from functools import partial
 from scapy_chitchat.capture.files.frame import ETHERNET
 from scapy_chitchat.capture.headers.ethertypes import (
     ETHERTYPES,
-    LEAST_ETHERTYPE,
-    MOST_STEPS,
+    MAX_STEPS,
+    MIN_ETHERTYPE,
     NextHeader,
     Opener,
     after,
@@ -47,7 +47,7 @@ _COOKED_LLC = 4
 
 def _after_cooked_header(kind: int, offset: int) -> NextHeader | None:
     """Return the header at ``offset``, after a Linux cooked header. ``kind``: EtherType, or Linux's number for LLC."""
-    if kind < LEAST_ETHERTYPE:
+    if kind < MIN_ETHERTYPE:
         return NextHeader(llc, offset) if kind == _COOKED_LLC else None
     opener = ETHERTYPES.get(kind)
     return NextHeader(opener, offset) if opener else None
@@ -347,7 +347,7 @@ def ip_offset(linktype: int, data: bytes) -> int | None:
     Raises KeyError for an unknown link type, and IndexError or struct.error for a frame that is cut off.
     """
     opener, at = LINKS[linktype], 0
-    for _step in range(MOST_STEPS):
+    for _step in range(MAX_STEPS):
         if opener is ip:
             return at
         if (step := opener(data, at)) is None or step.text:

@@ -26,7 +26,7 @@ _IPV4, _IPV6 = 0x0800, 0x86DD
 _FRAGMENT, _AUTHENTICATION = 44, 51
 _OTHER_EXTENSIONS = (0, 43, _AUTHENTICATION, 60)
 _IS_FRAGMENT = 0x3FFF
-_MOST_PORTS = 50
+_MAX_PORTS = 50
 """With more ports than this, all UDP passes the kernel, because jumps would be too long."""
 
 
@@ -65,7 +65,7 @@ def udp_filter(ports: Collection[int] = (), *, tunnels: bool = False, interfaces
     It also accepts fragments of UDP, and packets with a VLAN tag that the kernel has not removed. ``tunnels``: accept
     all tunnels, too. ``interfaces``: if any, accept only packets of the interfaces with these indexes.
     """
-    if len(ports) > _MOST_PORTS:
+    if len(ports) > _MAX_PORTS:
         ports = ()
     announced = set(_VLANS)
     if tunnels:
@@ -131,7 +131,7 @@ def _compare_datagram(
 
 def udp_expression(ports: Collection[int] = (), *, tunnels: bool = False) -> str:
     """Return the filter of ``udp_filter`` in the language of pcap-filter(7)."""
-    ports = () if len(ports) > _MOST_PORTS else ports
+    ports = () if len(ports) > _MAX_PORTS else ports
     terms = [f"udp port {port}" for port in sorted({*ports, *(PORTS if tunnels else ())})] if ports else ["udp"]
     terms.append(f"(ip proto {PROTOCOL_UDP} and ip[6:2] & {_IS_FRAGMENT} != 0)")
     terms += [f"ip6[6] = {header}" for header in (_FRAGMENT, *_OTHER_EXTENSIONS)]

@@ -32,7 +32,7 @@ FREE_GROWTH, FREE_ITEMS = 32, 10_000
 """A message is free up to this multiple of its size plus one block, with one item for each byte up to this number."""
 SMALLEST_ITEM = min(least_size(record, version) for record in OPERATIONS for version in ProtocolVersion)
 """Bytes of the smallest operation."""
-_MOST_BUCKETS = 4096
+_MAX_BUCKETS = 4096
 
 
 def without_oversized(datagrams: Iterable[Datagram], counters: Counters) -> Iterator[Datagram]:
@@ -61,7 +61,7 @@ class _Budget:
 
     def pays_for(self, datagram: Datagram, unpacked: int) -> bool:
         """Return True if a message may be read. The work to find that out is charged, too."""
-        if len(self._buckets) > _MOST_BUCKETS:
+        if len(self._buckets) > _MAX_BUCKETS:
             self._buckets = {None: self._buckets[None]}
         now, left = datagram.nanoseconds / 10**9, {}
         for key, rate in zip(((datagram.source, datagram.source_port), datagram.source, None), RATES, strict=True):

@@ -49,7 +49,7 @@ _AUXDATA = struct.Struct("@I10xHHH")
 _HAS_TAG = 0x10
 """The bit of the status that is set if the frame had a VLAN tag."""
 _TAG = struct.Struct("!HH")
-_MOST_SENDERS = 4096
+_MAX_SENDERS = 4096
 
 
 class _Common(NamedTuple):
@@ -119,7 +119,7 @@ class PacketSocket:
 
     def _forget_what_came(self) -> None:
         with suppress(BlockingIOError):
-            for _ in range(_MOST_SENDERS):  # more than fit into the small buffer from before the filter
+            for _ in range(_MAX_SENDERS):  # more than fit into the small buffer from before the filter
                 self._socket.recv(1, socket.MSG_DONTWAIT)
         self.dropped()
         self._dropped = 0
@@ -149,7 +149,7 @@ class PacketSocket:
             flags = at_once
             number += 1
             if sender not in senders:
-                if len(senders) >= _MOST_SENDERS:
+                if len(senders) >= _MAX_SENDERS:
                     senders.clear()
                 senders[sender] = self._describe(*sender)
             header, start, interface, attributes = senders[sender]

@@ -15,7 +15,7 @@ from scapy_chitchat.net.packets import PROTOCOL_UDP
 
 HOLD = 10**9
 """Nanoseconds for which a fragment waits for the first fragment of its datagram."""
-MOST_HELD = MOST_KNOWN = 4096
+MAX_HELD = MAX_KNOWN = 4096
 """How many fragments wait at most, and how many datagrams and pairs of hosts are remembered."""
 
 _FRAGMENT_HEADER = 44
@@ -63,7 +63,7 @@ class OwnPackets:
     def overdue(self, now: int) -> list[Frame]:
         """Return the fragments whose first one is still missing at ``now``, if their hosts have sent wanted ones."""
         found = []
-        while self._held and (len(self._held) > MOST_HELD or abs(now - self._held[0].frame.nanoseconds) > HOLD):
+        while self._held and (len(self._held) > MAX_HELD or abs(now - self._held[0].frame.nanoseconds) > HOLD):
             key, frame = self._held.popleft()
             if key[:-4] in self._hosts:
                 found.append(frame)
@@ -90,9 +90,9 @@ class OwnPackets:
             return self.overdue(now)
         self._verdicts.pop(key, None)
         self._verdicts[key] = is_wanted, now
-        if len(self._verdicts) > MOST_KNOWN:
+        if len(self._verdicts) > MAX_KNOWN:
             self._verdicts.popitem(last=False)
-        if is_wanted and len(self._hosts) < MOST_KNOWN:
+        if is_wanted and len(self._hosts) < MAX_KNOWN:
             self._hosts.add(key[:-4])
         earlier = [held for its, held in self._held if its == key]
         if earlier:

@@ -34,8 +34,8 @@ from scapy_chitchat.util.output_files import is_stream
 from scapy_chitchat.util.reader_watch import watching_reader
 
 _FOUND_PROBLEMS = 3  # an exit code
-_MOST_LINES = 20
-_MOST_REMARKS = 5
+_MAX_LINES = 20
+_MAX_REMARKS = 5
 """The most lines about what the captures lack, and the most about what was corrected."""
 _INTERRUPTED = "interrupted: the result only covers what was read so far"
 
@@ -71,7 +71,7 @@ def diagnose(
         raise WrongUsage("--since and --until only work with files; with -i, use --seconds")
     outcome = _read_live(live, options, probing) if live.interface else _read_files(files, options, probing)
     if outcome.part.reader.messages and not options.json:
-        outcome = outcome._replace(remarks=outcome.remarks[:_MOST_REMARKS])
+        outcome = outcome._replace(remarks=outcome.remarks[:_MAX_REMARKS])
     verdict = outcome.part.verdict(outcome.problems, options.cluster, options.zone)
     _show(verdict, outcome, options)
     return _finish(verdict, outcome)
@@ -177,10 +177,10 @@ def _show(verdict: PartVerdict, outcome: _ReadOutcome, options: DiagnoseOptions)
         return [StyledLine(line, style) for line in wrap(text, max(width, 60), break_on_hyphens=False)]
 
     lacking = lacks(reader.cluster.coverage(), options.cluster)
-    above = [line for text in lacking for line in styled(text)][:_MOST_REMARKS]
+    above = [line for text in lacking for line in styled(text)][:_MAX_REMARKS]
     above += styled(" ".join((all_clear, *caveats)).strip(), "" if caveats else "green")
     on_stderr = len([*notes(outcome.counters), *outcome.remarks]) + outcome.failed + bool(reader.undecoded())
-    room = _MOST_LINES - len(above) - on_stderr
+    room = _MAX_LINES - len(above) - on_stderr
     for line in (*above, *problem_lines(problems, part.clock(options.zone), width, room, wraps=is_terminal)):
         line.print(out)
 

@@ -27,10 +27,10 @@ from scapy_chitchat.node.requests import VERSIONS
 from scapy_chitchat.util.text import harmless_json, matches, printable
 from scapy_chitchat.wire.protocol import ProtocolVersion
 
-MOST_CHARACTERS = 200
+MAX_CHARACTERS = 200
 """The length at which keys and values in tables are cut."""
 
-MOST_NAMES = 5
+MAX_NAMES = 5
 """The members that a line on standard error names."""
 
 
@@ -231,9 +231,9 @@ def _key_row(member: ToldMember, key_value: KeyValue, *, cut: bool) -> list[str]
 
 
 def _cut(text: str) -> str:
-    if len(text) <= MOST_CHARACTERS:
+    if len(text) <= MAX_CHARACTERS:
         return text
-    return f"{text[:MOST_CHARACTERS]}… ({counted(len(text), 'character')})"
+    return f"{text[:MAX_CHARACTERS]}… ({counted(len(text), 'character')})"
 
 
 def _print_omitted(write: Callable[[str], None], number: int, noun: str) -> None:
@@ -263,9 +263,9 @@ def _names(members: Sequence[ToldMember]) -> str:
     """Return the first few members, each with the versions that the node has sent: ``a (up to version 7 of 9)``."""
     names = [
         f"{printable(member.node_id)} (up to version {member.told_up_to} of {member.max_version})"
-        for member in members[:MOST_NAMES]
+        for member in members[:MAX_NAMES]
     ]
-    more = len(members) - MOST_NAMES
+    more = len(members) - MAX_NAMES
     return ", ".join(names) + (f" and {counted(more, 'more member')}" if more > 0 else "")
 
 

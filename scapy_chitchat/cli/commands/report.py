@@ -28,7 +28,7 @@ from scapy_chitchat.util.text import either
 if TYPE_CHECKING:
     from scapy_chitchat.report.page import ClusterSection
 
-MOST_FOLLOWED = 500
+MAX_FOLLOWED = 500
 """The number of the latest versions whose propagation the page shows."""
 
 
@@ -46,7 +46,7 @@ def report(files: Files, options: ReportOptions) -> int:
     options.check_order()
     want_extra("a report", "report", "jinja2", "plotly")
     source = FileInput(files, options)
-    cluster = Cluster(options.settings(follow=("*", "*"), follow_limit=MOST_FOLLOWED))
+    cluster = Cluster(options.settings(follow=("*", "*"), follow_limit=MAX_FOLLOWED))
     collector = Collector(cluster)
     sections: list[ClusterSection] = []
 

@@ -45,7 +45,7 @@ from scapy_chitchat.records.identity import id_of
 from scapy_chitchat.util.closed_output import only_printing
 from scapy_chitchat.util.text import either, matches, printable
 
-_MOST_CLUSTERS = 20
+_MAX_CLUSTERS = 20
 _LONGEST_VALUE = 80
 _VERDICTS = {None: "unknown", True: "alive", False: "dead"}
 
@@ -113,13 +113,13 @@ def _print_clusters(
     """
     _, first_cluster = states[0]
     problems = diagnosis.problems(first_cluster.time)
-    more = len(states) - _MOST_CLUSTERS
+    more = len(states) - _MAX_CLUSTERS
     if more > 0:
         troubled = {problem.cluster_id for problem in problems if problem.severity != "note"}
         states = sorted(states, key=lambda state: (state[0].cluster_id not in troubled, -state[0].messages))
     estimates = {estimate.cluster_id: estimate for estimate in reader.cluster.estimates()}
     lacking = {coverage.cluster_id: coverage.text for coverage in reader.cluster.coverage()}
-    for part, whole in states[:_MOST_CLUSTERS]:
+    for part, whole in states[:_MAX_CLUSTERS]:
         if not whole.nodes:
             messages = f"{counted(whole.messages, 'message')} from cluster {printable(whole.cluster_id)}"
             console().print(f"No nodes were found in {messages}.\n", markup=False)

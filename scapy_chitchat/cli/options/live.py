@@ -24,7 +24,7 @@ from scapy_chitchat.wire.protocol import UDP_PORTS
 
 _HABITS = "As in tcpdump"
 _WHOLE_PACKET = 65535
-_MOST_FILES = 500
+_MAX_FILES = 500
 """Files that the user may not write stay open, and a process often may open no more than 1,024."""
 _EXPRESSION = re.compile(
     r"[(! ]*(udp|tcp|icmp6?|ip6?|ether|vlan|port(range)?|host|net|src|dst|not|less|greater|len|inbound|outbound)"
@@ -83,7 +83,7 @@ class LiveOptions:
             "-W, --file-count N",
             "With -C: rotate through N files, named FILE0, FILE1 and so on.",
             min=0,
-            max=_MOST_FILES,
+            max=_MAX_FILES,
         ),
     ] = 0
     seconds: Seconds = 0

@@ -28,8 +28,8 @@ if TYPE_CHECKING:
 OUTPUT, FILTERS = "Output", "Filters"
 
 _MIB = 1024 * 1024
-_MOST_JOBS = 1024
-_MOST_SKIPPED = 65507  # the size of the largest datagram
+_MAX_JOBS = 1024
+_MAX_SKIPPED = 65507  # the size of the largest datagram
 
 _TYPES = [kind.name for kind in MessageType]
 _STATUSES = [status.name for status in DeletionStatus]
@@ -74,8 +74,8 @@ def job_count(value: str) -> int:
     """Convert the value of ``--jobs`` to a number of processes."""
     if value == "auto":
         return cores()
-    if not value.isdecimal() or not 1 <= int(value) <= _MOST_JOBS:
-        raise WrongUsage(f"{value!r} is not a number from 1 to {_MOST_JOBS}, or auto")
+    if not value.isdecimal() or not 1 <= int(value) <= _MAX_JOBS:
+        raise WrongUsage(f"{value!r} is not a number from 1 to {_MAX_JOBS}, or auto")
     return int(value)
 
 
@@ -226,7 +226,7 @@ class ReadingOptions:
     ] = False
     skip_bytes: Annotated[
         int,
-        Option("--skip-bytes N", "Skip N bytes before each message, such as a signature.", min=0, max=_MOST_SKIPPED),
+        Option("--skip-bytes N", "Skip N bytes before each message, such as a signature.", min=0, max=_MAX_SKIPPED),
     ] = 0
     unwrap: Annotated[
         str,

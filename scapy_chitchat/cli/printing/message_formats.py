@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from msgspec import UNSET, structs, to_builtins
 
 from scapy_chitchat.analysis.message_filters import selected_entries, selected_key_values
-from scapy_chitchat.capture.decode_cache import MOST_RECENT
+from scapy_chitchat.capture.decode_cache import MAX_RECENT
 from scapy_chitchat.cli.common import is_coloured
 from scapy_chitchat.cli.options.fields import COMMON_FIELDS
 from scapy_chitchat.cli.printing.terminal_width import terminal_width, wrapped
@@ -193,7 +193,7 @@ class LinePrinter(Printer):
         number, time, decimals, source, source_port, destination, destination_port, data, cut, _, _, _, _, _ = datagram
         text = self._known.get((data, cut))
         if text is None:
-            if len(self._known) >= MOST_RECENT:
+            if len(self._known) >= MAX_RECENT:
                 self._known.clear()
             text = self._known[data, cut] = self._describe(captured)
         digits = str(time)

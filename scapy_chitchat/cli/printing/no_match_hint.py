@@ -20,7 +20,7 @@ from scapy_chitchat.util.text import printable
 if TYPE_CHECKING:
     from scapy_chitchat.capture import CapturedMessage
 
-_MOST_NAMES = 8  # of each kind
+_MAX_NAMES = 8  # of each kind
 _LONGEST_NAME = 60
 
 
@@ -60,7 +60,7 @@ class Unmatched:
         for value in found:
             if of is PERIOD:
                 values[:] = min([*values, value]), max([*values, value])
-            elif len(values) > _MOST_NAMES:
+            elif len(values) > _MAX_NAMES:
                 break
             elif value not in values:
                 values.append(value)
@@ -86,5 +86,5 @@ class Unmatched:
         if of is PERIOD:
             first, last = values[0], values[-1]
             return f"the {noun} seen are {date_text(first)} to {date_text(last)} (+{(last - first) / SECOND:.1f})"
-        short = [name if len(name) <= _LONGEST_NAME else f"{name[:_LONGEST_NAME]}…" for name in values[:_MOST_NAMES]]
-        return f"the {noun} seen are {', '.join(map(printable, short))}{' …' if len(values) > _MOST_NAMES else ''}"
+        short = [name if len(name) <= _LONGEST_NAME else f"{name[:_LONGEST_NAME]}…" for name in values[:_MAX_NAMES]]
+        return f"the {noun} seen are {', '.join(map(printable, short))}{' …' if len(values) > _MAX_NAMES else ''}"

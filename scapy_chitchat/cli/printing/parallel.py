@@ -24,7 +24,7 @@ from scapy_chitchat.cli.options.shared import ReadOptions
 from scapy_chitchat.cli.printing.message_output import Output, OutputTotals
 from scapy_chitchat.util.workers import Worker, Workers
 
-MOST_BYTES = 1 << 18
+MAX_BYTES = 1 << 18
 """The largest size of a batch: work for some hundredths of a second."""
 
 DATAGRAM_BYTES = 64
@@ -143,7 +143,7 @@ def _batches(sources: CaptureSet, output: Output, options: ReadOptions, errors: 
     keep_frames = bool(options.write)
     size = 0
     for datagram in options.reading_settings().datagrams(frames, output.counters, keep_frames=keep_frames):
-        if size > MOST_BYTES or batch.errors:
+        if size > MAX_BYTES or batch.errors:
             yield batch
             batch = DatagramBatch([], [], [], [])
             size = 0

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from scapy_chitchat.capture import CapturedMessage, Counters
 
 
-MOST_ROWS = 20
+MAX_ROWS = 20
 """The rows in a table of clusters, pairs or receivers, before one that sums up the rest."""
 
 _SIZES_FIT = Fit(optional=("bytes", "in frame", "largest", "mean"))
@@ -89,8 +89,8 @@ class Summary:
             clusters = [((printable(name),), count) for name, count in self.clusters.most_common()]
             print_fitted(out, table("Clusters", ["cluster_id"], ["Syn messages"], _rows(clusters, "clusters")))
         pairs = sorted(self.pairs.items(), key=lambda item: -item[1].count)
-        rows = [[*ends, *sizes.cells()] for ends, sizes in pairs[:MOST_ROWS]]
-        rows += _rows([(ends, sizes.count) for ends, sizes in pairs], "pairs")[MOST_ROWS:]  # one for all others
+        rows = [[*ends, *sizes.cells()] for ends, sizes in pairs[:MAX_ROWS]]
+        rows += _rows([(ends, sizes.count) for ends, sizes in pairs], "pairs")[MAX_ROWS:]  # one for all others
         print_fitted(out, table("Node pairs", ["from", "to"], _Sizes.TITLES, rows), _SIZES_FIT)
         if self.codes:
             rows = [[CODES[code].severity, code, CODES[code].text, f"{n:,}"] for code, n in self.codes.most_common()]
@@ -108,12 +108,12 @@ class Summary:
 
 
 def _rows(counts: Sequence[tuple[tuple[str, ...], int]], plural: str) -> list[list[str]]:
-    """Return a row for each of the first MOST_ROWS entries of ``counts``, and one that sums up the others.
+    """Return a row for each of the first MAX_ROWS entries of ``counts``, and one that sums up the others.
 
     ``counts``: for each row, its texts and its number. ``plural``: the noun for the last row, as in "30 more pairs".
     """
-    rows = [[*names, f"{count:,}"] for names, count in counts[:MOST_ROWS]]
-    if rest := counts[MOST_ROWS:]:
+    rows = [[*names, f"{count:,}"] for names, count in counts[:MAX_ROWS]]
+    if rest := counts[MAX_ROWS:]:
         names, _ = rest[0]
         empty = [""] * (len(names) - 1)
         rows.append([f"{len(rest):,} more {plural}", *empty, f"{sum(count for _, count in rest):,}"])

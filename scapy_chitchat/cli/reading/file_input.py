@@ -21,7 +21,7 @@ from scapy_chitchat.util.text import either, matches
 
 _Result = TypeVar("_Result")
 
-_MOST_NAMES = 20
+_MAX_NAMES = 20
 """How many node_ids an error lists."""
 
 
@@ -97,4 +97,4 @@ def _unknown_nodes(reader: EngineReader, asked: Sequence[str]) -> str:
     unknown = [name for name in asked if not any(matches(name, node_id) for node_id in known)]
     if not (known and unknown):
         return ""
-    return f"; there is no node {either(unknown)}: the nodes seen are {names(known, _MOST_NAMES)}"
+    return f"; there is no node {either(unknown)}: the nodes seen are {names(known, _MAX_NAMES)}"

@@ -54,7 +54,7 @@ HANDSHAKE_MESSAGES = 3
 """The number of messages that a node reads when it gossips with itself."""
 ROUND_JITTER_DIVISOR = 8
 """A round may begin early by the gossip interval divided by this."""
-MOST_COUNTED = 10_000
+MAX_COUNTED = 10_000
 """The number of lost requests that are counted."""
 
 
@@ -93,7 +93,7 @@ class LossAccounting:
         """The number of captured messages that nodes have read."""
         self.not_read = 0
         self.not_captured = 0
-        self.lost_requests: deque[LostRequest] = deque(maxlen=MOST_COUNTED)
+        self.lost_requests: deque[LostRequest] = deque(maxlen=MAX_COUNTED)
         self._had_traffic: dict[int, bool] = {}
         """The last result of ``has_traffic_of`` for the generations whose ``Observer`` was forgotten."""
 

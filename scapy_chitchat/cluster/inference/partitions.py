@@ -30,7 +30,7 @@ from scapy_chitchat.records.identity import ChitchatId
 
 _SPREAD_ROUNDS = 3
 """The number of rounds after which all nodes know the heartbeat of a node that has started, and it knows theirs."""
-_MOST_UPDATES = 30
+_MAX_UPDATES = 30
 """The number of updates whose heartbeats are kept. They cover a longer time than it takes to notice a split."""
 _GIVEN_UP_AFTER = 600 * SECOND
 """The silence of a side after which its split cannot heal any more. Without ARP replies, a live node sends nothing."""
@@ -115,7 +115,7 @@ class Splits:
         self._clock = clock
         self._emit = emit
         self._next_update = 0
-        self._heartbeats: deque[tuple[int, dict[int, int]]] = deque(maxlen=_MOST_UPDATES)
+        self._heartbeats: deque[tuple[int, dict[int, int]]] = deque(maxlen=_MAX_UPDATES)
         """The time of each recent update, and the highest heartbeat of each live generation then."""
         self._lasting: list[Split] = []
         self._ended: list[Split] = []
@@ -202,7 +202,7 @@ class Splits:
         """Return about when an observer last had the newest heartbeat of a subject; 0 if the capture began later."""
         known = self._observers[observer].last_digest.heartbeat_of(subject)
         times = (time for time, heartbeats in reversed(self._heartbeats) if heartbeats.get(subject, inf) <= known)
-        return next(times, self._heartbeats[0][0] if len(self._heartbeats) == _MOST_UPDATES else 0)
+        return next(times, self._heartbeats[0][0] if len(self._heartbeats) == _MAX_UPDATES else 0)
 
     def _begin_split(self, groups: list[set[int]], all_groups: list[set[int]], unheard: dict[int, set[int]]) -> None:
         """Remember and report a split between ``groups``, unless messages between them are answered after all.

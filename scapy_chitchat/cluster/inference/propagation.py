@@ -86,7 +86,7 @@ class Step(Result, frozen=True, kw_only=True, gc=False):
         }
 
 
-_MOST_SPREADING = 32
+_MAX_SPREADING = 32
 """The number of versions of one subject that are watched at a time. If there are more, the oldest is dropped."""
 
 
@@ -149,7 +149,7 @@ class Propagation:
         }
         lacking.discard(subject)
         if lacking:
-            spreading = self._spreading.setdefault(subject, deque(maxlen=_MOST_SPREADING))
+            spreading = self._spreading.setdefault(subject, deque(maxlen=_MAX_SPREADING))
             spreading.append(SpreadingVersion(version, time, lacking, last_time=time))
 
     def replica_advanced(self, subject: int, observer: int, version: int, time: int) -> None:
@@ -257,9 +257,9 @@ class Propagation:
         self.steps.append((subject, step, lacking))
         followed = self._followed.setdefault(subject, [])
         followed.append((step, lacking))
-        for _, given_up in followed[:-_MOST_SPREADING]:
+        for _, given_up in followed[:-_MAX_SPREADING]:
             given_up.clear()
-        del followed[:-_MOST_SPREADING]
+        del followed[:-_MAX_SPREADING]
         for observer in observers:
             known_version = observer.replicas.max_version_of(subject)
             if observer.generation in lacking and known_version >= version.version:

@@ -27,7 +27,7 @@ _FEW_SAMPLES = 32
 """The number of observations below which each one updates the estimate."""
 _UPDATE_EVERY = 64
 """The number of later observations after which the estimate is updated."""
-_LEAST_ROUND_SHARE = 0.5
+_MIN_ROUND_SHARE = 0.5
 """An observer shows the interval if it has this share of the most rounds. Otherwise the capture may lack some."""
 _GRACE_PER_DROP = 2
 """A node drops a dead subject from its digests after half of the ``dead_node_grace_period``."""
@@ -59,7 +59,7 @@ class Timing:
 
     def round_began(self, earlier: Rounds, now: int) -> None:
         """Learn the gossip interval from an observer that begins a round after the ``earlier`` ones."""
-        if earlier.end and earlier.count >= _LEAST_ROUND_SHARE * self._most_rounds:
+        if earlier.end and earlier.count >= _MIN_ROUND_SHARE * self._most_rounds:
             between = now - earlier.start
             self.intervals.add(between, between)
             if self._given.interval is None:

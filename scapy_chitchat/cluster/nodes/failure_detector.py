@@ -18,7 +18,7 @@ from collections.abc import Iterable
 from scapy_chitchat.cluster.nodes.phi_window import DetectorSettings, Window
 from scapy_chitchat.cluster.traffic.digests import FOREVER, Digest, Replicas
 
-_MOST_BATCHES = 64
+_MAX_BATCHES = 64
 """The number of messages whose heartbeats wait until they are entered into the windows."""
 
 
@@ -92,7 +92,7 @@ class FailureDetector:
         if unread:
             self._remove_unread(unread)
         self.heartbeats_rose(risen, now, settings)
-        if len(self._batches) >= _MOST_BATCHES:
+        if len(self._batches) >= _MAX_BATCHES:
             self._fill_windows()
         self._proven = len(self._risen)
 
@@ -118,7 +118,7 @@ class FailureDetector:
             if window is None:
                 window = windows[subject] = Window()
             window.report_all(times, settings)
-            patience = window.patience(settings, _MOST_BATCHES)
+            patience = window.patience(settings, _MAX_BATCHES)
             judge_later(place, patience, times[-1] + patience)
 
     def _clear_batches(self) -> None:
@@ -161,6 +161,6 @@ class FailureDetector:
             self._replicas.judge_later(place, -1, FOREVER)  # until the next heartbeat; never for the observer itself
         elif window.alive:
             until = window.last + window.patience(settings, 0)
-            self._replicas.judge_later(place, window.patience(settings, _MOST_BATCHES), until)
+            self._replicas.judge_later(place, window.patience(settings, _MAX_BATCHES), until)
         else:
             self._replicas.judge_next_round(subject)

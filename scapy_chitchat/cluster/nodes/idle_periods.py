@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
 from scapy_chitchat.cluster.traffic.digests import Digest
 
-_MOST_PERIODS = 100
+_MAX_PERIODS = 100
 """The number of idle periods that are remembered."""
 _TOLERANCE = 2
 """The factor by which the rise of a heartbeat may differ from the number of rounds, if the node has read nothing."""
@@ -50,7 +50,7 @@ class IdlePeriods:
     """The idle periods of one cluster."""
 
     def __init__(self) -> None:
-        self.all: deque[IdlePeriod] = deque(maxlen=_MOST_PERIODS)
+        self.all: deque[IdlePeriod] = deque(maxlen=_MAX_PERIODS)
         self.resumed = 0
         """The end of the last idle period; 0 if there was none."""
         self._last_digest_at = 0

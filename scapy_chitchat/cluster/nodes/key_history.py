@@ -27,9 +27,9 @@ from scapy_chitchat.wire.protocol import DeletionStatus
 
 Ranges = tuple[tuple[int, int], ...]
 """Disjoint ranges (after, up to] of versions, ascending. They may have up to 2**64 versions: do not iterate them."""
-MOST_RANGES = 64
+MAX_RANGES = 64
 """The number of ranges that are kept. If there are more, the lowest ones become one range."""
-_MOST_SINGLE = 4096
+_MAX_SINGLE = 4096
 """The number of known versions that are cut out of unknown ranges. If there are more, all of them count as unknown."""
 NEVER = 2**64
 """A version above all others."""
@@ -46,7 +46,7 @@ def add_range(ranges: Ranges, after: int, up_to: int) -> Ranges:
         else:
             after, up_to = min(low, after), max(high, up_to)
     joined = sorted([*kept, (after, up_to)])
-    while len(joined) > MOST_RANGES:
+    while len(joined) > MAX_RANGES:
         (low, _), (_, high), *others = joined
         joined = [(low, high), *others]
     return tuple(joined)
@@ -172,7 +172,7 @@ class History:
             else:
                 after, up_to, sender_version = min(low, after), max(high, up_to), max(version, sender_version)
         insort(kept, (after, up_to, sender_version))
-        self.covered = kept[-MOST_RANGES:]
+        self.covered = kept[-MAX_RANGES:]
 
     def unknown(self, ranges: Ranges, max_version: int) -> Ranges:
         """Return the unknown ``ranges`` of a replica without the versions that other messages have shown.
@@ -187,7 +187,7 @@ class History:
         if ranges:
             (lowest, _), (_, highest) = ranges[0], ranges[-1]
             within = self._numbers(lowest, highest)
-            if len(within) <= _MOST_SINGLE:
+            if len(within) <= _MAX_SINGLE:
                 ranges = tuple(part for after, up_to in ranges for part in self._between_known(after, up_to))
         return ranges
 

@@ -17,7 +17,7 @@ from scapy_chitchat.cluster.traffic.digests import Numbers
 from scapy_chitchat.cluster.traffic.inbox import Inbox
 from scapy_chitchat.cluster.traffic.requests import LATEST
 
-_LEAST_PAUSE = 3 * SECOND
+_MIN_PAUSE = 3 * SECOND
 """The shortest pause of a node that is remembered, if its heartbeat proves that it stalled."""
 _STALL_FACTOR = 2
 """A node has stalled if more than so many gossip intervals have passed for each step of its heartbeat."""
@@ -263,7 +263,7 @@ class Life:
         self.stalled = since, until
         self.active_since = until
         stall = Absence(since, until, has_stalled=True)
-        if until - since >= _LEAST_PAUSE:
+        if until - since >= _MIN_PAUSE:
             if self.absences and self.absences[-1].since == since:
                 self.absences.pop()
             self.absences.append(stall)

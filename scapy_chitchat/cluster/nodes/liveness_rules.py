@@ -29,19 +29,19 @@ from scapy_chitchat.cluster.base.units import SECOND
 
 ROUNDS_UNTIL_SILENT = 5
 """The number of rounds without a message after which a node counts as silent."""
-_LEAST_SILENCE = 5 * SECOND
+_MIN_SILENCE = 5 * SECOND
 """The time for which networks and machines may stall without a problem, as gossip repeats everything."""
 _ROUNDS_UNTIL_GONE = 10
 """The rounds without a higher heartbeat after which a node is gone. A heartbeat reaches all nodes in about three."""
 _STATE_SILENCE = 10 * SECOND
 """The time after a node's last digest in which a state does not show it as dead."""
-_LEAST_SUMMARY_SILENCE = 10 * SECOND
+_MIN_SUMMARY_SILENCE = 10 * SECOND
 """The shortest silence after which summaries omit an observer, however short its rounds are."""
 
 
 def longest_silence(interval: int) -> int:
     """Return for how many nanoseconds a heartbeat may stop before the node counts as gone."""
-    return max(_LEAST_SILENCE, _ROUNDS_UNTIL_GONE * interval)
+    return max(_MIN_SILENCE, _ROUNDS_UNTIL_GONE * interval)
 
 
 def longest_pause(interval: int) -> int:
@@ -106,4 +106,4 @@ def counts_in_state(last_digest_at: int, now: int, interval: int) -> bool:
 
 def counts_in_summaries(last_digest_at: int, now: int, interval: int) -> bool:
     """Return whether an observer counts in metrics, in live views and in a diagnosis."""
-    return now - last_digest_at <= max(_LEAST_SUMMARY_SILENCE, ROUNDS_UNTIL_SILENT * interval)
+    return now - last_digest_at <= max(_MIN_SUMMARY_SILENCE, ROUNDS_UNTIL_SILENT * interval)

@@ -21,11 +21,11 @@ from scapy_chitchat.cluster.traffic.digests import EMPTY_DIGEST, Digest
 from scapy_chitchat.cluster.traffic.inbox import Delivered, Inbox, InboxResult
 from scapy_chitchat.cluster.traffic.peers import Peer
 
-_MOST_EARLIER = 16
+_MAX_EARLIER = 16
 """The number of own max_versions that are kept. They cover a longer time than a node waits for heartbeats."""
 _VERSIONS_PER_SILENCE = 12
-"""The number of own max_versions that are kept within ``longest_silence``. It must be below ``_MOST_EARLIER``."""
-_MOST_DROPPED = 64
+"""The number of own max_versions that are kept within ``longest_silence``. It must be below ``_MAX_EARLIER``."""
+_MAX_DROPPED = 64
 """The number of subjects that an observer no longer names, but that are kept. In larger clusters there are more."""
 _INITIAL_HEARTBEAT = 1
 """The heartbeat of a node before its first round, and before it reads a message."""
@@ -56,7 +56,7 @@ class Observer:
         """Whether the observer has sent a digest."""
         self.started_in_capture = False
         """Whether its first digest was that of a node that had just started."""
-        self.own_versions: deque[OwnVersion] = deque(maxlen=_MOST_EARLIER)
+        self.own_versions: deque[OwnVersion] = deque(maxlen=_MAX_EARLIER)
         self.dropped: dict[int, int] = {}
         """The subjects that its digests no longer name, each with the time of the first digest without the subject."""
 
@@ -154,7 +154,7 @@ class Observer:
 
     def limit_dropped(self) -> None:
         """Forget the subjects that were dropped first, if there are too many."""
-        while len(self.dropped) > _MOST_DROPPED and len(self.dropped) > len(self.last_digest):
+        while len(self.dropped) > _MAX_DROPPED and len(self.dropped) > len(self.last_digest):
             self.forget_subject(next(iter(self.dropped)))
 
     def forget_subject(self, subject: int) -> None:

@@ -18,7 +18,7 @@ from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.cluster.traffic.digests import Digest, Numbers, Replicas
 from scapy_chitchat.cluster.traffic.inbox import Delivered
 
-_MOST_CUTS = 8
+_MAX_CUTS = 8
 """The number of sections cut short, one after the other, whose senders are remembered."""
 
 
@@ -263,5 +263,5 @@ def gaps_after(gaps: Gaps, kind: Kind, section: ReadSection, sender_version: int
     if not gaps.cuts and sender_version <= reached:
         return gaps
     earlier_cuts = [(after, version) for after, version in gaps.cuts if after < version_before]
-    cuts = [*earlier_cuts, (version_before, sender_version)][-_MOST_CUTS:]
+    cuts = [*earlier_cuts, (version_before, sender_version)][-_MAX_CUTS:]
     return gaps._replace(cuts=tuple(cuts) if any(version > reached for _, version in cuts) else ())

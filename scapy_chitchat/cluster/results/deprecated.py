@@ -24,7 +24,7 @@ _Ending = Literal["came-back", "restarted", "forgotten"]
 
 _MANY_GENERATIONS = 5
 """The number of generations from which ``generations`` lists a node."""
-_LEAST_ANSWERS = 3
+_MIN_ANSWERS = 3
 """The number of answers from which ``response_times`` lists a pair."""
 
 
@@ -95,7 +95,7 @@ def with_former_fields(reach: Reach, tracker: Tracker, peers: Peers) -> Reach:
             pair_coverage(tracker.ids, source, destination, pair)
             for source, destination, pair in peers.pairs()
             if source != destination and source in live_generations and destination in live_generations
-            if len(pair.response_times) >= _LEAST_ANSWERS
+            if len(pair.response_times) >= _MIN_ANSWERS
         ],
     }
     result = ReachWithFormerFields(*reach)

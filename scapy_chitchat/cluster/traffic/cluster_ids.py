@@ -14,7 +14,7 @@ from scapy_chitchat.wire.protocol import MessageType
 if TYPE_CHECKING:
     from scapy_chitchat.capture import CapturedMessage
 
-MOST_ADDRESSES = 100_000
+MAX_ADDRESSES = 100_000
 """The number of addresses that ``Exchanges`` remembers. When there are more, all are forgotten."""
 
 
@@ -27,7 +27,7 @@ class Exchanges:
     def cluster_of(self, captured: CapturedMessage) -> str | None:
         """Return the cluster_id of a message; None if no Syn has named the cluster yet."""
         _, _, _, source, source_port, destination, port, data, _, _, _, _, _, network = captured.datagram
-        if len(self._peers) >= MOST_ADDRESSES:
+        if len(self._peers) >= MAX_ADDRESSES:
             self._peers = Peers(Roster())
         sender = self._peers.at(source, source_port, network)
         receiver = self._peers.at(destination, port, network)

@@ -66,7 +66,7 @@ def digest_size(syn_ack: CapturedMessage) -> int:
     return len(encode(Syn(record.version, digest=record.digest)))
 
 
-_MOST_LAYOUTS = 1024
+_MAX_LAYOUTS = 1024
 """The number of digest layouts that are remembered."""
 
 
@@ -123,7 +123,7 @@ class Roster(dict[tuple[str, int, str], int]):
 
     def _add_layout(self, outlined: DigestOutline) -> tuple[Places, tuple[int, ...] | None]:
         layout, _ = outlined
-        if len(self._layouts) >= _MOST_LAYOUTS:
+        if len(self._layouts) >= _MAX_LAYOUTS:
             self.forget_layouts()
         generations = tuple(map(self.__getitem__, layout.heads))
         last = {generation: place for place, generation in enumerate(generations)}
@@ -137,9 +137,9 @@ class Roster(dict[tuple[str, int, str], int]):
         self._places.clear()
 
 
-_MOST_SECTIONS = 20_000
+_MAX_SECTIONS = 20_000
 """The number of sections that are remembered."""
-_MOST_BYTES = 1 << 21
+_MAX_BYTES = 1 << 21
 """The bytes of the sections that are remembered. Their records take ten times as much."""
 
 
@@ -162,7 +162,7 @@ class Sections(dict[tuple[bytes, int], tuple[int, ReadSection]]):
         fatal = next((each.code for each in delta_remarks(items, protocol) if each.code in FATAL), "")
         numbers = node.last_gc_version, node.from_version_excluded
         read = ReadSection(id_of(node), *numbers, key_values, section.reached, fatal)
-        if len(self) >= _MOST_SECTIONS or self._bytes >= _MOST_BYTES:
+        if len(self) >= _MAX_SECTIONS or self._bytes >= _MAX_BYTES:
             self.clear()
             self._bytes = 0
         self._bytes += len(data)

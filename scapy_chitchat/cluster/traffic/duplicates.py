@@ -8,7 +8,7 @@ from collections import deque
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.traffic.requests import Pair
 
-_MOST_COPIED = 100_000
+_MAX_COPIED = 100_000
 """The number of messages of which a copy may come."""
 
 
@@ -34,7 +34,7 @@ class CopyFilter:
         if not is_syn_ack and not self._expects_copies(pair):
             return False
         recent, waiting = self._recent, self._waiting
-        while recent and (recent[0][0] < now - SECOND or len(recent) > _MOST_COPIED):
+        while recent and (recent[0][0] < now - SECOND or len(recent) > _MAX_COPIED):
             time, old = recent.popleft()
             since, is_single = waiting.get(old, (0, False))
             if since == time:

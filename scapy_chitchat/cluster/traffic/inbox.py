@@ -17,9 +17,9 @@ import msgspec
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.cluster.traffic.digests import Digest
 
-MOST_MESSAGES = 1024
+MAX_MESSAGES = 1024
 """The number of messages that can wait at one node. The buffer of a socket holds fewer."""
-MOST_BYTES = 1 << 20
+MAX_BYTES = 1 << 20
 """The bytes of messages from which on a node's socket drops new ones."""
 _SEVERAL = 4
 """How many times the least delay a message from far may take."""
@@ -171,7 +171,7 @@ class Inbox:
 
     def put(self, message: Delivered) -> bool:
         """Add a message. Return False if the inbox is full: the socket of a paused node drops messages then, too."""
-        if len(self.waiting) >= MOST_MESSAGES or self._bytes >= MOST_BYTES:
+        if len(self.waiting) >= MAX_MESSAGES or self._bytes >= MAX_BYTES:
             return False
         self.waiting.append(message)
         self._bytes += message.length

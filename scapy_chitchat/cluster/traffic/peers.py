@@ -22,7 +22,7 @@ from scapy_chitchat.cluster.traffic.inbox import Inbox
 from scapy_chitchat.cluster.traffic.requests import RECENT, Pair
 from scapy_chitchat.net.addresses import join_address
 
-_MOST_PAIRS = 100_000
+_MAX_PAIRS = 100_000
 """The number of address pairs that are remembered. When there are more, all are forgotten."""
 
 
@@ -128,7 +128,7 @@ class Peers:
             destination = destination if generation is None else self._peer_of[generation]
         pair = self._pairs.get((source, destination))
         if pair is None:
-            if len(self._pairs) >= _MOST_PAIRS:
+            if len(self._pairs) >= _MAX_PAIRS:
                 self._pairs.clear()
             pair = Pair.between(source, destination)
             self._pairs[source, destination] = pair

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 LATEST = 10 * SECOND
 """The largest delay of a datagram."""
-_MOST_UNMATCHED = 64
+_MAX_UNMATCHED = 64
 """The number of answers without a known request that are remembered."""
 _FAR = 5 * MILLISECOND
 """The response time above which a node is far."""
@@ -37,11 +37,11 @@ _FARTHEST = SECOND
 """The response time above which a node is not far, but catches up after a pause."""
 _MOMENT = 50 * MILLISECOND
 """The time after a measured answer in which no other is measured: a node that stalled answers many at once."""
-_MOST_TIMES = 15
+_MAX_TIMES = 15
 """The number of response times that are kept."""
 _ENOUGH = 5
 """The number of last answers that show how far a node is. A link may become slow."""
-_MOST_OUTCOMES = 128
+_MAX_OUTCOMES = 128
 """The number of requests of a pair whose outcomes are remembered."""
 FITS_ALWAYS = 1200
 """The bytes up to which no network drops a message for its size. IPv6 demands 1,280 with the headers."""
@@ -231,7 +231,7 @@ class Pair:
         if request is None:
             self.message_missed()
             self.unmatched_answers.append(now)
-            del self.unmatched_answers[:-_MOST_UNMATCHED]
+            del self.unmatched_answers[:-_MAX_UNMATCHED]
             return None
         waiting = self.open_requests
         while waiting[0].time < request.time - LATEST:  # much older requests will not be answered any more
@@ -242,7 +242,7 @@ class Pair:
             self.next_sample = now + _MOMENT
             times, response_time = self.response_times, now - request.time
             times.append(response_time)
-            del times[:-_MOST_TIMES]
+            del times[:-_MAX_TIMES]
             if response_time > _FAR or self.delay:
                 fastest = min(times[-_ENOUGH:])
                 self.delay = fastest if _FAR < fastest < _FARTHEST and len(times) >= _ENOUGH else 0
@@ -264,7 +264,7 @@ class Pair:
             is_unread,
         )
         self.outcomes.append(outcome)
-        if len(self.outcomes) > _MOST_OUTCOMES or self.outcomes[0].time < time - RECENT:
+        if len(self.outcomes) > _MAX_OUTCOMES or self.outcomes[0].time < time - RECENT:
             del self.outcomes[0]
         if response_time is None or response_time >= SLOW:
             self.troubled_at = time
@@ -305,11 +305,11 @@ class Pair:
         return request.kind == "Syn" and not self.back.messages and self.source.refused_at >= request.time
 
 
-_LEAST_PATIENCE = SECOND
+_MIN_PATIENCE = SECOND
 """The shortest time after which a request counts as unanswered."""
 _PATIENT_ROUNDS = 3
 """The number of rounds after which a request counts as unanswered."""
-_MOST_REQUESTS = 100_000
+_MAX_REQUESTS = 100_000
 """The number of requests that can wait."""
 
 
@@ -325,9 +325,9 @@ class OpenRequests:
     def add(self, request: Delivered, pair: Pair, interval: int) -> None:
         """Add a Syn or SynAck to the open requests. It may wait for its answer for some gossip rounds."""
         patience = _PATIENT_ROUNDS * interval
-        due = request.time + (patience if patience > _LEAST_PATIENCE else _LEAST_PATIENCE)
+        due = request.time + (patience if patience > _MIN_PATIENCE else _MIN_PATIENCE)
         self._due.append((due, request, pair))
-        if len(self._due) > _MOST_REQUESTS:
+        if len(self._due) > _MAX_REQUESTS:
             self._due.popleft()
         self.next_due = self._due[0][0]
 

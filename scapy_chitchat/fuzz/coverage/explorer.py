@@ -17,7 +17,7 @@ from scapy_chitchat.records.codec import encode
 ORDINARY = 300
 """Number of ordinary messages whose coverage the report compares with that of hostile cases."""
 
-MOST_SECONDS = 0.05
+MAX_SECONDS = 0.05
 """Processor time of the target above which a case is not kept: hundreds of cases made from it would cost as much."""
 
 
@@ -80,7 +80,7 @@ class Explorer:
                 start()
                 return ()
             reached = wanted & self.coverage.reached_now()
-            if reached and self._target.cpu_seconds() - before < MOST_SECONDS:
+            if reached and self._target.cpu_seconds() - before < MAX_SECONDS:
                 lines = sorted({f"{place.file}:{place.start[0]}" for place in reached})
                 self.corpus.add(case, self._target.context, f"reaches {', '.join(lines[:8])}")
                 wanted -= reached

@@ -41,7 +41,7 @@ from scapy_chitchat.util.text import counted, one_line, printable
 FORMAT = Format("scapy-chitchat.finding", 1)
 """The format of a finding's folder, as in finding.json. A file without a format is of version 1."""
 
-MOST_CULPRITS = 2
+MAX_CULPRITS = 2
 """The most members that one cause names."""
 
 CASE_PORT = 7281
@@ -117,7 +117,7 @@ class CampaignFinding(msgspec.Struct):
     def cause(self) -> str:
         """A description of what makes the node fail. Empty unless the cause was proven, meaning that the failure was
         reproduced and a control test without the fault passed."""
-        is_proven = self.reproduced and not self.unfinished and len(self.deviations) <= MOST_CULPRITS
+        is_proven = self.reproduced and not self.unfinished and len(self.deviations) <= MAX_CULPRITS
         return "; and ".join(self.deviations.values()) if is_proven else ""
 
     @property

@@ -26,7 +26,7 @@ T = TypeVar("T")
 LARGEST_NARROWED = 2**20
 """Bytes of a stream above which the values of a message are not changed: each try would take a node seconds."""
 
-MOST_PARTS = 12
+MAX_PARTS = 12
 """The number of operations or digest entries whose values are simplified."""
 
 VERSIONS = ("version", "max_version", "last_gc_version", "from_version_excluded")
@@ -70,7 +70,7 @@ class Reducer:
         self.steps.append(self.messages)
         self._change_each(self._simplify_values)
         self.steps.append(self.messages)
-        if len(self.messages) <= MOST_PARTS:
+        if len(self.messages) <= MAX_PARTS:
             self._go_on = lambda: True  # one more try for each message is worth the time
         self._change_each(self._compress)
         self.steps.append(self.messages)
@@ -159,9 +159,9 @@ class Reducer:
         fewest(joined(kept_sections), lambda kept: keep_if_fails(_with(message, delta=kept)), self._go_on)
 
     def _simplify_values(self, message: Message, keep_if_fails: MessageFails) -> None:
-        """Try simpler values in the first MOST_PARTS items of the message's digest, and of its delta."""
+        """Try simpler values in the first MAX_PARTS items of the message's digest, and of its delta."""
         for name in ("digest", "delta"):
-            for index in range(min(len(getattr(message, name, ())), MOST_PARTS)):
+            for index in range(min(len(getattr(message, name, ())), MAX_PARTS)):
                 for field in _encoded_fields(getattr(message, name)[index]):
                     old = getattr(getattr(message, name)[index], field)
                     for value in HIGH_VERSIONS if self._writes and field in VERSIONS else simpler(old, field):

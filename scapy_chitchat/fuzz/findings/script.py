@@ -88,7 +88,7 @@ if __name__ == "__main__":
 
 def as_python(messages: CaseMessages, *comments: str) -> str:
     """Return a Python program that builds messages and prints them in hex. It begins with the comments."""
-    items = (f"    {_python_item(message, as_layers=len(messages) <= MOST_READABLE)}" for message in messages)
+    items = (f"    {_python_item(message, as_layers=len(messages) <= MAX_READABLE)}" for message in messages)
     has_pauses = any(isinstance(message, Pause) for message in messages)
     program = _PROGRAM_WITH_PAUSES + _PRINT_WITH_PAUSES if has_pauses else _PROGRAM
     return program.format(comments=_comment(comments), items="\n".join(items))
@@ -147,7 +147,7 @@ def _python_item(message: bytes, *, as_layers: bool) -> str:
     return f"bytes.fromhex({message.hex()!r}),"
 
 
-MOST_READABLE, LARGEST_READABLE = 12, 32 * 1024
+MAX_READABLE, LARGEST_READABLE = 12, 32 * 1024
 """The most messages of a case, and bytes of a stream, that are written as layers. More would take seconds to write."""
 
 _NAMES = {

@@ -46,7 +46,7 @@ QUICK_SECONDS = 3.0
 AHEAD = 1000
 """How far to raise the versions of a case if the target may have written more since the case was made."""
 
-LONGEST_WAIT, LEAST_WAIT, WAIT_TIMES = 1.5, 0.1, 6
+LONGEST_WAIT, MIN_WAIT, WAIT_TIMES = 1.5, 0.1, 6
 """Seconds to wait for a target that does not fail at once: somewhat more than six times its delay."""
 
 LOOK_EVERY = 2.0
@@ -118,7 +118,7 @@ def _narrow(trial: Trial, history: CaseMessages, seconds: float, tell: Callable[
     if start is None and finding.kind == "panic":  # a node may end or fall silent without a case, if one waits for long
         trial.waits = LONGEST_WAIT
         start = next((case for case in (finding.messages, history) if case and fails(case)), None)
-        finding.waits = trial.waits = min(trial.waited * WAIT_TIMES + LEAST_WAIT, LONGEST_WAIT) if start else 0.0
+        finding.waits = trial.waits = min(trial.waited * WAIT_TIMES + MIN_WAIT, LONGEST_WAIT) if start else 0.0
     steps = [finding.messages]
     if start is not None and finding.kind == "amplification":  # the smallest known messages show the same
         steps = [*smaller_amplifiers(fails), start]
@@ -180,8 +180,8 @@ def failing_form(
     for number, trial in enumerate(patient_trials(target, finding)):
         trial.is_started = is_started and number == 0
         if trial.fails(trial.finding.messages, target.patience):
-            waits = min(trial.waits, max(finding.waits, trial.waited * WAIT_TIMES + LEAST_WAIT))
-            waits = waits if trial.waited > LEAST_WAIT else finding.waits
+            waits = min(trial.waits, max(finding.waits, trial.waited * WAIT_TIMES + MIN_WAIT))
+            waits = waits if trial.waited > MIN_WAIT else finding.waits
             return structs.replace(trial.finding, waits=waits, stderr=trial.stderr)
         if others is not None:
             others += trial.other_failures

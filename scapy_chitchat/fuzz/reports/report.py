@@ -132,7 +132,7 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
             crate_version=source.version,
             file=source.file,
             line=source.line,
-            stderr=excerpt(finding.stderr, MOST_STDERR),
+            stderr=excerpt(finding.stderr, MAX_STDERR),
             unfinished=finding.unfinished,
             unconfirmed=not finding.tries,
             title=finding.title,
@@ -167,7 +167,7 @@ def describe_finding(finding: ReportedFinding, *, has_command: bool) -> str:
     return "\n".join(map(one_line, lines))
 
 
-MOST_STDERR = 4000
+MAX_STDERR = 4000
 """Characters of a target's log that a report contains. The finding's folder has more."""
 
 

@@ -49,10 +49,10 @@ STALLED = 0.5
 LARGEST_BATCH = 128
 """The most cases between two probes. A batch doubles while the target is quick."""
 
-MOST_ATTEMPTS = 4
+MAX_ATTEMPTS = 4
 """Number of batches with the same failure that are reduced as long as none gives a reproducible case."""
 
-LEAST_WEIGHT = 25
+MIN_WEIGHT = 25
 """The lowest weight of a strategy. At the start it is 100 times its share."""
 
 UNTRIED_SHARE = 25
@@ -205,7 +205,7 @@ class BatchSender:
         """
         weight = self._weights.get(batch.strategy)
         if weight and not batch.is_single_case:
-            self._weights[batch.strategy] = max(int(weight * factor), LEAST_WEIGHT)
+            self._weights[batch.strategy] = max(int(weight * factor), MIN_WEIGHT)
 
     # --- failures ---
 
@@ -215,7 +215,7 @@ class BatchSender:
         earlier = self._findings.of(failure)
         # another case is only reduced if none was reproducible until now
         is_settled = earlier and (earlier.confirmed or earlier.deviations or earlier.known or earlier.of_crate)
-        if earlier and (is_settled or earlier.seen >= MOST_ATTEMPTS or not self._target.launcher.command):
+        if earlier and (is_settled or earlier.seen >= MAX_ATTEMPTS or not self._target.launcher.command):
             earlier.seen += 1
             self._lower_weight(batch, 0.5 if earlier.of_crate else 0.8)
         else:
@@ -231,11 +231,11 @@ class BatchSender:
         """Return True if oracles should look for failures of this group.
 
         They always look for restarts, and for everything if the user's check may fail because of it. They look for
-        another group until it has a finding, or MOST_ATTEMPTS failures that no fresh target repeated.
+        another group until it has a finding, or MAX_ATTEMPTS failures that no fresh target repeated.
         """
         if group == RESTARTED.group or self._target.launcher.check:
             return True
-        return not (self._findings.has(group) or self._progress.suspicions[group] >= MOST_ATTEMPTS)
+        return not (self._findings.has(group) or self._progress.suspicions[group] >= MAX_ATTEMPTS)
 
     def _take_verdicts(self, failures: Sequence[Failure], batch: CaseBatch) -> None:
         """Add a finding for each failure that fresh targets repeat. Count the other failures as suspicions."""
@@ -246,7 +246,7 @@ class BatchSender:
             if earlier := self._findings.of(failure):
                 earlier.seen += 1
                 continue
-            if suspicions[failure.group] < MOST_ATTEMPTS:
+            if suspicions[failure.group] < MAX_ATTEMPTS:
                 finding = self._add_finding(failure, batch, context)
                 if finding.confirmed or finding.known or self._is_kept(finding, lived):
                     continue

@@ -27,7 +27,7 @@ from scapy_chitchat.util.workers import Worker
 AHEAD = 8
 """Number of batches that are ordered ahead."""
 
-MOST_WAITING = 0.3
+MAX_WAITING = 0.3
 """Seconds that the pauses of a batch may take together, if it has several cases."""
 
 
@@ -69,7 +69,7 @@ class CaseBatch(NamedTuple):
 def _fits(messages: Sequence[bytes]) -> bool:
     """Return True if the target's socket can hold all messages, and the pauses between them are short enough."""
     is_small = len(messages) <= QUEUE_MESSAGES and sum(map(len, messages)) <= QUEUE_BYTES
-    return is_small and pause_seconds(messages) <= MOST_WAITING
+    return is_small and pause_seconds(messages) <= MAX_WAITING
 
 
 def shares_of(cases: int, strategies: Sequence[str]) -> dict[str, int]:

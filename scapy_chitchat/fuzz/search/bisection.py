@@ -7,7 +7,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Sequence
 from typing import TypeVar
 
-from scapy_chitchat.fuzz.findings.finding import MOST_CULPRITS
+from scapy_chitchat.fuzz.findings.finding import MAX_CULPRITS
 
 Member = TypeVar("Member")
 
@@ -40,7 +40,7 @@ def first_culprit(
 def fewest(suspects: Sequence[Member], fails: Callable[[list[Member]], bool]) -> list[Member]:
     """Return the earliest members that have failed together in the last test, or none if it takes too many."""
     needed: list[Member] = []
-    while suspects and len(needed) < MOST_CULPRITS:
+    while suspects and len(needed) < MAX_CULPRITS:
         last = _end_of_failing_start(suspects, needed, fails)
         needed, suspects = [suspects[last], *needed], suspects[:last]
         if fails(needed):

@@ -22,7 +22,7 @@ from scapy_chitchat.fuzz.targets.target import Target
 NEW_SHARE, LISTED_SHARE = 1 / 3, 1 / 40
 """The share of the time that is left which a new finding gets, and one of the crate or allowed by the protocol."""
 
-LEAST_SECONDS = 3.0
+MIN_SECONDS = 3.0
 """Seconds that a new finding gets at least, as long as so many are left."""
 
 HURRIED_SECONDS = 0.3
@@ -173,10 +173,10 @@ class Findings:
         if is_minor:
             return left * LISTED_SHARE
         if self.plan.stop_on_first:
-            return max(left, LEAST_SECONDS)
+            return max(left, MIN_SECONDS)
         if len(self.progress.by_strategy) < len(self.plan.strategies or STRATEGIES):
             return left * NEW_SHARE  # some strategies still wait for their first case
-        return min(left, max(left * NEW_SHARE, LEAST_SECONDS, ONE_TRY * self._target.starter.start_seconds))
+        return min(left, max(left * NEW_SHARE, MIN_SECONDS, ONE_TRY * self._target.starter.start_seconds))
 
     @contextmanager
     def reducing(self) -> Iterator[None]:

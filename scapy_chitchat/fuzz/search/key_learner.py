@@ -16,7 +16,7 @@ from scapy_chitchat.records.identity import ChitchatId
 SETTLING = 6.0
 """The most seconds for which the first node is watched for further keys after its check has passed."""
 
-MOST_REPEATS = 4
+MAX_REPEATS = 4
 """How often late keys make the tests begin again. Some nodes have keys that look new in each start."""
 
 _LOOK_EVERY = 0.25
@@ -60,7 +60,7 @@ class KeyLearner:
         own_ops = [KeyValueOp(key, value, 1, "Set") for key, value in own.items()]
         captured, self._captured = [op for op in self._captured if op.key not in own], []
         self._repeats += has_changed
-        has_changed = has_changed and self._repeats <= MOST_REPEATS
+        has_changed = has_changed and self._repeats <= MAX_REPEATS
         # the node's own values count more than the capture's
         self._on_keys(self.real.learn([*own_ops, *ops, *captured, *own_ops]), has_changed)
         return has_changed

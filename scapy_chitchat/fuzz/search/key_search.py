@@ -25,7 +25,7 @@ from scapy_chitchat.fuzz.strategies.draw import Context, Draw
 from scapy_chitchat.fuzz.strategies.keys import PLAIN, Deviation
 from scapy_chitchat.fuzz.targets.target import Target
 
-MOST_WITHOUT_RESTART = 200
+MAX_WITHOUT_RESTART = 200
 """The most deviations for a node that the fuzzer cannot restart: it keeps all members."""
 
 DRAWN = 500
@@ -73,7 +73,7 @@ class KeySearch:
             Stage.SLOW: is_patient,
         }
         stages = [stage for stage in Stage if wanted[stage]]
-        room = min(math.inf if most is None else most, math.inf if target.launcher.command else MOST_WITHOUT_RESTART)
+        room = min(math.inf if most is None else most, math.inf if target.launcher.command else MAX_WITHOUT_RESTART)
         self.schedule = Schedule(stages if target.launcher.command else stages[-1:], room)
         self._target = target
         self._findings = findings

@@ -10,7 +10,7 @@ After the first minute, explaining comes first: a finding without a cause is of 
 
 The first tests wait for application timers of up to 5 s, and later ones for up to 10 s. A key counts as tested once a
 live member has had a faulty version of it for one whole wait. When a real value changes shape, as from ``loading`` to
-``ready``, its key is tested again, for up to ``MOST_SHAPES`` shapes.
+``ready``, its key is tested again, for up to ``MAX_SHAPES`` shapes.
 """
 
 from __future__ import annotations

@@ -31,10 +31,10 @@ from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.records.sections import delta_of
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 
-MOST_KEYS, MOST_ALIKE, MOST_BYTES = 64, 16, 32 * 1024
+MAX_KEYS, MAX_ALIKE, MAX_BYTES = 64, 16, 32 * 1024
 """The most keys of a member, the most whose names differ only in their numbers, and the size of all of them."""
 
-MOST_SHAPES = 4
+MAX_SHAPES = 4
 """The most shapes of one key's value that get deviations. A growing list has a new shape with each item."""
 
 VARIANT_BYTES = 32 * 2**20
@@ -147,7 +147,7 @@ def describes_plain_member(text: str) -> bool:
     return text in exact or text.startswith((f"a member {_ALMOST_REAL}", f"a second member {_ALMOST_REAL}"))
 
 
-@lru_cache(maxsize=4 * MOST_KEYS)
+@lru_cache(maxsize=4 * MAX_KEYS)
 def kind_of(key: str, number: str = "0") -> str:
     """Return what a key shares with those that differ only in their numbers and ids."""
     return re.sub(r"[^\W_]*\d[^\W_]*", number, key)
@@ -202,12 +202,12 @@ class RealKeys:
                 continue
             alike = self._alike.setdefault(kind_of(key), [])
             size = sum(map(len, self.values.values())) + len(value) - len(self.values.get(key, ""))
-            has_room = key in self.values or (len(self.values) < MOST_KEYS and len(alike) < MOST_ALIKE)
+            has_room = key in self.values or (len(self.values) < MAX_KEYS and len(alike) < MAX_ALIKE)
             if op.status == "Delete" or not key:
                 continue
             if not alike:
                 self.seen_parts[key] = None
-            if not has_room or size > MOST_BYTES:
+            if not has_room or size > MAX_BYTES:
                 continue
             if key not in self.values:
                 alike.append(key)
@@ -234,7 +234,7 @@ class RealKeys:
         for key, shapes in self._shapes.items():
             if key not in self.values:
                 continue
-            keeps_changing = len(shapes) >= MOST_SHAPES
+            keeps_changing = len(shapes) >= MAX_SHAPES
             if key not in earlier:
                 deviations.append(Deviation(key))
             elif not keeps_changing and _shape_of(earlier[key]) != _shape_of(self.values[key]):
@@ -244,7 +244,7 @@ class RealKeys:
     def _take_shape(self, key: str) -> bool:
         """Note the shape of a key's present value. Return True if it is new, and should get deviations."""
         shape, known = _shape_of(self.values[key]), self._shapes.setdefault(key, set())
-        if shape in known or len(known) >= MOST_SHAPES:
+        if shape in known or len(known) >= MAX_SHAPES:
             return False
         known.add(shape)
         return True
@@ -292,7 +292,7 @@ class RealKeys:
         for wrong in wrong_texts:
             if (
                 hash(wrong.text) in hashes
-                or len(wrong.text.encode()) > MOST_BYTES
+                or len(wrong.text.encode()) > MAX_BYTES
                 or (wrong.is_extra and self._is_fixed)
             ):
                 continue

@@ -38,7 +38,7 @@ LONGEST = 24
 CAPTURED = 6
 """The most messages in a row that are taken from a capture: two handshakes."""
 
-MOST_READ = 64 * 1024
+MAX_READ = 64 * 1024
 """Messages with longer streams are not changed as records."""
 
 NUMBERED: dict[type[Item], tuple[str, ...]] = {
@@ -86,7 +86,7 @@ def _insert_pause(draw: Draw, messages: list[bytes]) -> list[bytes]:
 
 
 def _change_records(
-    change: Callable[[Message], Message], messages: Sequence[bytes], first: int = 0, limit: int = MOST_READ
+    change: Callable[[Message], Message], messages: Sequence[bytes], first: int = 0, limit: int = MAX_READ
 ) -> list[bytes]:
     """Decode the messages from index ``first`` on, and change each with ``change``. Return all messages, encoded.
 

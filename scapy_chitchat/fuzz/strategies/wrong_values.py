@@ -20,7 +20,7 @@ from scapy_chitchat.net.hosts import has_host
 Fault = Literal["absent", "malformed", "small", "large", "other"]
 """What is wrong with a value. Values with the same fault in the same part mostly meet the same bug."""
 
-MOST_PARTS, DEEPEST = 8, 3
+MAX_PARTS, DEEPEST = 8, 3
 """How many parts of a value ``fuzz generate`` makes wrong, and how many levels of parts within parts."""
 
 DEEPEST_JSON = 30
@@ -128,9 +128,7 @@ def parts(value: str, separator: str, depth: int = 0, first: int = 0) -> Iterato
     def joined(*texts: str) -> str:
         return separator.join((*kept, *texts))
 
-    yield from _all(
-        "absent", *(joined(*rest[:count]) for count in range(1, min(len(rest), MOST_PARTS))), joined("", "")
-    )
+    yield from _all("absent", *(joined(*rest[:count]) for count in range(1, min(len(rest), MAX_PARTS))), joined("", ""))
     yield from _all("other", joined(*rest, *rest), joined(*reversed(rest)), joined(*rest, ""))
     yield from _all("large", joined(*rest[:1] * 300))
     shapes = set()
@@ -138,7 +136,7 @@ def parts(value: str, separator: str, depth: int = 0, first: int = 0) -> Iterato
         shape = re.sub(r"\d+", "0", item) if separator in ",;|" else index  # the items of a list are read alike
         if shape not in shapes:
             shapes.add(shape)
-            wrong = _extra(wrong_values(item, depth + 1), index >= MOST_PARTS)
+            wrong = _extra(wrong_values(item, depth + 1), index >= MAX_PARTS)
             yield from _within(index, joined(*rest[:index], ""), wrong, separator.join(("", *rest[index + 1 :])))
 
 
@@ -199,4 +197,4 @@ def _json_parts(whole: Any, names: Sequence[Any], depth: int) -> Iterator[Wrong]
         del changed[name]
         absent = [] if is_array else [Wrong(_dumps(changed), "absent", f"/{name}")]
         wrong = chain(absent, _within(name, before, _json(whole[name], depth + 1), after))
-        yield from _extra(wrong, depth >= DEEPEST or place >= (1 if is_array else MOST_PARTS))
+        yield from _extra(wrong, depth >= DEEPEST or place >= (1 if is_array else MAX_PARTS))

@@ -41,7 +41,7 @@ ASK_AGAIN, LONGEST_PAUSE = 0.25, 1.0
 ANSWER_TRIES = 8
 """The number of times that a question about certain generations is asked."""
 
-HEARTBEAT_SECONDS, MOST_HEARTBEATS = 0.3, 20
+HEARTBEAT_SECONDS, MAX_HEARTBEATS = 0.3, 20
 """Seconds between the heartbeats that make a node send a Syn, and their number. It gossips about once a second."""
 
 DEAD_STEPS = 5
@@ -228,7 +228,7 @@ def learn_cluster_id(node: Address, local_address: Address) -> str | None:
         member_socket.setblocking(False)
         member_socket.bind((host, 0, *zone))
         member = ChitchatId(OBSERVER, time.time_ns(), join_address(host, member_socket.getsockname()[1]))
-        for step in range(1, MOST_HEARTBEATS + 1):
+        for step in range(1, MAX_HEARTBEATS + 1):
             # A lone node also gossips with a dead member. A live one without keys might crash its application.
             heartbeat = max(step - DEAD_STEPS + 1, 1)
             with suppress(ConnectionRefusedError):

@@ -17,7 +17,7 @@ from scapy_chitchat.fuzz.strategies.field_order import with_sorted_fields
 
 Keys = Mapping[str, str]
 
-MOST_CHANGES = 12
+MAX_CHANGES = 12
 """The number of times that a starting node changes the look of its keys. A node with more changes never settles."""
 
 LONGEST_START = 12.0
@@ -110,7 +110,7 @@ class StartupWatch:
         if present <= self._seen:
             return False
         self._changes += 1
-        self._never_settles = self._changes > MOST_CHANGES
+        self._never_settles = self._changes > MAX_CHANGES
         if self._never_settles:
             late.clear()
             return False

@@ -13,7 +13,7 @@ from msgspec import structs
 
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.failures.titles import title_of
-from scapy_chitchat.fuzz.findings.finding import MOST_CULPRITS, CampaignFinding, write_finding
+from scapy_chitchat.fuzz.findings.finding import MAX_CULPRITS, CampaignFinding, write_finding
 from scapy_chitchat.fuzz.findings.trial import (
     CONFIRM_SECONDS,
     Trial,
@@ -89,7 +89,7 @@ class Minimization:
         control = sum(trial.seconds for trial in patient_trials(self._target, self.finding))
         tries = len(self.finding.deviations).bit_length() + 1
         # one search shows that no single member is to blame, and each member of the pair takes another
-        searches = 1 + MOST_CULPRITS if self.finding.deviations else 1
+        searches = 1 + MAX_CULPRITS if self.finding.deviations else 1
         return 10 * math.ceil((spent + searches * (tries * one_try + control)) / 10)
 
     def _find_cause(self, tell: Callable[[str], None]) -> None:

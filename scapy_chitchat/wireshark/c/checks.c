@@ -4,7 +4,7 @@
  * each item in which nothing was wrong; its branch of the tree is the reader's.
  */
 
-#define MOST_CHANGES @MOST_CHANGES@ /* that Info shows */
+#define MAX_CHANGES @MAX_CHANGES@ /* that Info shows */
 #define TELLING_KEY "@TELLING_KEY@" /* Info shows this one even among many */
 
 /* A key-value, and the name of its node. */
@@ -14,7 +14,7 @@ typedef struct {
 
 typedef struct {
     unsigned count;
-    change_t each[MOST_CHANGES];
+    change_t each[MAX_CHANGES];
 } changes_t;
 
 struct checks {
@@ -217,7 +217,7 @@ static const text_t *section_around(reader_t *reader, struct checks *checks, uns
 
 static void add_change(changes_t *changes, change_t change)
 {
-    if (changes->count < MOST_CHANGES)
+    if (changes->count < MAX_CHANGES)
         changes->each[changes->count++] = change;
 }
 

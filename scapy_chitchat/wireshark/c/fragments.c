@@ -4,7 +4,7 @@
  * only a postdissector sees it. That also tells pairing.c when a frame ends. It adds nothing to the tree.
  */
 
-#define MOST_HEADERS @MOST_HEADERS@ /* bytes before a message, with those of a tunnel */
+#define MAX_HEADERS @MAX_HEADERS@ /* bytes before a message, with those of a tunnel */
 #define UDP_HEADER 8 /* two ports, the length, a checksum */
 
 static bool has_message; /* in the present frame */
@@ -18,7 +18,7 @@ static int dissect_fragment(tvbuff_t *tvb, packet_info *pinfo, proto_tree *tree 
     end_frame(pinfo->num);
     if (had_message)
         return 0;
-    const int size = (int)MIN(tvb_captured_length(tvb), MOST_HEADERS);
+    const int size = (int)MIN(tvb_captured_length(tvb), MAX_HEADERS);
     int at = UDP_HEADER;
     while (at + HEADER_SIZE <= size && tvb_get_letohs(tvb, at) != FIELDS_OF_CHITCHAT[0].expected)
         at++;

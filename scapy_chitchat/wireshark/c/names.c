@@ -5,7 +5,7 @@
  * The top of lua/names.lua states the rules.
  */
 
-#define MOST_KEPT (256 * 1024 * 1024) /* bytes about nodes: hostile digests may name any number */
+#define MAX_KEPT (256 * 1024 * 1024) /* bytes about nodes: hostile digests may name any number */
 
 /* Who a node is, as in its identity on the wire. */
 typedef struct {
@@ -77,7 +77,7 @@ struct speaker {
     int own; /* the place of its own entry there, or -1 */
 };
 
-static generation_t stranger; /* all generations behind MOST_KEPT */
+static generation_t stranger; /* all generations behind MAX_KEPT */
 static wmem_map_t *generations, *speakers, *nodes;
 static size_t bytes_kept;
 
@@ -264,7 +264,7 @@ static void hear_answer(speaker_t *speaker, uint32_t frame, uint32_t asked_in)
 static digest_t keep_digest(const digest_t *digest)
 {
     const size_t size = digest->count * sizeof(entry_t);
-    if (size == 0 || bytes_kept + size > MOST_KEPT)
+    if (size == 0 || bytes_kept + size > MAX_KEPT)
         return (digest_t){ 0, NULL };
     bytes_kept += size;
     return (digest_t){ digest->count, (entry_t *)wmem_memdup(wmem_file_scope(), digest->entries, size) };
@@ -280,7 +280,7 @@ static void drop_digest(const digest_t *digest)
 static generation_t *meet_generation(const message_t *message, const identity_t *identity)
 {
     generation_t *generation = (generation_t *)wmem_map_lookup(generations, identity);
-    if (generation || bytes_kept > MOST_KEPT)
+    if (generation || bytes_kept > MAX_KEPT)
         return generation ? generation : &stranger;
     bytes_kept += sizeof(generation_t) + sizeof(speaker_t) + identity->node_id.size;
     generation = wmem_new0(wmem_file_scope(), generation_t);
@@ -423,7 +423,7 @@ static const entry_t *hear_digest(const message_t *message, speaker_t *speaker, 
     return speaker->own >= 0 && (unsigned)speaker->own < digest->count ? &digest->entries[speaker->own] : NULL;
 }
 
-#define MOST_RESTARTS @MOST_NAMED@ /* of one message */
+#define MAX_RESTARTS @MAX_NAMED@ /* of one message */
 
 /* The identities in a digest that are new for a node that an earlier frame had in this cluster, or NULL. An older one is
  * new only if it is the sender's `own`, as after a clock was set back: others may just remember it. */
@@ -438,7 +438,7 @@ static wmem_array_t *restarts_in(const digest_t *digest, const text_t *cluster, 
         const identity_t *identity = &generation->identity;
         const identity_t key = { identity->node_id, wmem_strong_hash(cluster->bytes, cluster->size), *cluster, 0 };
         node_t *node = (node_t *)wmem_map_lookup(nodes, &key);
-        if (!node && bytes_kept <= MOST_KEPT) {
+        if (!node && bytes_kept <= MAX_KEPT) {
             bytes_kept += sizeof *node;
             node = wmem_new(wmem_file_scope(), node_t);
             *node = (node_t){ key, identity->generation_id, frame, NULL };
@@ -447,7 +447,7 @@ static wmem_array_t *restarts_in(const digest_t *digest, const text_t *cluster, 
                    && (identity->generation_id > node->youngest || generation == own)) {
             if (node->frame < frame && !found)
                 found = wmem_array_new(wmem_file_scope(), sizeof(identity_t));
-            if (node->frame < frame && wmem_array_get_count(found) < MOST_RESTARTS)
+            if (node->frame < frame && wmem_array_get_count(found) < MAX_RESTARTS)
                 wmem_array_append(found, identity, 1);
             node->youngest = identity->generation_id;
             node->frame = frame;

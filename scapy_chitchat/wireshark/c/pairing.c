@@ -5,10 +5,10 @@
 
 #define TOGETHER @TOGETHER@ /* seconds within which a near node answers */
 #define COPIED_WITHIN @COPIED_WITHIN@ /* seconds from a message to its copy */
-#define MOST_BETWEEN @MOST_BETWEEN@ /* and messages */
-#define MOST_WAITING @MOST_WAITING@ /* requests in a flow */
+#define MAX_BETWEEN @MAX_BETWEEN@ /* and messages */
+#define MAX_WAITING @MAX_WAITING@ /* requests in a flow */
 #define WARM_UP @WARM_UP@ /* seconds in which an answer may be for a request from before the capture */
-#define MOST_SKEW @MOST_SKEW@ /* seconds between the clocks of merged captures */
+#define MAX_SKEW @MAX_SKEW@ /* seconds between the clocks of merged captures */
 #define SILENT_AFTER @SILENT_AFTER@ /* requests */
 #define EXCUSES_LOSS @EXCUSES_LOSS@ /* seconds around a gap */
 #define EXCUSES_SILENCE @EXCUSES_SILENCE@
@@ -91,7 +91,7 @@ static unsigned late_after_ms = @LATE_AFTER@; /* a preference */
 static struct {
     sighting_t *sighting;
     text_t bytes;
-} recent[MOST_BETWEEN];
+} recent[MAX_BETWEEN];
 static unsigned recent_count;
 
 static unsigned hash_direction(const void *direction)
@@ -223,7 +223,7 @@ static void end_silence(flow_t *flow)
 /* Rule 6: counts a request. Gives the frame since which its destination is silent, or 0. A new generation starts from zero. */
 static uint32_t count_unanswered(silence_t *silence, sighting_t *request)
 {
-    silence->count = silence->generation == request->to->generation ? MIN(silence->count + 1, MOST_WAITING) : 1;
+    silence->count = silence->generation == request->to->generation ? MIN(silence->count + 1, MAX_WAITING) : 1;
     silence->generation = request->to->generation;
     if (silence->count > silence->room) {
         silence->room = 2 * silence->count;
@@ -310,7 +310,7 @@ static void link_answer(flow_t *flow, sighting_t *const *requests, unsigned wait
         flow->passed_over = flow->passed_over->passed_over_before;
     }
     peer_of(answer->from)->has_read = MAX(peer_of(answer->from)->has_read, requests[0]->frame);
-    if (flow->answers > MOST_WAITING)
+    if (flow->answers > MAX_WAITING)
         drop(flow, waiting);
 }
 
@@ -418,7 +418,7 @@ static void note_copied_answer(sighting_t *answer)
 static bool is_outdated(const sighting_t *syn)
 {
     const sighting_t *newest = syn->flow->answered_generation == syn->from->generation ? syn->flow->newest_answered : NULL;
-    return newest && syn->heartbeat <= newest->heartbeat && are_within(syn, newest, MOST_SKEW);
+    return newest && syn->heartbeat <= newest->heartbeat && are_within(syn, newest, MAX_SKEW);
 }
 
 static void note_answer(sighting_t *answer)
@@ -426,9 +426,9 @@ static void note_answer(sighting_t *answer)
     flow_t *flow = asking_flow(answer);
     has_answers = true;
     end_silence(flow);
-    sighting_t *requests[MOST_WAITING];
+    sighting_t *requests[MAX_WAITING];
     unsigned end = 0;
-    for (sighting_t *each = flow->first; each && end < MOST_WAITING; each = each->next)
+    for (sighting_t *each = flow->first; each && end < MAX_WAITING; each = each->next)
         requests[end++] = each;
     const unsigned first = candidates(requests, &end, answer);
     const uint64_t syn_type = answered_type(answered_type(answer->type)); /* only for an Ack */
@@ -463,8 +463,8 @@ static void note_answer(sighting_t *answer)
 /* Rule 3. Only a digest makes bytes unique. Without one, a copy must have the same source, and no request may wait. */
 static sighting_t *find_original(const sighting_t *sighting, text_t bytes)
 {
-    for (unsigned back = 0; back < MIN(recent_count, MOST_BETWEEN); back++) {
-        const unsigned place = (recent_count - back) % MOST_BETWEEN;
+    for (unsigned back = 0; back < MIN(recent_count, MAX_BETWEEN); back++) {
+        const unsigned place = (recent_count - back) % MAX_BETWEEN;
         sighting_t *other = recent[place].sighting;
         if (seconds_between(&other->time, &sighting->time) > COPIED_WITHIN)
             return NULL;
@@ -486,7 +486,7 @@ static void add_to_round(sighting_t *syn)
 {
     peer_t *sender = peer_of(syn->from);
     const sighting_t *first = sender->round.first;
-    if (first && are_together(first, syn) && sender->round.count < MOST_WAITING) {
+    if (first && are_together(first, syn) && sender->round.count < MAX_WAITING) {
         sender->round.last->next_in_round = syn;
     } else {
         sender->round.first = syn;
@@ -502,7 +502,7 @@ static void note_request(sighting_t *request)
 {
     flow_t *flow = flow_of(request->from, request->to, request->type);
     drop_answered(flow, request);
-    if ((flow->first && flow->answers >= flow->count) || flow->count == MOST_WAITING)
+    if ((flow->first && flow->answers >= flow->count) || flow->count == MAX_WAITING)
         drop(flow, MAX(flow->answers, 1));
     request->flow = flow;
     if (request->states_heartbeat && is_outdated(request)) {
@@ -532,7 +532,7 @@ static void note_message(sighting_t *sighting, text_t bytes)
         note_copied_answer(sighting);
         return;
     }
-    const unsigned place = ++recent_count % MOST_BETWEEN;
+    const unsigned place = ++recent_count % MAX_BETWEEN;
     wmem_free(wmem_file_scope(), (void *)recent[place].bytes.bytes);
     recent[place].sighting = sighting;
     recent[place].bytes = kept(bytes);

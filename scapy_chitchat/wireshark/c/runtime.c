@@ -34,7 +34,7 @@ static const char *plural(const message_t *message, unsigned count, const char *
 static void add_flag(message_t *message, code_t code, const char *node, const char *more)
 {
     const char *flag = FINDINGS[code].flag;
-    if (node && ++message->named[code] > @MOST_NAMED@)
+    if (node && ++message->named[code] > @MAX_NAMED@)
         return;
     if (node)
         flag = wmem_strdup_printf(
@@ -94,7 +94,7 @@ static void refuse(message_t *message, code_t code, proto_item *item, const char
 static remark_t *remark(message_t *message, code_t code, proto_item *item, const char *detail, ...) G_GNUC_PRINTF(4, 5);
 static remark_t *remark(message_t *message, code_t code, proto_item *item, const char *detail, ...)
 {
-    if (message->remark_count == MOST_REMARKS)
+    if (message->remark_count == MAX_REMARKS)
         return NULL;
     va_list values;
     va_start(values, detail);

@@ -6,7 +6,7 @@
  * its own, named after the list; items are read there, so that an item may straddle blocks.
  */
 
-#define MOST_OF_A_BLOCK 65535 /* the most bytes that a reader lets one packed block grow to */
+#define MAX_BLOCK_OUTPUT 65535 /* the most bytes that a reader lets one packed block grow to */
 
 static truth_t decompress_streams = true; /* preferences */
 static unsigned stream_limit = @STREAM_LIMIT@;
@@ -34,7 +34,7 @@ static void hold(reader_t *reader, const field_t *blocks, text_t data, bool is_c
     message_t *message = reader->message;
     if (is_compressed) {
         refusal_t refusal = { "", blocks->refused_as };
-        const int size = decompress(data, grow(message, held, MOST_OF_A_BLOCK), MOST_OF_A_BLOCK, &refusal);
+        const int size = decompress(data, grow(message, held, MAX_BLOCK_OUTPUT), MAX_BLOCK_OUTPUT, &refusal);
         if (size < 0) {
             held->is_stopped = true;
             refuse(message, refusal.code, reader->tree, "%s: %s (block at byte %u)", list, refusal.why, start);

@@ -45,7 +45,7 @@ static void add_delta_words(const message_t *message, wmem_strbuf_t *line, const
         wmem_strbuf_append(line, *at_least ? "" : ", no changes");
         return;
     }
-    const changes_t *shown = checks->keys <= MOST_CHANGES ? &checks->changes : &checks->telling;
+    const changes_t *shown = checks->keys <= MAX_CHANGES ? &checks->changes : &checks->telling;
     if (!*at_least && shown->count && !look_alike(message, shown)) {
         add_changes_words(message, line, shown);
         if (checks->keys > shown->count)

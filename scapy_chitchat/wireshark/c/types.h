@@ -3,9 +3,9 @@
  * What readers hand about: a message, a place in its bytes, kinds of items and lists of them.
  */
 
-#define MOST_REMARKS 1000 /* of one message: each takes several items of the tree */
+#define MAX_REMARKS 1000 /* of one message: each takes several items of the tree */
 #define LONGEST_LABEL 80 /* bytes of a text in a label */
-#define MOST_REPEATED 4 /* values of an item that those of its section repeat */
+#define MAX_REPEATED 4 /* values of an item that those of its section repeat */
 
 #define TRY(reading) \
     do { \
@@ -72,7 +72,7 @@ typedef struct {
     struct {
         const char *text; /* NULL: it is a number */
         uint64_t number;
-    } repeated[MOST_REPEATED];
+    } repeated[MAX_REPEATED];
 } section_t;
 
 /* What the blocks of a list hold. */

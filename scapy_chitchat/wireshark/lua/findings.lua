@@ -10,7 +10,7 @@ local F, EXPERTS = Fields.F, Protocol.EXPERTS
 local byte, find, format, sub, concat, add = string.byte, string.find, string.format, string.sub, table.concat, TreeItem.add
 local set_hidden = TreeItem.set_hidden
 
-local MOST_REMARKS = 1000 -- of one message: each takes several items of the tree
+local MAX_REMARKS = 1000 -- of one message: each takes several items of the tree
 
 -- Adds the flag of a finding to Info, once. With a `node`, it reads "[Late response: node-0, 2.5 s]"; `more` is its last part.
 local function add_flag(message, flag, node, more)
@@ -19,7 +19,7 @@ local function add_flag(message, flag, node, more)
     local named = (message.named[flag] or 0) + 1 -- so many nodes have had this flag
     message.named[flag] = named
     local about = Values.printable(node) .. (more and ", " .. more or "")
-    flag = named <= Constants.MOST_NAMED and format("%s: %s] ", sub(flag, 1, -3), about) or ""
+    flag = named <= Constants.MAX_NAMED and format("%s: %s] ", sub(flag, 1, -3), about) or ""
   end
   if not find(message.flags, flag, 1, true) then
     message.flags = message.flags .. flag
@@ -64,7 +64,7 @@ end
 local function remark(message, code, item, detail, ...)
   local remarks, held = message.remarks or {}, { code = code, item = item }
   message.remarks = remarks
-  if #remarks < MOST_REMARKS then
+  if #remarks < MAX_REMARKS then
     remarks[#remarks + 1], held.detail = held, format(detail, ...)
   end
   return held

@@ -12,7 +12,7 @@ local HEADER_SIZE, MAGIC = Constants.HEADER_SIZE, Layers.MAGIC
 local min, byte, find, sub = math.min, string.byte, string.find, string.sub
 
 local FRAGMENTS = Proto(Constants.FILTER .. "_fragments", Constants.FRAGMENTS_TITLE)
-local MOST_HEADERS = Constants.MOST_HEADERS -- bytes before a message, with those of a tunnel
+local MAX_HEADERS = Constants.MAX_HEADERS -- bytes before a message, with those of a tunnel
 
 local is_registered = false
 local message_frame -- the number of the present frame, if it has a message and this is the first pass
@@ -26,7 +26,7 @@ function FRAGMENTS.dissector(tvb, pinfo)
     return 0
   end
   Pairing.end_frame(pinfo.number)
-  local head = tvb:raw(0, min(tvb:len(), MOST_HEADERS))
+  local head = tvb:raw(0, min(tvb:len(), MAX_HEADERS))
   local at = find(head, MAGIC, 9, true) -- behind the eight bytes of UDP: two ports, the length, a checksum
   if at and Layers.looks_like_header(sub(head, at)) and at - 9 + Values.big_endian(head, at - 5, 2) > tvb:reported_len() then
     local from, to = Addresses.speakers_of(pinfo, Values.big_endian(head, at - 9, 2), Values.big_endian(head, at - 7, 2))

@@ -7,7 +7,7 @@
 -- 2. Links. Requests are linked in their order with equally many answers. With fewer or more answers, all are in doubt. Each
 --    answer too many is for an older request that rule 1 has passed over.
 -- 3. Copies. The same bytes to the same destination within COPIED_WITHIN seconds are a copy, which needs no partner of its own.
---    A merged capture repeats messages up to MOST_SKEW seconds later, so a Syn that is no newer than an answered one is in doubt.
+--    A merged capture repeats messages up to MAX_SKEW seconds later, so a Syn that is no newer than an answered one is in doubt.
 -- 4. Other addresses. A node may answer from another address. While that has no name, the receiver's last Syns are in doubt.
 -- 5. Signs. An Ack without its SynAck, or the first fragment of an Ack, shows that the last requests were answered. The first
 --    fragment of a SynAck does not: only an Ack shows that the other fragments have arrived.
@@ -31,10 +31,10 @@ local Constants, Protocol, Sightings = require("constants"), require("protocol")
 local abs, max, min = math.abs, math.max, math.min
 
 local TOGETHER = Constants.TOGETHER -- seconds within which a near node answers
-local COPIED_WITHIN, MOST_BETWEEN = Constants.COPIED_WITHIN, Constants.MOST_BETWEEN -- seconds and messages until a copy
-local MOST_SKEW, SILENT_AFTER = Constants.MOST_SKEW, Constants.SILENT_AFTER
+local COPIED_WITHIN, MAX_BETWEEN = Constants.COPIED_WITHIN, Constants.MAX_BETWEEN -- seconds and messages until a copy
+local MAX_SKEW, SILENT_AFTER = Constants.MAX_SKEW, Constants.SILENT_AFTER
 local EXCUSES_LOSS, EXCUSES_SILENCE = Constants.EXCUSES_LOSS, Constants.EXCUSES_SILENCE
-local MOST_WAITING = Constants.MOST_WAITING -- requests of a flow
+local MAX_WAITING = Constants.MAX_WAITING -- requests of a flow
 local WARM_UP = Constants.WARM_UP -- seconds in which an answer may be for a request from before the capture
 local SYN, SYN_ACK = Constants.SYN, Constants.SYN_ACK
 
@@ -137,9 +137,9 @@ local function end_silence(flow)
 end
 
 -- Counts a request. Gives the frame since which its destination is silent, or nil. A new generation starts from zero.
--- `silence` lists the first MOST_WAITING requests that it counts.
+-- `silence` lists the first MAX_WAITING requests that it counts.
 local function count_unanswered(silence, request, generation)
-  local count = silence.generation == generation and min(silence.count + 1, MOST_WAITING) or 1
+  local count = silence.generation == generation and min(silence.count + 1, MAX_WAITING) or 1
   silence.generation, silence.count, silence[count] = generation, count, request
   if count < SILENT_AFTER or request.time - silence[1].time <= late_after() then
     return nil
@@ -273,7 +273,7 @@ local function link(flow, count, answer, is_certain)
     doubt(table.remove(flow.passed_over))
     flow.passed_over = flow.passed_over[1] and flow.passed_over
   end
-  if #answers > MOST_WAITING then
+  if #answers > MAX_WAITING then
     drop(flow, count)
   end
 end
@@ -282,8 +282,8 @@ end
 
 -- Only a digest makes bytes unique. Without one, a copy must have the same source, and no request may wait.
 local function find_original(sighting, bytes, has_digest)
-  for back = 0, min(recent_count, MOST_BETWEEN) - 1 do
-    local place = (recent_count - back) % MOST_BETWEEN
+  for back = 0, min(recent_count, MAX_BETWEEN) - 1 do
+    local place = (recent_count - back) % MAX_BETWEEN
     local other = recent[place]
     if sighting.time - other.time > COPIED_WITHIN then
       return nil
@@ -311,7 +311,7 @@ end
 -- A new generation counts its heartbeats from the start.
 local function is_outdated(syn, flow)
   local newest = flow.answered_generation == syn.from.generation and flow.newest_answered
-  return newest and syn.heartbeat <= newest.heartbeat and abs(syn.time - newest.time) <= MOST_SKEW
+  return newest and syn.heartbeat <= newest.heartbeat and abs(syn.time - newest.time) <= MAX_SKEW
 end
 
 -- Rule 4: other addresses -------------------------------------------------------------------------------------------------
@@ -338,7 +338,7 @@ end
 
 local function add_to_round(sender, syn)
   local first = sender.round[1]
-  if first and syn.time - first.time <= TOGETHER and #sender.round < MOST_WAITING then
+  if first and syn.time - first.time <= TOGETHER and #sender.round < MAX_WAITING then
     sender.round[#sender.round + 1] = syn
     return
   end
@@ -405,7 +405,7 @@ end
 local function note_request(request, flow)
   local waiting, from, to = flow.waiting, request.from, request.to
   drop_answered(flow, request.time)
-  if waiting[1] and #flow.answers >= #waiting or #waiting == MOST_WAITING then
+  if waiting[1] and #flow.answers >= #waiting or #waiting == MAX_WAITING then
     drop(flow, max(#flow.answers, 1))
   end
   if request.heartbeat and is_outdated(request, flow) then
@@ -445,7 +445,7 @@ local function note_message(message, from, to, time, heartbeat)
     end
   end
   recent_count = recent_count + 1
-  recent[recent_count % MOST_BETWEEN], recent_bytes[recent_count % MOST_BETWEEN] = sighting, message.bytes
+  recent[recent_count % MAX_BETWEEN], recent_bytes[recent_count % MAX_BETWEEN] = sighting, message.bytes
 
   if ANSWERED_TYPE[kind] then
     note_answer(sighting, heartbeat)

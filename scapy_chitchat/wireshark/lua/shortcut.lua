@@ -8,7 +8,7 @@ local Checks, Lists = require("checks"), require("lists")
 local NUMBERS_SIZE, SHORTCUTS = Checks.NUMBERS_SIZE, Lists.SHORTCUTS
 local sub = string.sub
 
-local MOST_DIGESTS = 64
+local MAX_DIGESTS = 64
 local RECENT_DIGESTS = {}
 
 local function forget_digests()
@@ -17,7 +17,7 @@ end
 
 function SHORTCUTS.digest(reader, start, count)
   local bytes, digest = reader.bytes, reader.list
-  local entries = RECENT_DIGESTS[(count or #bytes) % MOST_DIGESTS]
+  local entries = RECENT_DIGESTS[(count or #bytes) % MAX_DIGESTS]
   if not entries or entries.version ~= reader.message.values.version or entries.stop > #bytes then
     return nil
   elseif count and count ~= #entries or not count and entries.stop < #bytes then
@@ -40,7 +40,7 @@ local function keep_digest(message, digest)
   local entries = digest.entries
   if entries and not entries.version and not entries.has_more and not message.remarks then
     entries.version = message.values.version
-    RECENT_DIGESTS[(digest.bytes == message.bytes and #entries or #digest.bytes) % MOST_DIGESTS] = entries
+    RECENT_DIGESTS[(digest.bytes == message.bytes and #entries or #digest.bytes) % MAX_DIGESTS] = entries
   end
 end
 

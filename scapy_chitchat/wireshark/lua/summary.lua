@@ -3,7 +3,7 @@
 -- The text of the Info column, without the flags before it and the two ends of the message behind it.
 
 local Checks, Constants, Fields, Values = require("checks"), require("constants"), require("fields"), require("values")
-local MOST_CHANGES, NAMES = Checks.MOST_CHANGES, Fields.NAMES
+local MAX_CHANGES, NAMES = Checks.MAX_CHANGES, Fields.NAMES
 local concat = table.concat
 
 local LONGEST_VALUE = Constants.LONGEST_VALUE
@@ -40,7 +40,7 @@ local function delta_words(delta)
   if not sections or delta.keys == 0 and not delta.is_complete then
     return delta.is_complete and ", no changes" or ""
   end
-  local shown = delta.keys <= MOST_CHANGES and changes or delta.telling
+  local shown = delta.keys <= MAX_CHANGES and changes or delta.telling
   if delta.is_complete and shown[1] and not look_alike(shown) then
     return ", " .. changes_words(shown) .. (delta.keys > #shown and ", " .. Values.plural(delta.keys - #shown, "more key") or "")
   end

@@ -49,7 +49,7 @@ local SEQUENCES = {
   "^\244[\128-\143][\128-\191][\128-\191]",
 }
 
-local MOST_MEMOIZED = 10000
+local MAX_MEMOIZED = 10000
 
 -- A table that has compute(text) for each text. It keeps the results for short ones: the same names come in every message.
 local function memo(compute)
@@ -57,7 +57,7 @@ local function memo(compute)
   return setmetatable({}, {
     __index = function(kept, text)
       local result = compute(text)
-      if count < MOST_MEMOIZED and #text <= LONGEST_LABEL then
+      if count < MAX_MEMOIZED and #text <= LONGEST_LABEL then
         kept[text], count = result, count + 1
       end
       return result

@@ -38,7 +38,7 @@ FINDINGS = {
 }
 """The expert infos of a dissector: text, group, severity."""
 
-MOST_NAMED = 12
+MAX_NAMED = 12
 """The most layers that one line names."""
 
 
@@ -180,8 +180,8 @@ class StockDissector:
         lines += [f"{layer.__name__} {refusal(layer)}; it is shown as bytes" for layer in self.foreign]
         if self.elsewhere:
             names = sorted({layer.__name__ for layer in self.elsewhere})
-            more = f" and {len(names) - MOST_NAMED} more" if len(names) > MOST_NAMED else ""
-            lines.append(f"layers from other modules are shown as bytes: {', '.join(names[:MOST_NAMED])}{more}")
+            more = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
+            lines.append(f"layers from other modules are shown as bytes: {', '.join(names[:MAX_NAMED])}{more}")
         return lines
 
     def _tables(self, out: LuaSource, ports: Ports) -> None:

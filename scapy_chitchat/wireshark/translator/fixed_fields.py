@@ -43,7 +43,7 @@ EXACT = 6
 LONGEST_NAME = 100
 """The most characters of a value's name."""
 
-MOST_NAMES = 2000
+MAX_NAMES = 2000
 """The most values of a field whose names are written."""
 
 IN_HEXADECIMAL = (XByteField, XShortField, XIntField, XLongField, XBitField)
@@ -196,7 +196,7 @@ def value_names(field: BareField, bits: int) -> dict[int, str]:
         return {}
     return {
         int(value): str(name)[:LONGEST_NAME]
-        for value, name in list(names.items())[:MOST_NAMES]
+        for value, name in list(names.items())[:MAX_NAMES]
         if isinstance(value, int) and 0 <= value < 2**bits and isinstance(name, (str, int))
     }
 

@@ -12,7 +12,7 @@
 local byte, find, floor = string.byte, string.find, math.floor
 local add, add_le, add_packet_field = TreeItem.add, TreeItem.add_le, TreeItem.add_packet_field
 
-local MOST_DEPTH = 30 -- of layers within layers: Lua 5.2 has room for 200 calls through pcall
+local MAX_DEPTH = 30 -- of layers within layers: Lua 5.2 has room for 200 calls through pcall
 local SHORT, LOST = {}, {}
 local BELOW, PARENT = {}, {} -- keys of a layer's values: under them are those of the layer that carries it, or holds it
 
@@ -261,7 +261,7 @@ local function read_layer(r, of, relation)
   if layer.foreign then
     return unread(r, layer.foreign)
   end
-  if r.depth >= MOST_DEPTH then
+  if r.depth >= MAX_DEPTH then
     return unread(r, layer.name)
   end
   local start, around = r.start, r.values

@@ -19,7 +19,7 @@ from typing import Any, TypeAlias
 from scapy.fields import FlagValue
 from scapy.packet import Packet
 
-MOST_CALLS = 300
+MAX_CALLS = 300
 """The most calls of one function. It is called once for each path through it."""
 
 OF_PACKETS = {"guess_payload_class", "default_payload_class", "extract_padding", "post_dissect", "pre_dissect"}
@@ -304,7 +304,7 @@ def outcomes(call: Callable[[Trace], Outcome]) -> Outcome:
     def explore(answers: list[bool]) -> Outcome:
         nonlocal calls
         calls += 1
-        if calls > MOST_CALLS:
+        if calls > MAX_CALLS:
             raise UnreadableError("has too many branches")
         trace, planned = Trace(list(answers)), len(answers)
         try:

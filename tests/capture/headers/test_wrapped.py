@@ -14,7 +14,7 @@ from scapy.sendrecv import sniff
 
 from scapy_chitchat import ChitchatSession, read_messages
 from scapy_chitchat.capture import Counters, notes
-from scapy_chitchat.capture.datagrams import MOST_TUNNELS
+from scapy_chitchat.capture.datagrams import MAX_TUNNELS
 from scapy_chitchat.capture.headers.link_types import LINKS, UNREAD
 from scapy_chitchat.capture.headers.tunnels import OVER_IPV4, PORTS
 from scapy_chitchat.integration.captures import CaptureSocket
@@ -76,11 +76,11 @@ def test_link_types_that_are_not_supported_are_named_as_the_ietf_does(linktypes:
 
 def test_tunnels_are_followed_to_a_bounded_depth() -> None:
     counters = Counters()
-    assert list(read_messages(io.BytesIO(capture(1, _nested(MOST_TUNNELS + 1))), counters=counters)) == []
+    assert list(read_messages(io.BytesIO(capture(1, _nested(MAX_TUNNELS + 1))), counters=counters)) == []
     assert counters.too_deep == 1
     assert "too many nested tunnels" in "\n".join(notes(counters))
-    (found,) = read_messages(io.BytesIO(capture(1, _nested(MOST_TUNNELS))))
-    assert len(found.tunnel) == MOST_TUNNELS
+    (found,) = read_messages(io.BytesIO(capture(1, _nested(MAX_TUNNELS))))
+    assert len(found.tunnel) == MAX_TUNNELS
 
 
 def _nested(depth: int) -> bytes:

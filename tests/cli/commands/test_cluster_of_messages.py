@@ -44,7 +44,7 @@ def neighbours(path: Path) -> Path:
 
 @pytest.mark.parametrize("jobs", [1, 2])
 def test_read_and_the_tables_agree(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, jobs: int) -> None:
-    monkeypatch.setattr(parallel, "MOST_BYTES", 200)
+    monkeypatch.setattr(parallel, "MAX_BYTES", 200)
     path = neighbours(tmp_path / "two.pcap")
     run("export", "--tables", "messages", path, "-o", tmp_path / "tables")
     table = Counter((row["cluster_id"], row["type"]) for row in rows_of(tmp_path / "tables", "messages"))

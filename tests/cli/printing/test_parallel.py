@@ -51,7 +51,7 @@ OPTIONS = [
 @pytest.fixture
 def small_batches(monkeypatch: pytest.MonkeyPatch) -> None:
     """Batches of which even small captures have many."""
-    monkeypatch.setattr(parallel, "MOST_BYTES", 20_000)
+    monkeypatch.setattr(parallel, "MAX_BYTES", 20_000)
 
 
 @pytest.mark.usefixtures("small_batches")

@@ -11,7 +11,7 @@ import pytest
 from scapy_chitchat import Chitchat, ChitchatAck, ChitchatSyn, NodeDigest, NodeOp, read_messages
 from scapy_chitchat.capture.writing import CaptureWriter
 from scapy_chitchat.cli.common import console
-from scapy_chitchat.cli.printing.summary import MOST_ROWS, Summary
+from scapy_chitchat.cli.printing.summary import MAX_ROWS, Summary
 from scapy_chitchat.cli.printing.tables import WIDEST, print_table
 from scapy_chitchat.net.packets import Endpoints
 
@@ -32,7 +32,7 @@ def printed(path: Path, kinds: int, capsys: pytest.CaptureFixture[str]) -> str:
 
 @pytest.mark.parametrize("more", [0, 1, 3])
 def test_what_does_not_fit_a_table_is_summed_up(tmp_path: Path, capsys: pytest.CaptureFixture[str], more: int) -> None:
-    assert MOST_ROWS == 20
+    assert MAX_ROWS == 20
     text = printed(tmp_path / "many.pcapng", 20 + more, capsys)
     clusters, pairs = text[text.index("Clusters") : text.index("Node pairs")], text[text.index("Node pairs") :]
     assert len(set(re.findall(r"cluster-\d+", clusters))) == 20
@@ -80,16 +80,16 @@ def test_findings_of_many_pairs_are_summed_up(tmp_path: Path, capsys: pytest.Cap
     data = bytes(Chitchat() / ChitchatSyn()) + b"x"
     summary = Summary()
     with CaptureWriter(tmp_path / "many.pcapng") as out:
-        for index in range(MOST_ROWS + more):
+        for index in range(MAX_ROWS + more):
             out.datagram(Endpoints("10.0.0.1", 100 + index, "10.0.0.2", 7280), data, 10**18)
     for captured in read_messages(tmp_path / "many.pcapng"):
         summary.add(captured)
     summary.print(stderr=False)
     text = capsys.readouterr().out
     pairs, receivers = text[text.index("Findings by pair") :].split("Findings by receiver")
-    assert pairs.count("trailing-bytes") == MOST_ROWS
+    assert pairs.count("trailing-bytes") == MAX_ROWS
     assert re.findall(r"(\d+) more pairs +(\d+)", pairs) == ([(str(more), str(more))] if more else [])
-    assert re.findall(r"trailing-bytes +10.0.0.2:7280 +(\d+)", receivers) == [str(MOST_ROWS + more)]
+    assert re.findall(r"trailing-bytes +10.0.0.2:7280 +(\d+)", receivers) == [str(MAX_ROWS + more)]
 
 
 def test_one_long_value_does_not_make_every_row_as_long(capsys: pytest.CaptureFixture[str]) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from scapy_chitchat.cluster.nodes.key_history import MOST_RANGES, NEVER, Gaps, History, add_range, subtract_range
+from scapy_chitchat.cluster.nodes.key_history import MAX_RANGES, NEVER, Gaps, History, add_range, subtract_range
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
@@ -85,11 +85,11 @@ def test_tidying_keeps_what_some_replica_holds() -> None:
 
 def test_ranges_are_bounded_and_joined_to_the_unknown_side() -> None:
     ranges: tuple[tuple[int, int], ...] = ()
-    for low in range(0, 10 * MOST_RANGES, 4):
+    for low in range(0, 10 * MAX_RANGES, 4):
         ranges = add_range(ranges, low, low + 1)
-    assert len(ranges) == MOST_RANGES
+    assert len(ranges) == MAX_RANGES
     assert ranges[0][0] == 0
-    assert ranges[-1] == (10 * MOST_RANGES - 4, 10 * MOST_RANGES - 3)
+    assert ranges[-1] == (10 * MAX_RANGES - 4, 10 * MAX_RANGES - 3)
     assert subtract_range(((0, 2**64 - 1),), 5, 6) == ((0, 5), (6, 2**64 - 1))
 
 

@@ -15,7 +15,7 @@ from scapy_chitchat import DecodeError, decode, encode
 from scapy_chitchat.fuzz import STRATEGIES
 from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.search import batch_sender
-from scapy_chitchat.fuzz.search.batch_sender import LEAST_WEIGHT
+from scapy_chitchat.fuzz.search.batch_sender import MIN_WEIGHT
 from scapy_chitchat.fuzz.strategies.messages import entry, syn_ack
 from scapy_chitchat.fuzz.strategies.traps import TRAPS
 from scapy_chitchat.fuzz.workflows.campaign import Campaign, Plan
@@ -102,7 +102,7 @@ def test_a_strategy_that_only_makes_a_known_failure_is_taken_seldom_but_goes_on(
         shares = {strategy: STRATEGIES[strategy].share * 100 for strategy in PAIR}
         total = sum(shares.values())
         assert share_of(name, tmp_path / "well", failing=False) == pytest.approx(shares[name] / total, abs=0.05)
-        least = LEAST_WEIGHT / (total - shares[name] + LEAST_WEIGHT)
+        least = MIN_WEIGHT / (total - shares[name] + MIN_WEIGHT)
         assert share_of(name, tmp_path / "fails", failing=True) == pytest.approx(least, abs=0.05)
 
 
