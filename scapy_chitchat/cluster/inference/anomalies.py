@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Report anomalies that no single message shows: stuck key-values, large digests, addresses that nobody reaches.
+"""Reports problems that only show over several messages: stuck key-values, large digests and unreachable addresses.
 
-Each anomaly is reported once, and again if it comes back after it was gone.
+Each one is reported once, and again if it clears up and then comes back.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.wire.protocol import DIGEST_NEAR_LIMIT
 
 _STUCK_AFTER = 3
-"""The number of successive sections without an operation that show a stuck key-value. Fewer may be a coincidence."""
+"""How many empty sections in a row make a subject stuck. Fewer could be a coincidence, and more delay the report."""
 _LOOPBACK_AFTER = 5
-"""The number of successive messages from another address after which an advertised loopback address is reported."""
+"""How many digests in a row a node must send from another address before we report its advertised loopback address."""
 
 
 class Anomalies:
@@ -27,20 +27,22 @@ class Anomalies:
         self._ids = ids
         self._emit = emit
         self._empty_sections: dict[int, tuple[int, int]] = {}
-        """By subject: the number of successive sections without an operation, and the highest version that was sent."""
+        """By subject, the empty sections that have been sent about it since it last made progress."""
         self.near_limit: set[int] = set()
         """The generations whose last digest nearly fills a datagram."""
         self.fatal: dict[str, tuple[int, str]] = {}
-        """By address: when it last got a section that makes nodes panic, and the finding and frame of that."""
+        """By address: when it was last sent a section that makes nodes panic, and that section's finding code and
+        frame."""
         self.loopback: set[int] = set()
         """The generations on other hosts that advertise a loopback address."""
         self._from_elsewhere: dict[int, int] = {}
         """How many successive digests a generation has sent from another address than the one that it advertises."""
 
     def check_section(self, subject: int, section: ReadSection, sender_version: int, *, is_first: bool) -> None:
-        """Report a subject whose next key-value is too large for a datagram, as empty sections about it show.
+        """Report a subject whose next key-value is too large to fit in a datagram.
 
-        Only the first section of a delta proves that: other sections may have filled the datagram.
+        The symptom is a section that is empty although its sender has newer versions. This only counts in the first
+        section of a delta, since a later one may simply have run out of room.
         """
         if section.max_version and subject not in self._empty_sections:
             return
@@ -85,7 +87,7 @@ class Anomalies:
             self._emit("digest-near-limit", generation, bytes=size, entries=len(digest))
 
     def check_address(self, generation: int, source: str, to: str) -> None:
-        """Report a generation that advertises a loopback address, but always sends from another to other hosts."""
+        """Report a generation that advertises a loopback address, but keeps sending to other hosts from a real one."""
         advertised = self._ids[generation].gossip_advertise_addr
         if source == advertised:
             if self._from_elsewhere:

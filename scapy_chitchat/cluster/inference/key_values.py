@@ -19,7 +19,8 @@ from scapy_chitchat.wire.protocol import DeletionStatus
 _ENTRY = 50
 """The bytes of a digest entry without its node_id, for IPv4, and about those of a section's Node operation."""
 _TIDY_GROWTH = 2
-"""The factor by which a history grows before the versions that no replica holds are removed."""
+"""The factor by which a history may grow before we remove the versions that no replica holds. A lower one saves memory,
+and a higher one saves CPU time."""
 
 
 class KeyValues:
@@ -77,7 +78,7 @@ class KeyValues:
         )
 
     def gc_version_rose(self, subject: int, before: int, after: int) -> list[Version]:
-        """Report and return the deleted keys that a subject has collected, as its own last_gc_version shows."""
+        """Report and return the deletions that a subject has garbage-collected, going by its own last_gc_version."""
         tombstones = self.histories[subject].tombstones(before, after)
         for old in tombstones:
             self._emit("collected", subject, key=old.key, value=old.value, version=old.version, status=old.status)

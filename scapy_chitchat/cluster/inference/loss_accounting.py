@@ -1,28 +1,31 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Account for missing messages: did the network lose them, did a node not read them, or does the capture lack them?
+"""Accounts for missing messages: did the network lose them, did a node not read them, or did the capture miss them?
 
-A node's heartbeat counts its rounds and the messages that it reads. So with each digest, its inbox (traffic/inbox.py)
-tells which captured messages it has not read, and how much of the heartbeat's rise is *unexplained* by the capture. The
-rules below draw the conclusions. Each has a method that names its number, and a test in test_loss_accounting.py.
+A node's heartbeat counts its rounds and the messages that it reads. If it goes from 100 to 104 over one round, the node
+has read three messages. If we captured five on their way to it, it has *skipped* two. If we captured only two, one step
+of the increase is *unexplained*. The inbox (traffic/inbox.py) does that arithmetic for each digest, and the rules below
+draw the conclusions. Each rule is cited by the method that implements it, and has a test in test_loss_accounting.py.
 
 How complete is the capture?
 
-1. It has *the traffic* of a node if it has ``TRAFFIC_SHARE`` of the messages that the node has read.
-2. It is *whole* for a node if it has all of them. The last ``WHOLE_AFTER`` are enough if it lacks less than
-   ``MISSING_SHARE`` of the cluster's messages. Only a whole capture proves that something did not happen.
+1. It *has the traffic* of a node if it contains at least ``TRAFFIC_SHARE`` of the messages that the node has read.
+2. It is *whole* for a node if it contains all of them. The last ``WHOLE_AFTER`` are enough, as long as less than
+   ``MISSING_SHARE`` of the cluster's messages are missing. Only a whole capture proves that something didn't happen.
 
 When a node sends a digest:
 
-3. If the node gossips with itself outside the capture, complete handshakes are deducted from the unexplained rise.
-4. A message that it has skipped is ``not-read`` if the capture is whole, and no unexplained rise can stand for it.
-5. A Syn that it has read but not answered is an ``oversized-answer`` if the capture is whole, and no answer would fit.
-6. The unexplained rise, less the rounds in which the node may have sent no Syn, is ``not-captured``.
+3. If the node gossips with itself, out of sight of the capture, we deduct those handshakes from the unexplained steps.
+4. A skipped message is ``not-read`` if the capture is whole, and no unexplained step could have been that message.
+5. A Syn that was read but not answered is an ``oversized-answer`` if the capture is whole, and the answer wouldn't have
+   fit in a datagram.
+6. The unexplained steps are ``not-captured`` messages, except for those that may have been rounds without a Syn.
 
-When a request has no answer after some rounds (``OpenRequests`` in traffic/requests.py):
+When a request still has no answer after a few rounds (see ``OpenRequests`` in traffic/requests.py):
 
-7. It has *failed* if the capture has all that its sender or its receiver has read since, and no truncated or unmatched
-   message can be the answer. It is reported as ``unanswered`` if the sender proves that, in a whole capture.
-8. A failed request is *lost* if its receiver was alive before and after it. Only these count against a link.
+7. It has *failed* if we captured everything that its sender or its receiver has read since, and no truncated or
+   unmatched message could be the answer. It is reported as ``unanswered`` if the proof comes from the sender, and the
+   capture is whole.
+8. A failed request is *lost* if its receiver was running both before and after it. Only these count against a link.
 """
 
 from __future__ import annotations
@@ -43,19 +46,22 @@ from scapy_chitchat.cluster.traffic.requests import Pair
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 
 TRAFFIC_SHARE = 0.8
-"""The share of the messages read by a node from which the capture counts as having the node's traffic."""
+"""The threshold for rule 1. If it is too low, a node that the capture barely sees can be reported as dead. If it is too
+high, a few dropped packets keep us from reporting a real crash."""
 ROUNDS_PER_STRAY_READ = 5
 """A node that reads at most one message in this many rounds isn't gossiping. Normally, it reads several per round."""
 WHOLE_AFTER = 100
-"""The number of messages that a node reads, all of them captured, after which the capture counts as whole again."""
+"""How many captured messages in a row a node must read before the capture is whole again. If this is too low, a lossy
+capture is mistaken for a lossy network. If it is too high, one missed packet hides real losses for a long time."""
 MISSING_SHARE = 0.01
-"""The share of missing messages below which a capture counts as complete."""
+"""The fraction of missing messages below which a capture counts as complete. The trade-off is that of
+``WHOLE_AFTER``."""
 HANDSHAKE_MESSAGES = 3
 """The number of messages that a node reads when it gossips with itself."""
 ROUND_JITTER_DIVISOR = 8
-"""A round may begin early by the gossip interval divided by this."""
+"""Timers aren't exact, so we let a round begin early by the gossip interval divided by this."""
 MAX_COUNTED = 10_000
-"""The number of lost requests that are counted."""
+"""How many lost requests to keep. This limits memory use, at the cost of undercounting in a long, lossy capture."""
 
 
 class LostRequest(NamedTuple):
@@ -67,10 +73,10 @@ class LostRequest(NamedTuple):
 
 
 class LossAccounting:
-    """The counts of one cluster's messages that were read, not read, not captured or lost.
+    """Counts one cluster's messages that were read, not read, not captured or lost.
 
-    It only reads ``observers``, ``lives`` and ``peers``. ``answer_size`` estimates the bytes of an observer's answer to
-    a Syn with some digest.
+    It doesn't modify the collections ``observers``, ``lives`` and ``peers``. ``answer_size`` estimates how large an
+    observer's answer to a Syn with a given digest would be.
     """
 
     def __init__(
@@ -115,15 +121,16 @@ class LossAccounting:
         return rounds > ROUNDS_UNTIL_SILENT and inbox.read_uncaptured * ROUNDS_PER_STRAY_READ <= rounds
 
     def is_whole(self, inbox: Inbox) -> bool:
-        """Return whether the capture has all that a node reads, and so proves what it did not read (rule 2)."""
+        """Return whether the capture has everything that a node reads, so it can prove what the node didn't (rule
+        2)."""
         if not inbox.read_uncaptured:
             return True
         return inbox.captured_in_a_row >= WHOLE_AFTER and self.not_captured < MISSING_SHARE * self.read
 
     def share(self, generations: Iterable[int]) -> float | None:
-        """Return the captured share of the messages that generations have read; None if they have read no message.
+        """Return the captured fraction of the messages that these generations have read, or None if they read none.
 
-        A generation only counts if the capture has most of the messages that it has read.
+        Generations whose traffic is mostly outside the capture are left out.
         """
         observers = (self._observers[generation] for generation in generations if generation in self._observers)
         inboxes = [observer.inbox for observer in observers if observer.inbox.share >= TRAFFIC_SHARE]
@@ -135,9 +142,10 @@ class LossAccounting:
     def inbox_settled(
         self, observer: Observer, result: InboxResult, begins_round: bool, interval: int, loopback: Iterable[int] = ()
     ) -> None:
-        """Count and report what became of the messages to an observer since its last digest.
+        """Count and report what happened to the messages sent to an observer since its previous digest.
 
-        ``begins_round``: its new digest begins a round. ``loopback``: the generations that advertise such an address.
+        ``begins_round`` says whether its new digest begins a round. ``loopback`` has the generations that advertise a
+        loopback address.
         """
         inbox, unexplained = observer.inbox, result.read_uncaptured
         if unexplained >= HANDSHAKE_MESSAGES and self._gossips_with_itself(observer, loopback):
@@ -155,10 +163,10 @@ class LossAccounting:
             self._count_not_captured(observer, unexplained, begins_round, interval)
 
     def _gossips_with_itself(self, observer: Observer, loopback: Iterable[int]) -> bool:
-        """Return whether a node probably sends messages to itself, which do not leave its host (rule 3).
+        """Return whether a node is probably sending messages to itself, which never leave its host (rule 3).
 
-        A restarted node does so, because it gossips with its earlier generation, which had the same address. So do all
-        nodes that know one which advertises a loopback address.
+        A restarted node does this when it gossips with its earlier generation, which had the same address. So does any
+        node with a peer that advertises a loopback address.
         """
         if _knows_another(observer, loopback):
             return True
@@ -178,12 +186,13 @@ class LossAccounting:
             self._emit("not-read", observer.generation, source=message.source, type=message.kind)
 
     def _check_answer_size(self, observer: Observer, syn: Delivered) -> None:
-        """Report a Syn that an observer has read and not answered, if the answer fits no datagram (rule 5)."""
+        """Report a Syn that an observer read but didn't answer, if the answer was too large to send (rule 5)."""
         if self.is_whole(observer.inbox) and self._answer_size(observer, syn.digest) > MAX_DATAGRAM:
             self._emit("oversized-answer", observer.generation, to=syn.source)
 
     def _count_not_captured(self, observer: Observer, unexplained: int, begins_round: bool, interval: int) -> None:
-        """Count the messages that an observer has read, but the capture lacks (rule 6). Report only a new gap."""
+        """Count the messages that an observer read but the capture missed (rule 6). Only report the first of a
+        series."""
         count = unexplained
         if interval and observer.rounds.start:
             # a node that knows no other one has rounds without a Syn
@@ -202,9 +211,9 @@ class LossAccounting:
     # --- when a request has no answer ---
 
     def request_timed_out(self, request: Delivered, pair: Pair, now: int, frame: int, interval: int) -> None:
-        """Decide whether a request without a captured answer has failed (rule 7), and tell its pair the outcome.
+        """Decide whether a request without a captured answer has failed (rule 7), and record the outcome in its pair.
 
-        ``now`` and ``frame`` are those of the last message, which may belong to another cluster.
+        ``now`` and ``frame`` are those of the current message, which may belong to another cluster.
         """
         if pair.destination.cut_at >= request.time:
             return  # the answer may be among the messages that the capture has cut short

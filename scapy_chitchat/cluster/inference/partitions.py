@@ -1,12 +1,21 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Find out which nodes do not hear each other, and when a cluster is split.
+"""Detects when a cluster splits into groups that don't hear each other, and when they come back together.
 
-Every digest repeats the highest heartbeats that its sender knows. So a node does not hear another one, on any way, if
-its digests lack a heartbeat that was seen elsewhere long before. This needs no messages between the two nodes, and
-the capture may begin after the fault.
+About once a second, ``Splits.update`` divides the nodes into *groups* that hear each other's heartbeats (hearing.py).
+If there is more than one, a *split* begins, and those groups become its *sides*. Later updates compare the current
+groups with the sides. For example, with one round per second:
 
-Nodes that hear each other, directly or through others, are one side. Two sides are a split. Only nodes that were active
-all the time count: one that starts, stalls or wakes knows old heartbeats, and others do not know its own.
+=====  =========================================================================================================== Time
+What happens =====
+=========================================================================================================== 60 s   A
+firewall cuts c off from a and b. 71 s   The heartbeats that a and b have for c are over ten seconds old, and vice
+versa. The groups are {a, b} and        {c}, so a split begins. It is dated back to 60 s, when they were last up to
+date. 90 s   The firewall is removed, and requests between the sides are answered again. 92 s   The heartbeats have
+caught up, so one group has nodes from both sides. The split has healed, as of 90 s. =====
+===========================================================================================================
+
+Only *active* nodes are considered, meaning those that have been running without a pause for some time. A node that has
+just started or woken up has old heartbeats for everyone, and would look like a side of its own.
 """
 
 from __future__ import annotations
@@ -29,15 +38,17 @@ from scapy_chitchat.cluster.traffic.peers import RecentPairs
 from scapy_chitchat.records.identity import ChitchatId
 
 _SPREAD_ROUNDS = 3
-"""The number of rounds after which all nodes know the heartbeat of a node that has started, and it knows theirs."""
+"""How many rounds a heartbeat takes to reach every node. If this is too low, a node that has just started looks cut
+off. If it is too high, splits are noticed later."""
 _MAX_UPDATES = 30
 """The number of updates whose heartbeats are kept. They cover a longer time than it takes to notice a split."""
 _GIVEN_UP_AFTER = 600 * SECOND
-"""The silence of a side after which its split cannot heal any more. Without ARP replies, a live node sends nothing."""
+"""How long a side may be silent before we stop expecting its split to heal. This is generous, because a running node
+that gets no ARP replies sends nothing at all. Until then, the split is checked in every update."""
 
 
 class Split(msgspec.Struct, eq=False):
-    """A time in which groups of live nodes do not hear each other."""
+    """A period in which groups of running nodes don't hear each other."""
 
     groups: list[set[int]]
     """The generations of each side, including those that have joined it since."""
@@ -45,38 +56,38 @@ class Split(msgspec.Struct, eq=False):
     """The node_ids of each side at the start, the largest side first."""
     since: int
     frame: int | None
-    """The frame that showed the split."""
+    """The frame at which the split was detected."""
     from_start: bool
     """Whether the split began before the capture."""
     are_strangers: bool
     """Whether the groups have never known each other."""
     lost_from: int | None
-    """Of two sides, the place of the one whose messages are lost, if those of the other side arrive."""
+    """For a one-way split between two sides, the index of the side whose messages are lost. Otherwise None."""
     until: int | None = None
-    """None if the split lasts."""
+    """When the split ended, or None if it is ongoing."""
     has_healed: bool = False
-    """Whether two sides hear each other again. Otherwise a split ends when only one side is left."""
+    """Whether it ended because the sides hear each other again, rather than because only one side was left."""
     joined_by: Sequence[str] = ()
-    """The nodes that had just started when strangers became one cluster."""
+    """If the sides were strangers, the new nodes that were there when they merged."""
     answered_since: int = 0
-    """The time since which requests between the sides are answered again; 0 if they are not."""
+    """When requests between the sides started being answered again, or 0 if they haven't."""
 
     def sides_of(self, group: Collection[int]) -> tuple[int, ...]:
-        """Return the places in ``groups`` of the sides that have some of these generations."""
+        """Return the indexes of the sides that contain any of these generations."""
         return tuple(place for place, side in enumerate(self.groups) if not side.isdisjoint(group))
 
     def regrouped(self, groups: list[set[int]], sides: list[list[str]]) -> None:
-        """Record that the split has had more sides from its start than were known at first."""
+        """Replace the sides, because the split turns out to have had more of them from the start."""
         self.groups, self.sides, self.lost_from = groups, sides, None
 
     def continued(self, groups: list[set[int]]) -> None:
-        """Add the generations in the present ``groups`` to the sides that they hear."""
+        """Extend each side with the current ``groups`` that overlap it."""
         for group in groups:
             for place in self.sides_of(group):
                 self.groups[place] = self.groups[place] | group
 
     def last_answered(self, time: int, recently: int) -> None:
-        """Record when the sides last answered each other. It only counts if that was after the time ``recently``."""
+        """Record the ``time`` of the last answer between the sides. It only counts if it is later than ``recently``."""
         if time <= max(self.since + SECOND, recently):
             self.answered_since = 0
         elif not self.answered_since:
@@ -90,12 +101,12 @@ class Split(msgspec.Struct, eq=False):
             self.joined_by = sorted(active.difference(*self.sides))
 
     def lost_other_sides(self, time: int) -> None:
-        """End the split, because only one side has given signs of life since this time."""
+        """End the split, because only one side has shown any sign of life since ``time``."""
         self.until = time
 
 
 class Splits:
-    """Finds and remembers the splits of one cluster. A side may split again, so several can last at once."""
+    """Finds and remembers the splits of one cluster. A side may split again, so several can be ongoing at once."""
 
     def __init__(
         self,
@@ -121,7 +132,7 @@ class Splits:
         self._ended: list[Split] = []
 
     def update(self, now: int) -> None:
-        """Find out whether a split of the cluster begins or ends. Do so at most once a second."""
+        """Check whether a split has begun or ended. This runs at most once per second, and once per round."""
         if now < self._next_update or not self._timing.interval:
             return
         self._next_update = now + max(SECOND, self._timing.interval)
@@ -147,7 +158,7 @@ class Splits:
                 self._begin_split(separated, groups, unheard)
 
     def since(self, time: int) -> Iterator[Split]:
-        """Yield the splits that had not ended by this time."""
+        """Yield the ongoing splits, and then those that ended after ``time`` or shortly before it, latest first."""
         for split in self._lasting:
             until = self._last_with_two_sides(split)
             is_over = self._owners.idle.watched(until, self._clock.time) > longest_silence(self._timing.interval)
@@ -162,7 +173,7 @@ class Splits:
         self._ended = [split for split in self._ended if (split.until or 0) >= before]
 
     def _last_with_two_sides(self, split: Split) -> int:
-        """Return the last time at which two sides of a split gave signs of life."""
+        """Return the last time at which at least two of a split's sides showed signs of life."""
         lives = self._owners.lives
         signs = sorted(
             max((lives[each].last_rise for each in side if each in lives), default=0) for side in split.groups
@@ -170,10 +181,7 @@ class Splits:
         return max(signs[-2], split.since)
 
     def _active_nodes(self, live: dict[int, Life], now: int) -> set[int]:
-        """Return the generations whose heartbeat has risen without a pause for so long that all could know it.
-
-        A node that knows no other one is left out, because it is on no side of a split.
-        """
+        """Return the generations that have been running for so long that every node ought to be hearing them."""
         interval, observers = self._timing.interval, self._observers
         since = now - longest_silence(interval) - _SPREAD_ROUNDS * interval
         if since >= self._clock.began:
@@ -188,7 +196,7 @@ class Splits:
         }
 
     def _unheard(self, active: set[int], now: int) -> dict[int, set[int]]:
-        """Return for each active node with a recent digest the nodes whose heartbeats are long outdated there."""
+        """Find out which of the active nodes each of them doesn't hear."""
         found = {}
         for observer in (self._observers[each] for each in active if each in self._observers):
             latest = observer.last_digest_at - longest_silence(self._timing.interval)
@@ -199,15 +207,16 @@ class Splits:
         return found
 
     def _last_heard(self, observer: int, subject: int) -> int:
-        """Return about when an observer last had the newest heartbeat of a subject; 0 if the capture began later."""
+        """Return roughly when an observer last had a subject's newest heartbeat, or 0 if that predates the capture."""
         known = self._observers[observer].last_digest.heartbeat_of(subject)
         times = (time for time, heartbeats in reversed(self._heartbeats) if heartbeats.get(subject, inf) <= known)
         return next(times, self._heartbeats[0][0] if len(self._heartbeats) == _MAX_UPDATES else 0)
 
     def _begin_split(self, groups: list[set[int]], all_groups: list[set[int]], unheard: dict[int, set[int]]) -> None:
-        """Remember and report a split between ``groups``, unless messages between them are answered after all.
+        """Record and report a split between ``groups``, unless they turn out to be answering each other.
 
-        If another split began at the same time, it gets ``all_groups`` as its sides instead.
+        If an ongoing split began at about the same time, this is the same incident. That split gets ``all_groups`` as
+        its sides instead.
         """
         observers = self._observers
         side_of = {generation: number for number, group in enumerate(groups) for generation in group}
@@ -238,9 +247,9 @@ class Splits:
             self._report(split)
 
     def _lost_from(self, groups: list[set[int]], speaking: Set[int], since: int) -> int | None:
-        """Return the place of the one of two groups whose messages are lost; None unless that is proven.
+        """Return the index of the group whose messages are lost, if a split only goes one way. Otherwise return None.
 
-        This group has heartbeats of the other one from well after the start of the split, but is not heard itself.
+        That group still hears the other one well after the split began, but isn't heard itself.
         """
         one, other = groups
         well_after = since + _SPREAD_ROUNDS * self._timing.interval
@@ -263,9 +272,10 @@ class Splits:
         return max(answers, default=0)
 
     def _continue_split(self, split: Split, groups: list[set[int]], active: Iterable[int], now: int) -> None:
-        """End a split if one of the present ``groups`` has nodes of several sides, or else add the new nodes.
+        """Check whether a split has ended, given the current ``groups``. If it hasn't, add any new nodes to its sides.
 
-        Heartbeats prove the end up to 13 rounds late, so the first answers between the sides give its time.
+        Heartbeats can take up to 13 rounds to prove that it has healed, so we date the end from the first answers
+        between the sides.
         """
         answered_at = self._last_answer_between(split.groups)
         split.last_answered(answered_at, recently=now - longest_silence(self._timing.interval))

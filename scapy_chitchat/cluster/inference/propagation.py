@@ -1,8 +1,15 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Follow how versions spread: when the last observer has a version, and when each observer has a followed one.
+"""Follows how new versions spread through a cluster.
 
-A version begins to spread when its owner first states this version or a later one. It has to reach the observers that
-lack it and have sent a digest by then. Observers that are considered dead in the meantime are not waited for.
+There are two separate mechanisms:
+
+- Every new max_version is *watched*, so that we can report how long it took to reach everyone. If bob first reports
+  version 7 at 10.0 s, and alice and carol get it at 10.4 s and 11.2 s, we emit ``propagated`` with 1.2 seconds.
+- The keys that the user selects with ``Settings.follow`` are also *followed*. For each of their versions, a ``Step``
+  records when it reached every single observer.
+
+A version starts to spread when its owner first reports it, or a later one, in a digest. It has to reach every observer
+that has sent a digest by then. A watched version stops waiting for an observer that is declared dead.
 """
 
 from __future__ import annotations
@@ -26,8 +33,9 @@ if TYPE_CHECKING:
     from scapy_chitchat.cluster.nodes.observer import Observer
 
 Why = Literal["no-round", "gap", "stuck", "not-read", "silent"]
-"""Why an observer lacks a version: no node has sent it there, a section did not fit the replica, the next key-value
-fits no datagram, it was sent but not read, or the observer sends nothing any more."""
+"""Why an observer doesn't have a version: nobody has sent it there (``no-round``), a section couldn't be applied
+(``gap``), the next key-value is too large for a datagram (``stuck``), it was sent but hasn't been read (``not-read``),
+or the observer has stopped sending (``silent``)."""
 
 
 class Rung(msgspec.Struct, gc=False):
@@ -87,25 +95,26 @@ class Step(Result, frozen=True, kw_only=True, gc=False):
 
 
 _MAX_SPREADING = 32
-"""The number of versions of one subject that are watched at a time. If there are more, the oldest is dropped."""
+"""How many versions of one subject to wait for at a time. Beyond that, we give up on the oldest. Each one is checked
+whenever a replica advances, so a higher limit is slower for a subject that writes faster than it can gossip."""
 
 
 class SpreadingVersion(msgspec.Struct, eq=False):
-    """A new version that some observers still lack."""
+    """A watched version that hasn't reached every observer yet."""
 
     version: int
     since: int
     lacking: set[int]
-    """The observers that lack the version."""
+    """The observers that don't have it yet."""
     last_time: int
-    """The time at which the last observer so far had the version."""
+    """When ``last`` received it."""
     first: int | None = None
     """The first observer to receive the version."""
     last: int | None = None
-    """The last observer so far that had the version."""
+    """The latest observer to receive it so far."""
 
     def reached(self, observer: int, time: int) -> None:
-        """Record that an observer which lacked the version has it now."""
+        """Record that an observer has received the version."""
         self.lacking.discard(observer)
         if self.first is None:
             self.first = observer
@@ -122,7 +131,7 @@ class SpreadingVersion(msgspec.Struct, eq=False):
 
 
 class Propagation:
-    """Follows how new versions spread in one cluster: which observers have them, and which lack them."""
+    """Follows how new versions spread through one cluster."""
 
     def __init__(self, settings: Settings, cluster_id: str, ids: list[ChitchatId], emit: Emit) -> None:
         self._emit = emit
@@ -132,11 +141,11 @@ class Propagation:
         self._spreading: dict[int, deque[SpreadingVersion]] = {}
         """The versions that are watched, by subject."""
         self.steps: deque[tuple[int, Step, set[int]]] = deque(maxlen=settings.follow_limit)
-        """The followed versions: the subject, the version, and the observers that lack it and are not dead."""
+        """The followed versions, oldest first."""
         self._followed: dict[int, list[tuple[Step, set[int]]]] = {}
-        """The followed versions that some observers lack, by subject."""
+        """The followed versions that some observers don't have yet, by subject."""
         self._dead_since: dict[int, int] = {}
-        """The time at which an observer was considered dead. It is not waited for until it sends a digest again."""
+        """When each observer was last declared dead. We don't wait for it until it sends another digest."""
 
     def watch_version(self, subject: int, version: int, time: int, observers: Iterable[Observer]) -> None:
         """Watch a new version of a subject until all ``observers`` have it. The subject stated it at ``time``."""
@@ -159,7 +168,7 @@ class Propagation:
                 self._emit("propagated", subject, **spreading.event_fields(self._ids))
 
     def observer_died(self, observer: int, time: int) -> None:
-        """Record that an observer is considered dead. Report the versions that only this observer lacked."""
+        """Record that an observer was declared dead, and report the versions that were only waiting for it."""
         for subject, spreading in self.give_up_observer(observer, time):
             self._emit("propagated", subject, **spreading.event_fields(self._ids))
 
@@ -199,9 +208,9 @@ class Propagation:
             del self._followed[subject]
 
     def give_up_observer(self, observer: int, time: int) -> list[tuple[int, SpreadingVersion]]:
-        """Stop waiting for an observer that is considered dead since ``time``.
+        """Stop waiting for an observer that was declared dead at ``time``.
 
-        Return the versions that only this observer lacked, as pairs of subject and version.
+        Return the versions that were only waiting for this observer, each with its subject.
         """
         self._dead_since[observer] = time
         found = []

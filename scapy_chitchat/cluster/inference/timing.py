@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Estimate the settings of the nodes from their traffic.
+"""Estimates the nodes' settings from their traffic.
 
-Most settings are medians of what was observed. The failure detector's ``initial_interval`` follows from the peers that
-a node chooses: in each round it gossips with three of the nodes that it considers alive. A node that knows at most
-three other addresses gossips with all of them. If it leaves one out, it has considered that node dead since the end of
-the round before. Together with the known intervals, this gives bounds for the setting.
+Most settings can be observed directly, and we take the median. Each observation only gives a lower and an upper bound,
+so we pick the roundest value in between, as a person would have: 1.9 s to 2.3 s becomes 2 s.
+
+The failure detector's ``initial_interval`` takes more work. In each round, a node gossips with three of the peers that
+it considers alive, so a node with at most three peers gossips with all of them. When it leaves one out, it must have
+declared that peer dead at the end of the previous round, and not yet the round before. We know the heartbeat intervals
+that it had at both times, so we can solve for the range of ``initial_interval`` that explains this.
 """
 
 from __future__ import annotations
@@ -20,19 +23,21 @@ from scapy_chitchat.cluster.nodes.rounds import Rounds
 from scapy_chitchat.records.identity import ChitchatId
 
 _SAMPLES = 1000
-"""The number of last observations from which an estimate is calculated."""
+"""How many recent observations an estimate is based on. More are steadier, but slower to follow a change."""
 _SLACK = 2 * MILLISECOND
-"""The error of observed times, because timers have milliseconds."""
+"""The margin added to each observation, because the nodes' timers only have millisecond resolution."""
 _FEW_SAMPLES = 32
-"""The number of observations below which each one updates the estimate."""
+"""Until there are this many observations, each one updates the estimate, so that it settles quickly."""
 _UPDATE_EVERY = 64
-"""The number of later observations after which the estimate is updated."""
+"""After that, the estimate is only updated once per this many observations, since a median takes time to calculate."""
 _MIN_ROUND_SHARE = 0.5
-"""An observer shows the interval if it has this share of the most rounds. Otherwise the capture may lack some."""
+"""An observer must have this fraction of the rounds of the best-captured one to count towards the gossip interval.
+Otherwise, we are probably missing some of its rounds, which would make the interval look too long."""
 _GRACE_PER_DROP = 2
 """A node drops a dead subject from its digests after half of the ``dead_node_grace_period``."""
 _ROUNDS_UNHEARD = 3
-"""The rounds without a heartbeat after which a subject that gets no Syn is taken to be considered dead."""
+"""How many rounds a peer's heartbeat must have stopped before a round without a Syn to it counts as a "dead"
+verdict."""
 
 
 class Timing:
@@ -67,7 +72,7 @@ class Timing:
         self._most_rounds = max(self._most_rounds, earlier.count + 1)
 
     def round_judged(self, observer: Observer) -> bool:
-        """Learn ``initial_interval`` from an observer's last round. Return whether ``detector`` was corrected."""
+        """Learn about ``initial_interval`` from an observer's last round. Return whether ``detector`` was updated."""
         if self._given.initial_interval is not None:
             return False
         has_learned = self.initial.learn_from_round(observer, self._ids, self.detector, self.interval)
@@ -111,6 +116,7 @@ _ALL_CHOSEN = 3
 """The number of living nodes with which a node gossips in a round (GOSSIP_COUNT of the crate)."""
 
 _STEPS = tuple(unit * SECOND // 1000 for unit in (10000, 5000, 2000, 1000, 500, 200, 100, 50, 20, 10, 5, 2, 1))
+"""The multiples that count as round, roundest first."""
 
 
 class InitialInterval:
@@ -118,8 +124,9 @@ class InitialInterval:
 
     def __init__(self) -> None:
         self.samples: deque[tuple[int, int]] = deque(maxlen=_SAMPLES)
-        """The bounds from each verdict: with the lower value, the subject would have been dead a round earlier."""
+        """The lower and upper bound that each "dead" verdict puts on the setting."""
         self._bounds: dict[tuple[int, int], tuple[int, int]] = {}
+        """By observer and subject, the bounds that we will have if the observer's next round leaves the subject out."""
 
     def learn_from_round(
         self, observer: Observer, ids: list[ChitchatId], detector_settings: DetectorSettings, interval: int

@@ -1,7 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Follow one cluster: pass what each of its messages shows to the parts that draw conclusions, in the right order.
+"""Follows one cluster, by passing each of its messages to the parts that draw conclusions, in the right order.
 
-The tracker makes the parts and owns the observers. No part knows the tracker. Read ``take_digest`` first.
+The tracker creates the parts and owns the observers. None of the parts refers back to it.
+
+Start with ``take_digest``, where most of the work happens. A captured message doesn't change its receiver's replicas
+right away, because we don't know yet whether the receiver will read it. It waits in the receiver's inbox. The
+receiver's next digest reveals how many messages it has read, and only then do we apply them.
 """
 
 from __future__ import annotations
@@ -39,15 +43,16 @@ class Tracker:
     def __init__(
         self, cluster_id: str, settings: Settings, ids: list[ChitchatId], peers: Peers, events: list[Event]
     ) -> None:
-        """Begin a cluster without messages. Its events will be added to the queue ``events``.
+        """Create a tracker that appends its events to ``events``.
 
-        ``ids`` has the ChitchatIds of all generations, ``peers`` all addresses. The clusters of a capture share both.
+        ``ids`` has the ChitchatId of every generation, and ``peers`` has every address. All the clusters in a capture
+        share these two.
         """
         self.cluster_id = cluster_id
         self.ids = ids
         self._rules = settings.rules
         self.is_probed = False
-        """Whether a probe has told the keys from before the capture."""
+        """Whether a probe has supplied the keys from before the capture."""
         self.observers: dict[int, Observer] = {}
 
         self.clock = clock = ClusterClock()
@@ -108,10 +113,10 @@ class Tracker:
     def take_digest(
         self, sent: Delivered, generation: int, digest: Digest, peer: Peer, answered: Delivered | None, size: int
     ) -> None:
-        """Predict the replicas of a digest's sender from the messages that it read, then correct them by the digest.
+        """Work out what a digest's sender has read, predict its replicas from that, and correct them from the digest.
 
-        The digest has ``size`` bytes and came in the message ``sent`` from ``generation`` at ``peer``. If ``sent`` is a
-        SynAck, ``answered`` is the Syn that it answers; None if that Syn was not captured.
+        The digest is ``size`` bytes long, and came in the message ``sent``, from ``generation`` at ``peer``. For a
+        SynAck, ``answered`` is the Syn that it answers, or None if that wasn't captured.
         """
         now, heartbeat, is_syn = sent.time, sent.heartbeat, sent.kind == "Syn"
 
@@ -154,7 +159,8 @@ class Tracker:
             self.splits.update(now)
 
     def repeat_digest(self, syn: Delivered, generation: int) -> bool:
-        """Record one more Syn of a generation's round. Return False if it needs ``take_digest`` instead."""
+        """Take a shortcut for a Syn that repeats its round's digest. Return False if it needs ``take_digest``
+        instead."""
         observer = self.observers.get(generation)
         if (
             observer is None
@@ -167,10 +173,10 @@ class Tracker:
         return True
 
     def _observer_of(self, generation: int, peer: Peer, heartbeat: int) -> Observer | None:
-        """Return the ``Observer`` for a generation whose new digest states this heartbeat; None if it came late.
+        """Find or create the ``Observer`` for a digest's sender. Return None if the digest arrived late.
 
-        A heartbeat lower than the last one means a late digest, or a restart with the same generation_id. After a
-        restart, the generation gets a new ``Observer``.
+        A heartbeat that goes backwards means either a late digest or a restart with the same generation_id. After a
+        restart, the generation gets a fresh ``Observer``.
         """
         observer = self.observers.get(generation)
         if observer is not None:
@@ -226,7 +232,7 @@ class Tracker:
                     )
 
     def _correct_replicas(self, observer: Observer, digest: Digest) -> None:
-        """Correct an observer's replicas by its own digest, and pass on what no captured message had shown."""
+        """Correct an observer's replicas from its own digest, and pass on whatever we hadn't predicted."""
         generation, now = observer.generation, self.clock.time
         own_before = observer.replicas.get(generation) if observer.has_stated else None
         for wrong in observer.sent_digest(digest, now, self.timing.detector):
@@ -278,12 +284,13 @@ class Tracker:
         return tuple(sender_versions)
 
     def add_held_delta(self, sent: Delivered, decimals: int) -> None:
-        """Add the delta of an earlier message, whose cluster was unknown then. Its events get that message's time."""
+        """Add a delta that was held back because its cluster was unknown. Its events get the message's original
+        time."""
         self.clock.move_to(sent.time, sent.frame, decimals)
         self.add_delta(None, sent.sections, sent.digest)
 
     def add_probed_delta(self, sections: tuple[tuple[int, ReadSection], ...]) -> None:
-        """Add the keys from before the capture, which a probe has got. Their events get the first message's time."""
+        """Add the keys that a probe has fetched. They predate the capture, so their events get its start time."""
         self.is_probed = True
         with self.clock.at_start():
             self.add_delta(None, sections, None)
@@ -291,7 +298,8 @@ class Tracker:
     # --- the outcomes of requests ---
 
     def syn_refused(self, pair: Pair, advertisers: Iterable[int]) -> None:
-        """Report a BadCluster from the source of a pair. ``advertisers`` are the generations with that address."""
+        """Report a BadCluster from the pair's source. ``advertisers`` are the generations that advertise its
+        address."""
         refuser, asker = pair.source, pair.destination
         was_member = not self.lives.keys().isdisjoint(advertisers)
         self._emit(
@@ -304,7 +312,8 @@ class Tracker:
         )
 
     def settle_request(self, request: Delivered, pair: Pair, now: int, frame: int) -> None:
-        """Record what became of a request that has waited long enough, at the message with this time and frame."""
+        """Decide the outcome of a request that has waited long enough. ``now`` and ``frame`` are the current
+        message's."""
         self.recent_pairs.request_settled(pair, now)
         if request.read_at:
             pair.settle(request)
@@ -314,9 +323,9 @@ class Tracker:
     # --- memory ---
 
     def forget_silent_observers(self, before: int) -> None:
-        """Forget the replicas of all generations without a sign of life since ``before``, in nanoseconds since 1970.
+        """Discard the replicas held by generations that have shown no sign of life since ``before``.
 
-        The generations themselves stay, because other nodes name a dead node for hours.
+        The generations themselves are kept, because other nodes go on listing a dead node for hours.
         """
         last_signs = {
             each: max(observer.last_digest_at, self.lives[each].last_rise) for each, observer in self.observers.items()
@@ -330,7 +339,7 @@ class Tracker:
             self.timing.forget(silent)
 
     def forget(self, before: int) -> set[int]:
-        """Forget the generations that sent nothing and were not named since the time ``before``, and return them."""
+        """Forget and return the generations that have neither sent a digest nor appeared in one since ``before``."""
         self.splits.forget(before)
         self.recent_pairs.forget(before)
         for life in self.lives.values():

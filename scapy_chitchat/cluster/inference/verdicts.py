@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Report what each observer decides about each subject: ``alive``, ``dead``, then ``dropped``, and last ``forgotten``.
+"""Reports each observer's verdicts about each subject: ``alive``, ``dead``, then ``dropped``, and finally
+``forgotten``.
 
-No message states a verdict. It is calculated from the observer's failure detector (nodes/failure_detector.py) at the
-end of each round. Only ``dropped`` is visible, in the observer's digests. How outputs combine the verdicts of all
-observers is in nodes/liveness_rules.py.
+Verdicts never appear in a message. We calculate them at the end of each round, from our model of the observer's failure
+detector (nodes/failure_detector.py). Only ``dropped`` can be seen directly, when the subject disappears from the
+observer's digests. For how the outputs combine the verdicts of several observers, see nodes/liveness_rules.py.
 """
 
 from __future__ import annotations
@@ -45,9 +46,9 @@ class Verdicts:
         self._emit = emit
 
     def round_ended(self, observer: Observer, digest: Digest | None = None) -> None:
-        """Let an observer decide which subjects are alive at the end of its last round, unless it has done so.
+        """Calculate an observer's verdicts at the end of its last round, unless that has already been done.
 
-        ``digest`` is the observer's first digest after this round; None if it has not sent one yet.
+        ``digest`` is the observer's first digest after that round, or None if it hasn't sent one yet.
         """
         if observer.rounds.is_judged or not self._clock.has_times:
             return
@@ -101,7 +102,7 @@ class Verdicts:
                 self._emit("forgotten", subject, observer.generation)
 
     def report_dropped(self, observer: Observer) -> None:
-        """Report the subjects that an observer's new digest no longer names."""
+        """Report the subjects that have disappeared from an observer's new digest."""
         for subject in observer.update_dropped():
             self._emit("dropped", subject, observer.generation)
             window = observer.detector.windows.get(subject)

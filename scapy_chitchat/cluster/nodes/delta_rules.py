@@ -1,10 +1,17 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Calculate what a node does with one section of a delta: the rules of the crate's versions, as data.
+"""Calculates what a node does with one section of a delta, which depends on its version of chitchat.
 
-A section says: "from version F on, excluded, up to version L, at a node that has collected deleted keys up to G". A
-reader applies it to its replica, discards the replica and starts again from the section (a reset), or ignores it.
-Source: the crate's public sources (state.rs), versions 0.9.0, 0.10.1 and 0.13.0, compared with running nodes; 0.10.0 is
-read, not generation.
+A section says, for example, "here is everything after version 5, up to version 9, and I have garbage-collected the
+deletions up to version 7". What the reader does depends on the max_version of its replica:
+
+- At 3, it ignores the section, because versions 4 and 5 would be missing (``gap``).
+- At 6, it may have missed a deletion that has since been collected, so it has to start over. It needs a section that
+  starts from 0 for such a ``reset``, so it ignores this one (``inapplicable``), unless it runs chitchat 0.9.
+- At 8, it applies the section (``apply``).
+- At 9, it learns nothing new (``old``).
+
+The rules come from state.rs in chitchat 0.9.0, 0.10.1 and 0.13.0, and were compared with running nodes. Those for
+0.10.0 were only read from the source.
 """
 
 from __future__ import annotations
@@ -17,12 +24,11 @@ from scapy_chitchat.cluster.traffic.digests import Numbers
 from scapy_chitchat.wire.protocol import DeletionStatus
 
 Kind = Literal["apply", "reset", "old", "gap", "inapplicable"]
-"""What a reader does with a section. It ignores one that has nothing new (``old``), that starts above the replica
-(``gap``), or that only a reset could take, but does not (``inapplicable``)."""
+"""What a node does with a section. The module's docstring has an example of each."""
 
 
 class Rules(NamedTuple):
-    """The way in which nodes of one crate version treat a section of a delta. Defaults: those of the latest one."""
+    """How one version of chitchat treats a section of a delta. The defaults are those of the latest version."""
 
     name: RulesName
     creates: bool = False
@@ -45,20 +51,17 @@ RULES: dict[RulesName, Rules] = {
 }
 """The rules by name, oldest first."""
 DEFAULT: RulesName = "0.11.2"
-"""The rules of a node that has shown no other ones."""
+"""The rules that we assume until a node's behaviour shows otherwise."""
 
 
 def like(name: RulesName) -> set[RulesName]:
-    """Return all versions of the crate that treat every section like the version ``name``, including this version."""
+    """Return the chitchat versions that treat every section the same way as ``name``, including ``name`` itself."""
     own = RULES[name]._replace(name=name, remembers=0)
     return {other for other, rules in RULES.items() if rules._replace(name=name, remembers=0) == own}
 
 
 def shown(possible: set[RulesName]) -> RulesName | None:
-    """Return the crate version that an observer runs, the oldest if several have equal rules; None if unknown.
-
-    ``possible`` are the versions that fit all that the observer has done.
-    """
+    """Return the oldest of the ``possible`` chitchat versions if they all behave alike, or None if they don't."""
     oldest = next(name for name in RULES if name in possible)
     return oldest if possible <= like(oldest) else None
 
@@ -82,9 +85,9 @@ def outcome(rules: Rules, numbers: Numbers, section: ReadSection) -> tuple[Kind,
 
 
 def _highest_key(section: ReadSection, version: int, collected: int) -> int:
-    """Return a replica's max_version after a section, by the rules of chitchat 0.9: only key-values count there.
+    """Return a replica's max_version after a section in chitchat 0.9, where only key-values raise it.
 
-    ``version`` is the replica's max_version before. Deletions up to the version ``collected`` do not count, either.
+    ``version`` is the replica's previous max_version. Deletions up to version ``collected`` are skipped.
     """
     if not section.key_values:
         return version or section.max_version

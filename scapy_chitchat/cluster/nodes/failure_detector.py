@@ -1,12 +1,20 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Model the failure detector of one observer: a window of intervals (phi_window.py) for each subject.
+"""Models the failure detector of one observer, which has a window of intervals (phi_window.py) for each subject.
 
-In a large cluster, each message raises hundreds of heartbeats. Two things make this fast:
+In a large cluster, every message raises hundreds of heartbeats, and every round judges hundreds of subjects. Two
+shortcuts keep this fast:
 
-- Risen heartbeats are collected in batches, one per message, and entered into the windows only when these are needed.
-- A subject is judged only if its verdict may have changed. That time is a column of the observer's ``Replicas``.
+- Heartbeats are queued, in one *batch* per message, and only added to the windows when someone needs those.
+- A subject is only judged when its verdict may have changed. If it can stay silent for 16 s and still be alive, each
+  heartbeat simply postpones its next verdict by 16 s. These deadlines are a column of the observer's ``Replicas``.
 
-A batch names subjects by their places in the columns. So call ``flush`` before replicas are removed or rearranged.
+The queue refers to subjects by their *place*, which is their index in those columns. For example, if a message at time
+10 raises the heartbeats at places 0 and 2, and one at time 11 raises that at place 2::
+
+    _risen   = [0, 2, 2]
+    _batches = [(10, 2), (11, 3)]
+
+Places change when replicas are removed or rearranged, so call ``flush`` before doing either.
 """
 
 from __future__ import annotations
@@ -19,7 +27,8 @@ from scapy_chitchat.cluster.nodes.phi_window import DetectorSettings, Window
 from scapy_chitchat.cluster.traffic.digests import FOREVER, Digest, Replicas
 
 _MAX_BATCHES = 64
-"""The number of messages whose heartbeats wait until they are entered into the windows."""
+"""How many messages to queue before updating the windows. A longer queue means fewer updates, but ``Window.patience``
+has to allow for this many unseen heartbeats, so subjects come up for judging sooner."""
 
 
 class FailureDetector:
@@ -30,11 +39,11 @@ class FailureDetector:
         self._replicas = replicas
         self._windows: dict[int, Window] = {}
         self._risen = array("I")
-        """The places of subjects whose heartbeats rose, and that are not entered into the windows yet."""
+        """The queue: the place of the subject of each heartbeat that hasn't been added to its window yet."""
         self._batches: list[tuple[int, int]] = []
-        """The time of each message with risen heartbeats, and how many of ``_risen`` there were after the message."""
+        """The time of each queued message, and the index in ``_risen`` at which its heartbeats end."""
         self._proven = 0
-        """How many of ``_risen`` are proven by a digest of the observer."""
+        """How many entries at the start of ``_risen`` the observer's own digests have confirmed."""
         self._settings: DetectorSettings
         """The settings at the time of the last batch."""
 
@@ -75,10 +84,10 @@ class FailureDetector:
     def correct(
         self, digest: Digest, previous: Digest, differing: Iterable[int], now: int, settings: DetectorSettings
     ) -> None:
-        """Record the heartbeats that rose in uncaptured messages, and remove those that the observer has not read.
+        """Add the heartbeats that came in uncaptured messages, and take back those that the observer never read.
 
-        ``differing`` are the subjects that the observer's own ``digest`` states otherwise than predicted. ``previous``
-        is its digest before that. Call this before the replicas are corrected.
+        ``differing`` are the subjects for which the observer's own ``digest`` isn't what we predicted, and ``previous``
+        is its digest before that. Call this before correcting the replicas.
         """
         replicas = self._replicas
         risen, unread = [], set()
@@ -97,7 +106,7 @@ class FailureDetector:
         self._proven = len(self._risen)
 
     def flush(self) -> None:
-        """Enter the waiting heartbeats into the windows."""
+        """Add the queued heartbeats to the windows."""
         if self._risen:
             self._fill_windows()
 
@@ -125,10 +134,7 @@ class FailureDetector:
         self._risen, self._batches, self._proven = array("I"), [], 0
 
     def _remove_unread(self, places: set[int]) -> None:
-        """Remove the last recorded heartbeats of some subjects, because the observer has not read them after all.
-
-        ``places`` are the indexes of these subjects in the columns of the replicas.
-        """
+        """Remove the unconfirmed heartbeats of the subjects at ``places`` from the queue."""
         risen, begin, batches = array("I"), 0, []
         for now, end in self._batches:
             for number in range(begin, end):
@@ -141,7 +147,7 @@ class FailureDetector:
     # --- when to judge ---
 
     def judge_all_again(self) -> None:
-        """Let the observer judge all subjects in its next round, after the settings of its detector were corrected."""
+        """Have the observer judge every subject in its next round. Call this when the settings have changed."""
         self.flush()
         for subject in self._replicas:
             self._replicas.judge_next_round(subject)

@@ -1,9 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Remember the times in which a capture has no digest of a cluster, and whether the network or the capture was down.
+"""Tracks the *idle periods* in which no digest was captured, and works out whether the network or the capture was down.
 
-A node's heartbeat rises by one for each round and for each message that it reads. If it has risen only by the rounds
-after such an idle period, the node ran and received nothing: the capture is complete. Otherwise the capture has a gap,
-in which nothing counts against any node.
+A node's heartbeat increases by one per round, and by one per message that it reads. Suppose that nothing is captured
+for 30 rounds. If a node's heartbeat has then gone up by about 30, it was running but received nothing, so the outage
+was real. If it has gone up by 200, the cluster carried on and the capture has a *gap*, which we don't hold against any
+node.
 """
 
 from __future__ import annotations
@@ -15,9 +16,10 @@ from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
 from scapy_chitchat.cluster.traffic.digests import Digest
 
 _MAX_PERIODS = 100
-"""The number of idle periods that are remembered."""
+"""How many idle periods to remember. Older gaps are no longer subtracted from a silence."""
 _TOLERANCE = 2
-"""The factor by which the rise of a heartbeat may differ from the number of rounds, if the node has read nothing."""
+"""The factor by which a heartbeat's increase may differ from the number of rounds, for a node that read nothing. If it
+is too high, a gap passes for an outage. If it is too low, timer jitter makes an outage pass for a gap."""
 
 
 @dataclass(slots=True)
@@ -27,7 +29,7 @@ class IdlePeriod:
     since: int
     until: int
     ends_with_start: bool
-    """Whether the next digest is the first one of a node that has just started, which no gap would end with."""
+    """Whether it ends with a new node's first Syn, which would be quite a coincidence for a gap."""
     was_deaf: bool = False
     """Whether a node whose traffic is captured had rounds in this time, and read nothing."""
     was_busy: bool = False
@@ -35,7 +37,7 @@ class IdlePeriod:
 
     @property
     def is_gap(self) -> bool:
-        """Whether the capture may lack messages of this time."""
+        """Whether the capture may have missed messages during this period."""
         return self.was_busy or not self.was_deaf
 
     def explain(self, rise: int, rounds: int) -> None:
@@ -67,9 +69,9 @@ class IdlePeriods:
         self.all[-1].explain(rise, rounds)
 
     def watched(self, since: int, until: int, *, of_restart: bool = False) -> int:
-        """Return the nanoseconds from ``since`` to ``until`` without the gaps of the capture.
+        """Return the time from ``since`` to ``until``, minus the gaps in the capture.
 
-        ``of_restart``: the time is the downtime of a node. It includes a period that ends with the start of a node.
+        Pass ``of_restart=True`` when measuring a node's downtime. A period that ends with a node starting then counts.
         """
         length = until - since
         if since >= self.resumed:

@@ -1,16 +1,21 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Keep the contents of a subject: all versions that were sent, and that a replica may still hold.
+"""Keeps the key-values of one subject, and works out which of them a given replica holds.
 
-A replica is a few numbers, and they select its key-values among these versions. At max_version M it holds the newest
-version of each key up to M, without deleted keys up to its last_gc_version. Three things make the selection exact:
+Storing the keys of every replica would take too much memory in a large cluster. Instead, we keep one ``History`` per
+subject, and let a replica's numbers select from it. A replica at max_version M holds the newest version of each key up
+to M, except for the deletions that it has garbage-collected, which are those up to its last_gc_version.
 
-- ``alive_at`` of a version: the highest max_version of a sender that listed the version. A version that was replaced
-  never comes back. So every replica between the version and ``alive_at`` holds it, whatever else is unknown.
-- ``gone_at`` of a version: the lowest max_version of a sender that did not list it, though the section covered it. It
-  was replaced or collected by then.
-- ``covered``: the ranges of versions that a section described completely, each with the max_version of the sender. A
-  replica at this max_version or above has no other versions there. If a section starts above 0, its versions up to
-  its last_gc_version do not count: a deleted key may have been collected there, and nobody knows which one.
+The difficulty is that we don't see every version. The capture may miss messages, and a value that is overwritten
+quickly is never sent at all. So we also record what each section proves, given its *sender_version* (the max_version
+that its sender had for the subject). Suppose that we capture two sections, both starting from 0::
+
+    sender_version 2:    1 role=leader    2 jobs=3
+    sender_version 3:    1 role=leader                3 jobs=4
+
+- ``role=leader`` is ``alive_at`` 3. A replaced version never comes back, so every replica from 1 to 3 certainly holds
+  it, even if we missed some of the messages that the replica read.
+- ``jobs=3`` is ``gone_at`` 3, because the second section skipped it. A replica at 2 holds it, but one at 3 doesn't.
+- Versions 1 to 3 are ``covered``: a replica at 3 or above holds nothing in that range that we haven't seen.
 """
 
 from __future__ import annotations
@@ -30,7 +35,8 @@ Ranges = tuple[tuple[int, int], ...]
 MAX_RANGES = 64
 """The number of ranges that are kept. If there are more, the lowest ones become one range."""
 _MAX_SINGLE = 4096
-"""The number of known versions that are cut out of unknown ranges. If there are more, all of them count as unknown."""
+"""The most known versions that we cut out of a replica's unknown ranges one by one. Beyond that, the ranges are left
+whole, which is less precise but limits the work."""
 NEVER = 2**64
 """A version above all others."""
 
@@ -67,30 +73,32 @@ def subtract_range(ranges: Ranges, after: int, up_to: int) -> Ranges:
 
 
 class Version(msgspec.Struct, gc=False):
-    """One version of a key, with its value, as a message had it."""
+    """One version of a key, with its value."""
 
     key: str
     value: str
     version: int
     status: str
     alive_at: int
+    """The highest sender_version of a section that included this version."""
     since: int
     """The time in nanoseconds at which the version was first sent."""
     gone_at: int = NEVER
+    """The lowest sender_version of a section that skipped this version, because it had been replaced or collected."""
     contested: bool = False
     """Whether the version was also sent with another content."""
 
 
 class Gaps(NamedTuple):
-    """The versions of a replica that are unknown, and why. Most replicas have none."""
+    """The ways in which a replica may differ from what its numbers suggest. Most replicas have none."""
 
     unknown: Ranges = ()
-    """The versions that reached the replica in messages that the capture lacks."""
+    """The versions that reached the replica in messages that weren't captured."""
     lost_up_to: int = 0
-    """The version up to which a reset of 0.9 lost all key-values."""
+    """The version up to which the replica lost all its key-values in a reset. Only chitchat 0.9 does this."""
     cuts: tuple[tuple[int, int], ...] = ()
-    """The sections that were cut short, each with the version after which it began and the max_version of its sender
-    (NEVER: unknown). They lack what the sender had replaced by versions above the cut."""
+    """The start and the sender_version (NEVER if unknown) of each section that was cut short to fit in a datagram. Such
+    a section omits any key that its sender had already overwritten with a version beyond the cut."""
 
 
 NO_GAPS = Gaps()
@@ -107,10 +115,12 @@ class History:
         self.keys: dict[str, list[int]] = {}
         """The numbers of the versions of each key, in ascending order."""
         self.covered: list[tuple[int, int, int]] = []
+        """The ranges that sections have described completely, as (after, up_to, sender_version), in ascending order."""
         self.contested_up_to = 0
-        """The highest version at the last restart with the same generation_id. Later, others may have these numbers."""
+        """The highest version before the last restart with the same generation_id. The new run reuses these numbers."""
         self._last_sections: dict[int, tuple[ReadSection, int]] = {}
-        """By from_version_excluded: the last section, with its sender_version, since the last new version."""
+        """The last section for each from_version_excluded, with its sender_version. Gossip sends the same section to
+        many nodes, and this lets us skip the repeats."""
         self.size_when_tidied = 64
 
     def has(self, section: ReadSection, sender_version: int) -> bool:
@@ -175,10 +185,10 @@ class History:
         self.covered = kept[-MAX_RANGES:]
 
     def unknown(self, ranges: Ranges, max_version: int) -> Ranges:
-        """Return the unknown ``ranges`` of a replica without the versions that other messages have shown.
+        """Return a replica's unknown ``ranges``, minus the versions that we have learned about from other messages.
 
-        A section shows its whole range of versions, because skipped versions were replaced. But if its sender had a
-        higher max_version than the replica, skipped versions stay unknown: the replica may still have them.
+        A section accounts for its whole range, since any version that it skips has been replaced. But if its sender was
+        ahead of the replica, the replica may still hold the skipped versions, so they remain unknown.
         """
         ranges = tuple((low, min(high, max_version)) for low, high in ranges if low < max_version)
         for after, up_to, sender_version in self.covered:
@@ -198,10 +208,10 @@ class History:
                 yield low, high - 1
 
     def select(self, gc_version: int, max_version: int, gaps: Gaps = NO_GAPS) -> Iterator[tuple[Version, bool]]:
-        """Yield the versions of keys that a replica with these numbers holds, each with True if this is certain.
+        """Yield the key-values that a replica with these numbers holds, and whether each one is certain.
 
-        It is not certain if an unknown version may have replaced the key-value, or if another message had other
-        contents for the version. ``gaps.unknown`` must be the result of the method ``unknown``.
+        A key-value is uncertain if an unknown version may have replaced it, or if its version has been sent with
+        different contents. ``gaps.unknown`` must have been passed through ``History.unknown``.
         """
         _, highest_unknown = gaps.unknown[-1] if gaps.unknown else (0, 0)
         for numbers in self.keys.values():
@@ -230,7 +240,7 @@ class History:
         self._last_sections.clear()
 
     def size_above(self, max_version: int) -> int:
-        """Return about how many bytes the subject's key-values above a version have in a message."""
+        """Estimate how many bytes it takes to send the key-values above ``max_version``."""
         above = (self.versions[number] for number in self._numbers(max_version, NEVER))
         return sum(len(version.key) + len(version.value) + 14 for version in above)
 
@@ -240,7 +250,10 @@ class History:
         return self.versions[numbers[-1]] if numbers else None
 
     def is_current(self, version: Version | None, max_version: int) -> bool:
-        """Return whether no uncaptured message up to ``max_version`` can have replaced a version (None: no key)."""
+        """Return whether ``version`` is certainly still the key's value at ``max_version``.
+
+        Pass None to ask whether a key that we haven't seen certainly doesn't exist.
+        """
         unknown = add_range((), version.alive_at if version else 0, max_version)
         for after, up_to, _ in self.covered:
             unknown = subtract_range(unknown, after, up_to)

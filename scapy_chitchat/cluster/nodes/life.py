@@ -1,9 +1,19 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Follow the life of one generation: its heartbeat, its pauses and restarts, and the versions that are stated for it.
+"""Follows the life of one generation: its heartbeat, its pauses and restarts, and the versions reported for it.
 
-A generation's own heartbeat, max_version and last_gc_version never fall, and no other node has higher ones. All digests
-in the capture repeat its heartbeat. If that rises in any of them, the generation is alive. If it hardly rises for long,
-the node stalled.
+Every digest repeats the highest heartbeat that its sender knows for each node. So we can tell that a generation is
+running even if none of its own messages are captured: its heartbeat keeps increasing in someone's digests.
+
+When the heartbeat stops for a while and then continues, the new value tells us why. Suppose that a node gossips once a
+second, and we hear nothing for 20 seconds after its heartbeat 500. If its next digest has:
+
+- 520 or more, it kept running its rounds. It was cut off, or the capture missed it.
+- 501, it did nothing in the meantime. It *stalled*, perhaps because its process was suspended.
+- 2, it restarted without changing its generation_id. A heartbeat never decreases otherwise, although a late message
+  can make it look that way (see ``Life.heartbeat_fell``).
+
+A generation's max_version and last_gc_version never decrease either, and nobody can have a higher max_version for it
+than it has itself. Anything else is reported as a contradiction.
 """
 
 from __future__ import annotations
@@ -18,15 +28,18 @@ from scapy_chitchat.cluster.traffic.inbox import Inbox
 from scapy_chitchat.cluster.traffic.requests import LATEST
 
 _MIN_PAUSE = 3 * SECOND
-"""The shortest pause of a node that is remembered, if its heartbeat proves that it stalled."""
+"""The shortest stall that is recorded as an absence. A lower limit would report harmless hiccups, and a higher one
+would hide real freezes."""
 _STALL_FACTOR = 2
-"""A node has stalled if more than so many gossip intervals have passed for each step of its heartbeat."""
+"""A node has stalled if its heartbeat increased less than once per this many gossip intervals. A running node manages
+at least once per interval, so 1 would leave no margin. A higher value would miss short stalls."""
 _RESTART_SPEEDUP = 4
-"""How many times faster than before a heartbeat may rise after a restart."""
+"""How many times faster than before we believe that a heartbeat can increase after a restart. If this is too low,
+restarts are mistaken for late messages, and if it is too high, late messages are mistaken for restarts."""
 
 
 class Absence(NamedTuple):
-    """A time in which a generation gave no sign of life, or none reached the capture, and after which it went on."""
+    """A period without any sign of life from a generation, after which it came back."""
 
     since: int
     until: int
@@ -37,7 +50,7 @@ class Absence(NamedTuple):
 
 
 class _Pause(NamedTuple):
-    """A time in which a heartbeat did not rise in any digest, and the heartbeat before."""
+    """A period in which a heartbeat didn't increase in any digest, and the value at which it was stuck."""
 
     since: int
     until: int
@@ -46,7 +59,7 @@ class _Pause(NamedTuple):
 
 @dataclass(slots=True, eq=False)
 class StatedVersions:
-    """The max_versions that a generation has stated of itself, and those that other nodes claim it has."""
+    """The max_versions that a generation has reported for itself, and those that other nodes claim it has."""
 
     first_seen: int
     own_since: int = 0
@@ -79,9 +92,9 @@ class StatedVersions:
         self.claimed = 0
 
     def check_claim(self, own_version: int, now: int, is_conclusive: bool) -> str | None:
-        """Return the text of a contradiction, once, if others have long claimed more than ``own_version``.
+        """Describe the contradiction if others have long claimed more than ``own_version``. Each is only returned once.
 
-        ``is_conclusive``: neither a late digest nor a restart can explain a low ``own_version``.
+        ``is_conclusive`` is False if a late digest or a restart could explain the low ``own_version``.
         """
         if self.claimed <= own_version:
             self._is_claim_reported = False
@@ -99,16 +112,16 @@ class Life:
 
     first_seen: int
     last_rise: int
-    """The time at which the heartbeat last rose."""
+    """When the heartbeat last increased in any digest."""
     active_since: int
     """The time since which the heartbeat has risen without a pause of several rounds."""
     versions: StatedVersions
     last_spoke: int | None = None
-    """The time of the last digest from the generation itself."""
+    """When the generation itself last sent a digest."""
     last_frame: int | None = None
     """The frame of that digest."""
     inbox: Inbox | None = None
-    """The inbox at the address from which the generation spoke last."""
+    """The inbox of the address from which it last sent a digest."""
     heartbeat: int = 0
     """The highest heartbeat that any node has stated."""
     stale_heartbeat: int = 0
@@ -116,30 +129,32 @@ class Life:
     lives_since: int = 0
     """The time of the first sign of life; 0 if there was none."""
     absences: list[Absence] = field(default_factory=list)
+    """The long outages, stalls and restarts, which a diagnosis reports."""
     silences: list[tuple[int, int]] = field(default_factory=list)
-    """The start and the end of each time of over five rounds without a higher heartbeat, whatever the reason."""
+    """The start and end of every period longer than ``longest_pause`` without a higher heartbeat, whatever the
+    cause."""
     stalled: tuple[int, int] = (0, 0)
-    """The beginning and the end of the last pause that the heartbeat proves."""
+    """The start and end of the last stall."""
     pause: _Pause | None = None
-    """The last pause, until the generation's own next digest shows whether it stalled."""
+    """The last pause, kept until the generation's own next digest shows whether it was a stall."""
     first_statement: tuple[int, int] | None = None
-    """The time and the heartbeat of the generation's first digest since its last start."""
+    """The generation's first digest since it last started."""
     _low_statement: tuple[int, int] | None = None
-    """The time and the heartbeat of a digest with a lower heartbeat than before, while its reason is open."""
+    """A digest whose heartbeat went backwards, kept until we know whether it was late or followed a restart."""
     starts: int = 1
-    """How often the generation has started. It is more than once if a node keeps its generation_id."""
+    """How many times it has started. This is more than 1 if the node reuses its generation_id."""
 
     replaced_at: int = 0
     """The time at which another generation had taken its node_id; 0 if none has."""
     rivals: dict[int, None] = field(default_factory=dict)
-    """The generations with the same node_id or address, while it is open who has it: a set that keeps its order."""
+    """The generations that compete with it for its node_id or address (see owners.py). Used as an ordered set."""
 
     _is_doubted: bool = False
     """Whether others consider the generation dead, and only its next heartbeat can prove that it was silent."""
 
     @classmethod
     def first_named(cls, now: int) -> Life:
-        """Return the life of a generation that a message names for the first time."""
+        """Return the life of a generation that has just appeared in a message for the first time."""
         return cls(first_seen=now, last_rise=now, active_since=now, versions=StatedVersions(now))
 
     @property
@@ -158,9 +173,10 @@ class Life:
         self.last_spoke, self.last_frame = now, frame
 
     def stated_heartbeat(self, heartbeat: int, inbox: Inbox, now: int) -> bool:
-        """Record a heartbeat that the generation sent from the address of ``inbox``. Return whether it is routine.
+        """Record a heartbeat that the generation sent from the address of ``inbox``, if it is routine.
 
-        Nearly all are. Any other may end a pause or decide who has a node_id: pass it to ``heartbeat_rose``.
+        This is the fast path, which handles nearly all heartbeats. It returns False for one that might end a pause or
+        settle who owns a node_id. The caller must then pass that one to ``heartbeat_rose``.
         """
         self.inbox = inbox
         if heartbeat <= self.heartbeat:
@@ -171,9 +187,9 @@ class Life:
         return True
 
     def stated_numbers(self, before: Numbers | None, stated: Numbers, now: int) -> list[str]:
-        """Record the generation's own entry in a digest that is not late. Return the texts of its contradictions.
+        """Record the generation's entry in its own digest, and return a description of each contradiction in it.
 
-        ``before`` is the entry in its previous digest, if there was one.
+        ``before`` is its entry in its previous digest, if there was one. Don't call this for a late digest.
         """
         self._low_statement = None
         heartbeat, gc_version, version = stated
@@ -194,7 +210,8 @@ class Life:
     # --- its heartbeat ---
 
     def other_claimed(self, stated: Numbers, frame: int | None, now: int) -> bool:
-        """Record the numbers that another node has for the generation. Return whether they show a risen heartbeat."""
+        """Record another node's digest entry for this generation. Return whether its heartbeat is a new sign of
+        life."""
         heartbeat, _, version = stated
         self.versions.other_claimed(version, frame, now)
         if not self.heartbeat:
@@ -218,10 +235,9 @@ class Life:
         self.heartbeat, self.last_rise = heartbeat, now
 
     def heartbeat_fell(self, heartbeat: int, heartbeat_before: int, stated_at: int, now: int) -> bool:
-        """Record an own heartbeat below the one from the time ``stated_at``. Return whether it shows a restart.
+        """Handle an own heartbeat that is lower than ``heartbeat_before``, which was sent at ``stated_at``.
 
-        It does if the message would be more than ten seconds late, or if the heartbeat goes on rising from the lower
-        one, and if a new start can have risen so far. Otherwise the message is late.
+        Return True if the node has restarted. Return False if the message is late, or we can't tell yet.
         """
         since, first = self.first_statement or (now, heartbeat_before)
         rise = heartbeat_before - first
@@ -250,9 +266,10 @@ class Life:
         self._is_doubted = True
 
     def spoke_after_pause(self, interval: int) -> Absence | None:
-        """Decide whether the generation stalled in its last pause. Return the stall if it was doubted meanwhile.
+        """Decide whether the last pause was a stall. If it was, and an observer declared the node dead, return it.
 
-        Only its own digest proves a stall. What others state of it after an outage may be as old as the outage.
+        Only the generation's own digest can prove a stall. After an outage, the heartbeat that others have for it may
+        be as old as the outage.
         """
         assert self.pause is not None
         since, until, heartbeat_before = self.pause

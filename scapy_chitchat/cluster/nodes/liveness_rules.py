@@ -28,13 +28,15 @@ from typing import NamedTuple
 from scapy_chitchat.cluster.base.units import SECOND
 
 ROUNDS_UNTIL_SILENT = 5
-"""The number of rounds without a message after which a node counts as silent."""
+"""How many rounds without a message make a node silent. Fewer would mistake a little packet loss for a pause, and more
+would overlook short pauses."""
 _MIN_SILENCE = 5 * SECOND
-"""The time for which networks and machines may stall without a problem, as gossip repeats everything."""
+"""The shortest silence that makes a node gone. Shorter stalls do no harm, since gossip repeats everything."""
 _ROUNDS_UNTIL_GONE = 10
-"""The rounds without a higher heartbeat after which a node is gone. A heartbeat reaches all nodes in about three."""
+"""How many rounds without a higher heartbeat make a node gone. This must be well above the three or so that a heartbeat
+needs to reach every node, but each extra round delays the report."""
 _STATE_SILENCE = 10 * SECOND
-"""The time after a node's last digest in which a state does not show it as dead."""
+"""How long after its last digest a state refuses to show a node as dead, whatever the verdicts are."""
 _MIN_SUMMARY_SILENCE = 10 * SECOND
 """The shortest silence after which summaries omit an observer, however short its rounds are."""
 

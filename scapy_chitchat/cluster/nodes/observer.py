@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Follow one generation that sends digests.
+"""Models one generation that sends digests.
 
-An observer keeps three parts in step with what the node reads and sends: its replicas (replica_model.py), its failure
-detector (failure_detector.py) and its rounds (rounds.py). It emits no events, but returns what has changed.
+An ``Observer`` keeps three parts in step with what the node reads and sends: its replicas (replica_model.py), its
+failure detector (failure_detector.py) and its rounds (rounds.py). It returns what has changed, and leaves it to the
+caller to emit events.
 """
 
 from __future__ import annotations
@@ -22,17 +23,18 @@ from scapy_chitchat.cluster.traffic.inbox import Delivered, Inbox, InboxResult
 from scapy_chitchat.cluster.traffic.peers import Peer
 
 _MAX_EARLIER = 16
-"""The number of own max_versions that are kept. They cover a longer time than a node waits for heartbeats."""
+"""How many samples of a node's own max_version to keep. They must reach back further than ``longest_silence``."""
 _VERSIONS_PER_SILENCE = 12
-"""The number of own max_versions that are kept within ``longest_silence``. It must be below ``_MAX_EARLIER``."""
+"""How many of those samples to take per ``longest_silence``. It must be less than ``_MAX_OWN_VERSIONS``."""
 _MAX_DROPPED = 64
-"""The number of subjects that an observer no longer names, but that are kept. In larger clusters there are more."""
+"""How many dropped subjects to remember, or as many as the digest has entries if that is more. A higher limit costs
+memory when nodes come and go, and a lower one forgets subjects that the real node still knows."""
 _INITIAL_HEARTBEAT = 1
 """The heartbeat of a node before its first round, and before it reads a message."""
 
 
 class OwnVersion(NamedTuple):
-    """The max_version that an observer stated of itself at some time."""
+    """The max_version that an observer reported for itself at some time."""
 
     time: int
     version: int
@@ -55,10 +57,10 @@ class Observer:
         self.has_stated = False
         """Whether the observer has sent a digest."""
         self.started_in_capture = False
-        """Whether its first digest was that of a node that had just started."""
+        """Whether its first digest shows that it had only just started, so the capture covers its whole life."""
         self.own_versions: deque[OwnVersion] = deque(maxlen=_MAX_EARLIER)
         self.dropped: dict[int, int] = {}
-        """The subjects that its digests no longer name, each with the time of the first digest without the subject."""
+        """The subjects that have disappeared from its digests, and when each one did."""
 
     # --- messages that the observer reads ---
 
@@ -67,9 +69,9 @@ class Observer:
         self.inbox = peer.inbox
 
     def stated_first_heartbeat(self, heartbeat: int, answered: Delivered | None) -> list[Delivered]:
-        """Record the heartbeat in the observer's first digest, and return the messages that it has read before.
+        """Record the heartbeat in the observer's first digest, and return the messages that it had read by then.
 
-        ``answered`` is the Syn that the digest answers. If it is None, nothing proves that any message was read.
+        ``answered`` is the Syn that the digest answers. Without one, there is no proof that it read any message.
         """
         self.heartbeat = heartbeat
         self.model.take_own_entry((heartbeat, 0, 0))
@@ -141,7 +143,7 @@ class Observer:
     # --- subjects that are gone ---
 
     def update_dropped(self) -> Collection[int]:
-        """Update ``dropped`` from the last digest. Return the subjects that it is the first to omit."""
+        """Update ``dropped`` from the last digest, and return the subjects that have just disappeared from it."""
         named = self.last_digest.places
         if not self.dropped and len(named) == len(self.replicas.places):
             return ()

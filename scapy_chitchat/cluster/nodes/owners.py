@@ -1,8 +1,16 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Keep the generations of a cluster, each with its life (life.py), and decide which has a node_id or an address now.
+"""Keeps the generations of a cluster, and decides which of them currently owns each node_id and each address.
 
-Two generations may claim the same node_id or address. The one whose heartbeat rises has it. If both heartbeats rise,
-there are two live nodes.
+Two generations that claim the same node_id or address are *rivals*. Usually one has simply replaced the other. We can't
+go by the generation_id, since applications are free to choose it, so we watch the heartbeats instead.
+
+Say that node-1 appears as generation 100, and later as generation 200:
+
+- If 200 sends from the address that 100 used, or 100's heartbeat has stopped, we report that node-1 ``restarted``.
+- If both heartbeats keep increasing for several rounds, two running nodes have the ``same-name``.
+- Until one of those happens, the two remain rivals, and we check again as 200's heartbeat increases.
+
+When different node_ids share an address, the corresponding events are ``address-taken`` and ``odd-address``.
 """
 
 from __future__ import annotations
@@ -28,17 +36,18 @@ class Owners:
         self._emit = emit
         self.lives: dict[int, Life] = {}
         self._owner_of: dict[str, int] = {}
-        """The generation that has a node_id, or an address. Addresses begin with a space here."""
+        """The generation that owns each node_id and each address. See ``_names_of`` for the keys."""
         self._last_named: Places | None = None
-        """The generations that the last digest named."""
+        """The generations in the last digest. Most digests share this object, which makes for a quick comparison."""
         self._active: set[int] = set()
-        """All generations whose heartbeat rose recently, and maybe some others."""
+        """Every generation whose heartbeat increased recently, and possibly others. It saves scanning long-dead
+        ones."""
         self._reported_silences: dict[int, int] = {}
-        """By generation: the beginning of the last silence that an event has reported."""
+        """The start of each generation's last reported silence, so that it is only reported once."""
         self.idle = IdlePeriods()
 
     def add_generations(self, named: Places, now: int) -> None:
-        """Add the generations that no digest has named before. ``named`` are all generations of the last digest."""
+        """Start tracking those of the ``named`` generations that we haven't seen before."""
         if named is self._last_named or named.keys() <= self.lives.keys():
             self._last_named = named
             return
@@ -68,7 +77,10 @@ class Owners:
         self._owner_of = {name: each for name, each in self._owner_of.items() if each not in generations}
 
     def live(self, interval: int) -> dict[int, Life]:
-        """Return the generations that are not replaced, and whose heartbeats rose about as late as any other."""
+        """Return the generations that haven't been replaced, and whose heartbeat increased recently.
+
+        "Recently" is relative to the latest increase in the cluster, so nodes don't die just because the capture stops.
+        """
         lives = {generation: self.lives[generation] for generation in sorted(self._active) if generation in self.lives}
         since = max((life.last_rise for life in lives.values()), default=0) - longest_silence(interval)
         # the next heartbeat adds a generation again
@@ -76,7 +88,7 @@ class Owners:
         return {each: life for each, life in lives.items() if life.last_rise > since and not life.replaced_at}
 
     def current(self) -> set[int]:
-        """Return the current generations: for each node_id those that live, or else the youngest."""
+        """Return the current generations of each node_id: those that are running, or else the newest one."""
         by_name: defaultdict[str, list[int]] = defaultdict(list)
         for generation in self.lives:
             by_name[self._ids[generation].node_id].append(generation)
@@ -89,7 +101,7 @@ class Owners:
     # --- signs of life ---
 
     def take_own_heartbeat(self, generation: int, heartbeat: int, inbox: Inbox, now: int, interval: int) -> None:
-        """Record the heartbeat that a generation states of itself. ``inbox`` has the messages to the generation."""
+        """Record the heartbeat that a generation reports for itself. ``inbox`` belongs to the address it sent from."""
         life = self.lives[generation]
         is_routine = life.stated_heartbeat(heartbeat, inbox, now)
         if not is_routine:
@@ -98,7 +110,7 @@ class Owners:
             self._emit_silence(generation, "subject", stall.since, stall.until)
 
     def take_claim(self, subject: int, stated: Numbers, frame: int | None, now: int, interval: int) -> None:
-        """Record the numbers that another node has ``stated`` for a subject, in the frame with the number ``frame``."""
+        """Record the digest entry that another node has ``stated`` for a subject."""
         life = self.lives[subject]
         has_risen = life.other_claimed(stated, frame, now)
         if has_risen:
@@ -108,7 +120,7 @@ class Owners:
     def _raise_heartbeat(
         self, generation: int, life: Life, heartbeat: int, now: int, interval: int, *, is_own: bool
     ) -> None:
-        """Record a new highest heartbeat, which proves that the generation lives. ``is_own``: it is the sender."""
+        """Record a new highest heartbeat. ``is_own`` is True if it came from the generation itself."""
         life.heartbeat_rose(heartbeat, now, interval, self.idle.resumed)
         self._active.add(generation)
         patience = longest_pause(interval)
@@ -145,10 +157,9 @@ class Owners:
     # --- two generations with one node_id or address ---
 
     def _settle_rivalry(self, generation: int, life: Life, now: int, patience: int, *, is_own: bool) -> None:
-        """Decide which of several generations with the same node_id or address has it now, if heartbeats prove it.
+        """Try to resolve the rivalries of a generation that has just shown a sign of life.
 
-        ``generation`` has just proved that it lives. Another generation is gone if its heartbeat has not risen for
-        ``patience`` nanoseconds, or if ``generation`` itself (``is_own``) has its node_id and speaks from its address.
+        ``patience`` is how long a rival's heartbeat must have stopped, or kept increasing, before we draw a conclusion.
         """
         for other in list(life.rivals):
             rival = self.lives.get(other)
@@ -166,7 +177,7 @@ class Owners:
             life.rivalry_ended(other)
 
     def _replace(self, gone: int, gone_life: Life, generation: int, life: Life, now: int) -> None:
-        """Give a live generation the node_id or address of one that is gone. Report this if the live one is younger."""
+        """Hand the node_id or address of a generation that is ``gone`` over to a running one."""
         for name in self._names_of(generation):
             if self._owner_of.get(name) == gone:
                 self._owner_of[name] = generation
@@ -182,7 +193,7 @@ class Owners:
             self._emit("address-taken", generation, earlier_node_id=before.node_id, addresses=addresses)
 
     def _report_both(self, generation: int, earlier: int) -> None:
-        """Report that ``generation`` and an ``earlier`` one both live, and have the same node_id or address."""
+        """Report that ``generation`` and an ``earlier`` one are both running with the same node_id or address."""
         one, two = self._ids[generation], self._ids[earlier]
         if one.node_id == two.node_id:
             addresses = [two.gossip_advertise_addr, one.gossip_advertise_addr]
@@ -196,9 +207,9 @@ class Owners:
     # --- the numbers that a generation states of itself ---
 
     def take_lower_heartbeat(self, generation: int, heartbeat: int, before: int, stated_at: int, now: int) -> bool:
-        """Record that a generation's heartbeat fell. Return True if it has restarted, and False if its message is late.
+        """Handle a heartbeat lower than the one ``before``, which the generation sent at ``stated_at``.
 
-        It stated the heartbeat ``before`` at the time ``stated_at``.
+        Return True if the generation has restarted, and False if the message is just late.
         """
         has_restarted = self.lives[generation].heartbeat_fell(heartbeat, before, stated_at, now)
         if not has_restarted:

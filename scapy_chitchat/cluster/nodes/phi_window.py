@@ -1,11 +1,16 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Calculate whom an observer considers alive, as the failure detector of the crate does.
+"""Calculates whether an observer considers a subject alive, the same way that chitchat's failure detector does.
 
-phi is the time since the last rise of a subject's heartbeat, divided by the mean interval between such rises. The mean
-begins with five intervals of ``initial_interval``. An observer judges at the end of each gossip round. A subject needs
-one interval to be alive, so three heartbeats, as the first one is no rise. When it is considered dead, its intervals
-are forgotten, but not the time of its last heartbeat. Source: failure_detector.rs of the crate, compared with running
-nodes.
+The detector measures the intervals between increases of the subject's heartbeat. *phi* is the time since the last
+increase, divided by the mean interval, and the subject is dead once phi exceeds a threshold. To get started, the mean
+includes five made-up intervals of ``initial_interval``, which we call the *prior*.
+
+For example, with the default ``initial_interval`` of 5 s and 15 real intervals of 1 s, the mean is (25 + 15) / 20 = 2
+s. With the default threshold of 8, the subject is declared dead after 16 s of silence.
+
+A subject needs one real interval to be alive. That takes three heartbeats, because the first doesn't count as an
+increase. When it dies, its intervals are discarded, but the time of its last heartbeat is kept. All of this follows
+chitchat's failure_detector.rs, and was compared with running nodes.
 """
 
 from __future__ import annotations
@@ -21,20 +26,24 @@ from scapy_chitchat.cluster.base.units import MICROSECOND, SECOND
 from scapy_chitchat.cluster.traffic.digests import LONG
 
 _LONGEST = 2**32 - 1
-"""The longest interval that is kept, in microseconds: more than an hour."""
+"""The longest interval that fits in a window's four-byte slots, in microseconds. It is over an hour."""
 _SIZE = array("I").itemsize
-"""The bytes of an interval that is kept."""
+"""The size of one stored interval in bytes."""
 PRIOR_WEIGHT = 5
-"""The number of intervals of ``initial_interval`` with which the mean begins."""
+"""How many intervals of ``initial_interval`` chitchat includes in the mean."""
 
 
 class DetectorSettings(NamedTuple):
     """The settings of the failure detector, in nanoseconds."""
 
     initial: int
+    """The ``initial_interval``."""
     threshold: float
+    """The phi above which a subject is dead."""
     window: int
+    """How many intervals a window holds."""
     longest: int
+    """The ``max_interval``. Longer intervals aren't recorded."""
 
     @classmethod
     def of(cls, settings: Settings) -> DetectorSettings:
@@ -47,32 +56,32 @@ class Window(msgspec.Struct, gc=False):
     """The intervals between the heartbeats of one subject, as one observer has recorded them."""
 
     incomplete_since: int = 0
-    """The time at which the capture first shows the subject, if the observer may have unknown intervals from before."""
+    """When we first saw the subject, if the observer may have intervals from before the capture. Otherwise 0."""
     last: int = 0
-    """The time of the last risen heartbeat; 0 if there was none."""
+    """When the heartbeat last increased, or 0 if it never has."""
     count: int = 0
     """The number of intervals."""
     total: int = 0
     """The sum of the intervals in nanoseconds."""
     kept: bytearray | None = None
-    """The intervals in microseconds, as a ring once it is full, with four bytes each: a large cluster has millions. It
-    is no array, because Python's garbage collector would visit each array again and again."""
+    """The intervals in microseconds, used as a ring buffer once it is full. A large cluster has millions of them, so
+    they take only four bytes each. This isn't an ``array``, because the garbage collector would keep visiting those."""
     oldest: int = 0
-    """The place of the oldest interval in a full ring."""
+    """The index of the oldest interval, once the ring buffer is full."""
     alive: bool | None = None
     """Whether the observer last considered the subject alive, or None if that is unknown."""
     judged_dead: int = 0
     """The time at which the subject was first considered dead; 0 if it is not."""
 
     def report(self, now: int, settings: DetectorSettings) -> None:
-        """Record in the observer's failure detector that a subject's heartbeat has risen at the time ``now``."""
+        """Record that the subject's heartbeat increased at ``now``."""
         interval = now - self.last
         if self.last and interval <= settings.longest:
             self._keep(array("I", [min(max(0, interval) // MICROSECOND, _LONGEST)]), settings.window)
         self.last = now
 
     def report_all(self, times: list[int], settings: DetectorSettings) -> None:
-        """Record in the observer's failure detector that a subject's heartbeat has risen at each of these times."""
+        """Do the same as calling ``report`` for each of these times, but in one step if possible."""
         last, kept, count, most = self.last, self.kept, len(times), settings.window
         intervals = [interval // MICROSECOND for interval in map(sub, times, [last, *times])]
         end = self.oldest + count
@@ -89,9 +98,9 @@ class Window(msgspec.Struct, gc=False):
         self.last = times[-1]
 
     def _keep(self, intervals: array[int], most: int) -> None:
-        """Add ``intervals`` in microseconds to the window, which keeps the latest ``most``.
+        """Add ``intervals``, in microseconds. In a full window, they overwrite the oldest ones.
 
-        In a full window, they replace the oldest ones. They must fit before the end of this ring buffer.
+        The caller must make sure that they don't run past the end of the buffer.
         """
         if self.kept is None:
             self.kept = bytearray()
@@ -132,10 +141,10 @@ class Window(msgspec.Struct, gc=False):
         return lives
 
     def patience(self, settings: DetectorSettings, more: int) -> int:
-        """Return for how many nanoseconds after a heartbeat the observer certainly considers the subject alive.
+        """Return how long after a heartbeat the subject certainly stays alive, so that there is no need to judge it.
 
-        This also holds after each of the next ``more`` heartbeats. If nothing is certain, return -1: then the observer
-        has to judge the subject in each round.
+        The result remains valid for the next ``more`` heartbeats, however quickly they arrive. It is -1 if nothing is
+        certain, in which case the subject has to be judged in every round.
         """
         if not self.alive or (more and settings.window <= more):
             return -1
@@ -166,7 +175,7 @@ class Window(msgspec.Struct, gc=False):
 
 
 def _sum(kept: bytearray, first: int, end: int) -> int:
-    """Return the sum in microseconds of the ``kept`` intervals from the index ``first`` up to ``end``, excluded."""
+    """Return the sum of the intervals ``kept[first:end]``, in microseconds."""
     return sum(memoryview(kept)[first * _SIZE : end * _SIZE].cast("I"))
 
 

@@ -1,8 +1,16 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Predict the replicas of one observer from the messages that it reads, and correct them by its own digests.
+"""Predicts the replicas of one observer from the messages that it reads, and corrects them from its own digests.
 
-How often the predictions are right is counted. This measures both the capture and the engine. A wrong prediction may
-also show that the observer runs another version of the crate, which has other rules (delta_rules.py).
+A replica is just three ``Numbers``: a heartbeat, a last_gc_version and a max_version. The key-values follow from those
+(key_history.py). Reading a digest raises heartbeats, and reading a delta changes the versions. When the observer next
+sends a digest, we compare it with our prediction. A difference has one of two explanations:
+
+- The capture is incomplete. If we predicted max_version 7 and the digest says 9, the observer got versions 8 and 9 in
+  a message that we missed. We record them in the replica's ``Gaps``.
+- The observer runs a chitchat version with other rules (delta_rules.py). Whenever the rules disagree about a section,
+  we keep each outcome as an *alternative*. If the digest matches one of them, we switch to its rules.
+
+We also count how many predictions were right, which measures the quality of both the capture and the model.
 """
 
 from __future__ import annotations
@@ -19,7 +27,8 @@ from scapy_chitchat.cluster.traffic.digests import Digest, Numbers, Replicas
 from scapy_chitchat.cluster.traffic.inbox import Delivered
 
 _MAX_CUTS = 8
-"""The number of sections cut short, one after the other, whose senders are remembered."""
+"""How many consecutive cut-short sections to remember per replica. Each one is searched for every key in a state, but
+once one is discarded, we no longer know which keys it left out."""
 
 
 class SectionEffect(msgspec.Struct, gc=False):
@@ -50,13 +59,13 @@ class ReplicaModel:
     """The rules that agree with everything that the observer has done."""
     replicas: Replicas = field(default_factory=Replicas)
     gaps: dict[int, Gaps] = field(default_factory=dict)
-    """The gaps of the replicas that have any, by subject."""
+    """By subject. Replicas without gaps have no entry."""
     forgotten: dict[int, int] = field(default_factory=dict)
-    """The subjects that the observer has forgotten, each with the last heartbeat."""
+    """The last heartbeat of each subject that the observer has forgotten. Only a higher one brings the subject back."""
     blocked: set[int] = field(default_factory=set)
-    """The subjects whose last section did not fit the replica."""
+    """The subjects whose last section couldn't be applied to the replica."""
     alternatives: dict[int, list[tuple[Rules, Numbers, Gaps]]] = field(default_factory=dict)
-    """The results that other rules would have had for a subject. The next digest shows which one is right."""
+    """By subject, what other rules would have done since the observer's last digest."""
     entries: int = 0
     """The number of entries in the observer's digests that were predicted."""
     wrong_entries: int = 0
@@ -67,7 +76,7 @@ class ReplicaModel:
         return cls(generation, RULES[rules or DEFAULT], {rules} if rules else set(RULES))
 
     def trial(self) -> ReplicaModel:
-        """Return a copy with the present rules, which can read messages without changing this model."""
+        """Return a copy that can read messages without affecting this model. It sticks to the current rules."""
         return ReplicaModel(
             self.generation, self.rules, {self.rules.name}, self.replicas.copy(), dict(self.gaps), dict(self.forgotten)
         )
@@ -75,7 +84,8 @@ class ReplicaModel:
     # --- messages that the observer reads ---
 
     def read_digest(self, digest: Digest, now: int) -> list[int]:
-        """Add the new subjects of a digest, and raise heartbeats. Return the places of those that rose."""
+        """Add a digest's new subjects, and take its higher heartbeats. Return the places of the subjects that had
+        one."""
         for subject in self.replicas.missing_subjects(digest):
             heartbeat = digest.heartbeat_of(subject)
             if heartbeat > self.forgotten.get(subject, -1):
@@ -135,10 +145,7 @@ class ReplicaModel:
     def _try_other_rules(
         self, subject: int, before: Numbers, gaps: Gaps, section: ReadSection, sender_version: int, after: Numbers
     ) -> None:
-        """Remember what observers with the rules of other crate versions would do with a section.
-
-        The next digest shows which rules are right. The present rules turn the numbers ``before`` into ``after``.
-        """
+        """Record an alternative for each chitchat version that wouldn't turn the numbers ``before`` into ``after``."""
         _, gc_version, version_before = before
         is_plain = section.key_values and section.last_gc_version <= gc_version < section.max_version
         if is_plain or len(self.possible_rules) == 1:
@@ -164,13 +171,14 @@ class ReplicaModel:
             del self.replicas[subject]
 
     def take_own_entry(self, numbers: Numbers) -> None:
-        """Record the numbers that the observer states of itself, which cannot be predicted."""
+        """Record the observer's entry for itself, which can't be predicted."""
         self.replicas[self.generation] = numbers
 
     def correct(self, digest: Digest, differing: list[int], *, is_first: bool) -> list[Misprediction]:
-        """Correct the ``differing`` replicas by the observer's own digest. Return those that no known rules explain.
+        """Correct the ``differing`` replicas from the observer's own digest, and return the mispredictions.
 
-        The entries of its first digest do not count as predicted.
+        A difference that other rules explain isn't a misprediction. The first digest is left out of the statistics,
+        since there was nothing to predict it from.
         """
         replicas = self.replicas
         wrong = []
@@ -197,7 +205,7 @@ class ReplicaModel:
         self.entries += len(digest.places) - (self.generation in digest.places)
 
     def correct_replica(self, subject: int, predicted_version: int, stated: Numbers) -> None:
-        """Set a replica to the ``stated`` numbers. The versions above the predicted one were not captured: a gap."""
+        """Set a replica to the ``stated`` numbers, and record any versions that we didn't see it receive as unknown."""
         self.replicas[subject] = stated
         _, gc_version, version = stated
         gaps = self.gaps.get(subject, NO_GAPS)
@@ -253,10 +261,7 @@ class ReplicaModel:
 
 
 def gaps_after(gaps: Gaps, kind: Kind, section: ReadSection, sender_version: int, version_before: int) -> Gaps:
-    """Return the gaps of a replica after its observer has taken a section. Its max_version was ``version_before``.
-
-    ``kind`` is ``apply``, or ``reset`` if the replica started again from the section.
-    """
+    """Return a replica's gaps after it has applied a section, or has been reset by it."""
     start, reached = section.from_version_excluded, section.max_version
     if kind == "reset":
         gaps, version_before = NO_GAPS._replace(lost_up_to=start), start

@@ -22,9 +22,9 @@ class Rounds:
         self.peers: set[str] = set()
         """The addresses to which the Syns went."""
         self.pause_before = 0
-        """The time for which the observer stalled before the round, as its heartbeat proves."""
+        """How long the observer was stalled just before this round, or 0 if it wasn't."""
         self.is_judged = True
-        """Whether the verdicts at the end of the round are done."""
+        """Whether the verdicts at the end of the round have been calculated."""
 
     def began(self, heartbeat: int, to: str, now: int, last_stall: tuple[int, int]) -> None:
         """Record the first Syn of a new round. ``last_stall`` is the start and the end of the observer's last stall."""

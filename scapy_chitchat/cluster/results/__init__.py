@@ -1,9 +1,17 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Answer the queries of ``Cluster`` with plain data, which each module builds from a tracker.
+"""Answers the queries of ``Cluster``, by turning a tracker's working state into plain data.
 
-Read state.py first: it has the full state, for ``Cluster.at``.
+A tracker is organized for updating quickly: it refers to generations by number, and a replica is just three numbers.
+The modules here do the expensive lookups, and only when someone asks.
 
-- summaries.py has the faster ``figures`` and ``glance``, for metrics and live views.
-- reachability.py and member_history.py have ``reach``, the facts for a diagnosis. deprecated.py adds its former fields.
-- coverage.py, estimates.py and followed_versions.py have ``coverage``, ``estimates`` and ``followed``.
+For example, a tracker might hold ``(44, 0, 7)`` as observer 0's replica of generation 1. ``Cluster.at`` turns that into
+a ``ReplicaState`` saying that alice has bob at heartbeat 44 and version 7, with the keys that this version selects from
+his history. ``Cluster.figures`` skips the keys, and only reports that she is two versions behind bob's 9.
+
+Start with state.py, which builds the full state for ``Cluster.at``.
+
+- summaries.py builds the cheaper ``figures`` and ``glance``, for metrics and live views.
+- reachability.py builds ``reach``, the facts that a diagnosis is based on. It draws on member_history.py,
+  replication.py and quickwit_keys.py, and deprecated.py adds the fields that it used to have.
+- coverage.py, estimates.py and followed_versions.py build ``coverage``, ``estimates`` and ``followed``.
 """

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Describe how much of a cluster's traffic a capture has, and what cannot be known because of the rest."""
+"""Describes how much of a cluster's traffic was captured, and what we can't know as a result."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ def coverage(trackers: Collection[Tracker], peers: Peers) -> list[Coverage]:
 def _by_cluster(
     trackers: Collection[Tracker], pairs: Iterable[GenerationPair]
 ) -> defaultdict[str, list[GenerationPair]]:
-    """Return the pairs of generations by the sender's cluster_id. Each cluster that knows the sender has the pair."""
+    """Group the pairs by the sender's cluster_id. A pair appears under every cluster that knows its sender."""
     clusters_of: defaultdict[int, list[str]] = defaultdict(list)
     for tracker in trackers:
         for generation in tracker.lives:
@@ -111,7 +111,7 @@ def pair_coverage(ids: Sequence[ChitchatId], source: int, destination: int, pair
 
 
 def _sentences(tracker: Tracker, nodes: list[str], captured: list[str], pairs: list[PairCoverage]) -> Iterator[str]:
-    """Yield sentences about what a capture lacks. Of all ``nodes``, it has the traffic of those in ``captured``."""
+    """Yield sentences about what the capture is missing. ``captured`` are those ``nodes`` whose traffic it has."""
     if not tracker.clock.has_times and tracker.clock.messages > 1:
         yield "The frames have no timestamps, so there is no way to tell which nodes are alive."
     captured_pairs = [pair for pair in pairs if pair.messages]

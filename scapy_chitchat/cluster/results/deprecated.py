@@ -29,11 +29,11 @@ _MIN_ANSWERS = 3
 
 
 class ReachWithFormerFields(FormerReachFields, Reach):
-    """A ``Reach`` that also has the deprecated fields. They are no items of the tuple."""
+    """A ``Reach`` that also has the deprecated fields, as attributes rather than as items of the tuple."""
 
 
 class MissingNode(NamedTuple):
-    """An item of the deprecated field ``missing``: a time in which a node gave no sign of life."""
+    """An item of the deprecated ``missing`` field: a period in which a node showed no sign of life."""
 
     node_id: str
     since: int
@@ -48,11 +48,11 @@ class MissingNode(NamedTuple):
     is_metastore: bool
     fatal: str
     ending: _Ending
-    """How the time ended, if it has."""
+    """How the period ended, if it has."""
     generation_step: int
     """After a restart: by how much the generation_id rose."""
     unwatched: int
-    """The nanoseconds of this time in which the capture has a gap."""
+    """How many nanoseconds of the period fall into gaps in the capture."""
 
     def length(self, now: int) -> int:
         """Return for how many nanoseconds the capture shows that the node was gone, up to the time ``now``."""
@@ -60,7 +60,7 @@ class MissingNode(NamedTuple):
 
 
 def with_former_fields(reach: Reach, tracker: Tracker, peers: Peers) -> Reach:
-    """Return a copy of ``reach``, which must have its past, with the deprecated fields."""
+    """Return a copy of ``reach`` with the deprecated fields added. It must have been built with its past."""
     members, live_ids = _members(reach, tracker), set(reach.living)
     live = [each for each in members if (each.node_id, each.generation_id, each.address) in live_ids]
     live_generations = tracker.owners.live(tracker.interval)
@@ -124,7 +124,7 @@ def _is_metastore(member: Lifetime) -> bool:
 
 
 def _times_of_dropping(tracker: Tracker) -> dict[str, int]:
-    """Return by node_id when an observer last stopped naming one of its generations."""
+    """Return, by node_id, when one of its generations last disappeared from an observer's digests."""
     dropped = (item for observer in tracker.observers.values() for item in observer.dropped.items())
     return {tracker.ids[subject].node_id: time for subject, time in sorted(dropped, key=lambda item: item[1])}
 

@@ -47,7 +47,7 @@ class Estimates(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 def estimate(tracker: Tracker, doubled: int, unassigned: int) -> Estimates:
-    """Return the ``Estimates`` of a cluster. ``doubled`` counts copies, ``unassigned`` messages of unknown clusters."""
+    """Return a cluster's ``Estimates``. ``doubled`` and ``unassigned`` are counts for the whole capture."""
     initial = tracker.timing.initial
     return Estimates(
         cluster_id=tracker.cluster_id,

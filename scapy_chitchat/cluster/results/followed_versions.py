@@ -11,7 +11,7 @@ from scapy_chitchat.cluster.nodes.liveness_rules import counts_in_state
 
 
 def followed_versions(tracker: Tracker) -> list[Step]:
-    """Return when each observer had the followed versions of a cluster, or why it lacks them."""
+    """Return when each observer received each followed version, or why it hasn't."""
     steps = []
     unread = {
         (generation, subject)
@@ -42,9 +42,9 @@ def _lacking(tracker: Tracker, subject: int, step: Step, awaited: set[int]) -> l
 
 
 def _why(tracker: Tracker, generation: int, subject: int, unread: set[tuple[int, int]]) -> Why:
-    """Return why an observer lacks the newest versions of a subject.
+    """Return why an observer doesn't have a subject's newest versions.
 
-    ``unread``: the observer and the subject of each section that waits in an inbox.
+    ``unread`` has the observer and the subject of each section that is waiting in an inbox.
     """
     observer = tracker.observers[generation]
     if not counts_in_state(observer.last_digest_at, tracker.time, tracker.interval):

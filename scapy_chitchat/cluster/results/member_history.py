@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Collect what became of each generation of a cluster since the capture began, as plain data for a diagnosis."""
+"""Collects what has happened to each generation since the capture began, as plain data for a diagnosis."""
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ class Past(NamedTuple):
 
     members: Sequence[Lifetime] = ()
     watched: Callable[..., int] = lambda since, until, of_restart=False: until - since
-    """``IdlePeriods.watched``: the length of a time without the gaps of the capture."""
+    """``IdlePeriods.watched``, which returns the length of a period minus the gaps in the capture."""
     losses: Sequence[tuple[int, str, str]] = ()
     """The time, the sender and the receiver of the latest lost requests."""
     # These two are here because programs unpack ``Reach``, so it can't have more fields.
@@ -88,7 +88,11 @@ class Past(NamedTuple):
 
 
 def past(tracker: Tracker, peers: Peers, observers: list[Observer], latest: int) -> Past:
-    """Return the history of a cluster. ``observers`` still send digests, and a heartbeat last rose at ``latest``."""
+    """Return the history of a cluster.
+
+    ``observers`` are those that are still sending digests, and ``latest`` is the last time that any heartbeat
+    increased.
+    """
     ids, named = tracker.ids, generations_named_by(observers)
     silence, pause = longest_silence(tracker.interval), longest_pause(tracker.interval)
     members, watched = [], tracker.owners.idle.watched

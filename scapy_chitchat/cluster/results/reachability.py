@@ -1,9 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Collect which nodes reach each other, as plain data for a diagnosis.
+"""Collects the facts that a diagnosis is based on, above all which nodes can reach each other.
 
-There are two independent proofs. Heartbeats show which nodes do not hear each other on any way
-(inference/partitions.py). Requests show single links (traffic/requests.py): each Syn and SynAck wants an answer, and it
-was answered, it was lost, or that is unknown.
+There are two independent kinds of evidence. Heartbeats reveal nodes that can't hear each other by any route, which is a
+``Split`` (inference/partitions.py). Requests reveal the state of a single ``Link``: every Syn and SynAck should get an
+answer, and traffic/requests.py records whether it did.
+
+We need both. If a firewall only blocks the traffic between alice and bob, they still hear each other's heartbeats
+through carol, so there is no split. But the links from alice to bob and back show nothing but lost requests.
+
+This module only gathers facts. Deciding which of them amount to a problem is up to the diagnosis package.
 """
 
 from __future__ import annotations
@@ -32,9 +37,11 @@ if TYPE_CHECKING:
     from scapy_chitchat.records.identity import ChitchatId
 
 _SLACK = 5 * SECOND
-"""The time before and after an absence or a split in which it explains losses."""
+"""How long after an absence or a split we still blame it for lost requests. If this is too short, the recovery looks
+like a bad link. If it is too long, a link that really is bad takes longer to show."""
 _ENOUGH_MESSAGES = 10
-"""The number of requests from which it is no coincidence who answers them."""
+"""How many requests we need before drawing a conclusion from who answers them. Fewer could be a coincidence, and more
+would take a longer capture."""
 _RATE_SECONDS = 10
 """The shortest time over which a rate of changes is calculated."""
 
@@ -47,9 +54,9 @@ class Link(msgspec.Struct, frozen=True, eq=False, gc=False):
     destination: str
     """The node_id of the node that should answer."""
     outcomes: list[Outcome]
-    """Those of the last two minutes, since the nodes have been alive and have heard each other on any way."""
+    """The outcomes of the requests in the last two minutes, excluding any from before a node's absence or a split."""
     is_troubled: bool = True
-    """Whether some of the requests may lack a quick answer."""
+    """Whether any of those requests may have been lost or answered late."""
     response_time: int | None = None
 
     @property
@@ -69,7 +76,7 @@ class Isolated(NamedTuple):
 
 
 class Misaddressed(NamedTuple):
-    """A node that no other node reaches, because it advertises another address than the one from which it sends."""
+    """A node that nobody can reach, because the address that it advertises isn't the one that it sends from."""
 
     node_id: str
     since: int
@@ -130,7 +137,7 @@ class Reach(NamedTuple):
 
 
 def reach(tracker: Tracker, peers: Peers, with_past: bool) -> Reach:
-    """Return which nodes of a cluster reach each other. ``with_past``: also the history, and all splits."""
+    """Return the facts about a cluster. Without ``with_past``, its history and its old splits are left out."""
     ids, lives, silence = tracker.ids, tracker.lives, longest_silence(tracker.interval)
     living = tracker.owners.live(tracker.interval)
     latest = max((life.last_rise for life in living.values()), default=0)
@@ -191,7 +198,7 @@ def reach(tracker: Tracker, peers: Peers, with_past: bool) -> Reach:
 
 
 def _links(tracker: Tracker, pairs: list[GenerationPair], living: Collection[int]) -> list[Link]:
-    """Return the links between live generations. The capture must have the traffic of at least one end of a link."""
+    """Return the links between live generations, where the capture has the traffic of at least one end."""
     ids, lives, earliest = tracker.ids, tracker.lives, tracker.time - RECENT
     if not any(pair.troubled_at > earliest and destination in living for _, destination, pair in pairs):
         return []
@@ -257,7 +264,7 @@ def _isolated(
     speaking: list[tuple[str, Observer]],
     living: Collection[int],
 ) -> Iterator[Isolated]:
-    """Yield the nodes that know no other node, or else all live nodes if they are few and many seeds never answer."""
+    """Yield the nodes that know no other node. In a small cluster where many seeds never answer, yield every node."""
     ids, lives = tracker.ids, tracker.lives
     silent: defaultdict[int | None, Counter[str]] = defaultdict(Counter)
     answered, reaches_itself = set(), set()
@@ -287,7 +294,7 @@ def _isolated(
 
 
 def _is_unreached(pairs: list[GenerationPair], generation: int) -> bool:
-    """Return whether a generation gets many answers itself, but has answered no request of other generations."""
+    """Return whether a generation gets plenty of answers itself, but has never answered anyone's Syn."""
     answers = sum(pair.answered_syns for source, _, pair in pairs if source == generation)
     asked = [pair for _, destination, pair in pairs if destination == generation]
     return answers >= _ENOUGH_MESSAGES and bool(asked) and not any(pair.answered_syns for pair in asked)

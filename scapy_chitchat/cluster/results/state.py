@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Return the state of a cluster at a time: typed, and as the JSON object of ``state --json``.
+"""Builds a snapshot of a cluster, which ``Cluster.at`` returns and ``state --json`` prints.
 
-Times are nanoseconds since the epoch here, and seconds in JSON. Each value is certain (a node has stated it, or it
-follows from that), presumed (it was sent to the observer, but nothing proves yet that it was read) or unknown.
+Each value is *certain* (a node said so, or it follows from what a node said), *presumed* or unknown. Suppose that an
+Ack with version 3 of alice's keys was sent to bob after his last digest. Nothing proves yet that he read it, but he
+probably did, so the snapshot shows his replica at version 3 and marks it as presumed.
 
-An observer has presumably read what was sent to it after its last digest, unless it sends nothing any more. This is
-tried on copies of its replicas, so that asking for a state changes no replica. But observers judge their subjects then.
-So an event about a verdict may come up to a round earlier than without asking.
+We apply such messages to a copy of the replicas, so taking a snapshot doesn't change them. It does make the observers
+judge their last round, though, so an event about a verdict may come up to a round earlier than it otherwise would.
+
+Times are in nanoseconds since 1970 here, and in seconds in JSON.
 """
 
 from __future__ import annotations
@@ -28,7 +30,8 @@ if TYPE_CHECKING:
 
 
 _ROUNDS_PRESUMED_READ = 4
-"""The number of rounds after the last digest of an observer in which messages to it are presumed to be read."""
+"""For how many rounds after an observer's last digest we presume that it reads its messages. If this is too high, a
+dead node seems to keep learning. If it is too low, a node whose digests we rarely capture seems to fall behind."""
 
 
 class KeyValueState(msgspec.Struct, frozen=True, gc=False):
@@ -192,7 +195,7 @@ def _presume(tracker: Tracker, observer: Observer) -> PresumedReplicas:
 
 
 def _replicas(tracker: Tracker, presumed: PresumedReplicas, time: int) -> list[ReplicaState]:
-    """Return the ``presumed`` replicas of an observer, with its verdicts if it still sends digests at ``time``."""
+    """Return the states of an observer's replicas. They only include verdicts if it is still sending at ``time``."""
     observer, replicas, gaps, unproven = presumed
     windows = observer.detector.windows if counts_in_state(observer.last_digest_at, time, tracker.interval) else {}
     found = []
@@ -237,9 +240,9 @@ def _contents(tracker: Tracker, subject: int, numbers: Numbers, gaps: Gaps) -> t
 def _node(
     tracker: Tracker, generation: int, best: PresumedReplicas | None, last_rise: int, *, is_current: bool
 ) -> NodeState:
-    """Return the state of a generation, as the ``best`` informed observer has it: its own, if it sent a digest.
+    """Return a generation's state, according to the ``best`` informed observer, or None if no observer knows it.
 
-    ``last_rise`` is when an observer last read a higher heartbeat of the generation.
+    ``last_rise`` is when any observer last read a higher heartbeat for it.
     """
     life, observer = tracker.lives[generation], tracker.observers.get(generation)
     numbers, gaps = (best.replicas[generation], best.gaps.get(generation, NO_GAPS)) if best else ((0, 0, 0), NO_GAPS)

@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Count the members and verdicts of a cluster quickly, for metrics and live views: without keys or copies of replicas.
+"""Summarizes a cluster's members and verdicts for metrics and live views. It is fast because it never looks at keys.
 
-Only what holds now counts. An observer counts while it speaks. A member is the current generation of a node_id that one
-of these observers names in its digest. Verdicts are those of each observer's last round that is over. What a silent
-node knew about the others says nothing about the cluster now. ``figures`` sums up by node, ``glances`` has every pair.
+A summary describes the present, and what a silent node once knew says nothing about that. So it only uses the
+*speaking* observers, which are those that have sent a digest recently, with the verdicts from their last completed
+round. The *members* are the current generations that those observers list in their digests.
+
+``figures`` adds things up per member, whereas ``glances`` lists every pair of observer and subject.
 """
 
 from __future__ import annotations
@@ -83,7 +85,7 @@ def still_speaking(tracker: Tracker, generations: Iterable[int], time: int) -> l
 
 
 def generations_named_by(observers: Iterable[Observer]) -> set[int]:
-    """Return the generations that the last digests of these observers name."""
+    """Return the generations that appear in the last digest of any of these observers."""
     digests = [observer.last_digest for observer in observers]
     places = {id(digest.places): digest.places for digest in digests}  # mostly one object
     return set().union(*places.values())
