@@ -62,9 +62,9 @@ class IgnoredNodes:
     def answer_sent(self, asker: Observer, syn_ack: Delivered, digest: Digest, interval: int) -> None:
         """Check what a SynAck with this ``digest`` says about the node that it goes to."""
         generation, now = asker.generation, syn_ack.time
-        claimed = digest.heartbeat_of(generation)
+        peers_heartbeat = digest.heartbeat_of(generation)
         run = self._runs.get(generation)
-        if claimed <= asker.heartbeat and generation in digest.places:
+        if peers_heartbeat <= asker.heartbeat and generation in digest.places:
             # A peer that has just started accepts any heartbeat, but only until it hears the stale one from the others.
             if run and not (run.is_proven(interval) and asker.heartbeat < run.stale_heartbeat):
                 del self._runs[generation]
@@ -74,13 +74,15 @@ class IgnoredNodes:
         if run and asker.heartbeat < run.heartbeat and not run.is_proven(interval):
             run = None  # the node has only now restarted, so the earlier answers had some other reason
         if run is None or self._has_expired(run, now, interval):
-            run = IgnoredRun(now, syn_ack.frame, asker.heartbeat, now, asker.heartbeat, claimed, len(digest.places))
+            run = IgnoredRun(
+                now, syn_ack.frame, asker.heartbeat, now, asker.heartbeat, peers_heartbeat, len(digest.places)
+            )
             self._runs[generation] = run
         # For a few rounds after a restart, the last heartbeats of the previous run are still spreading.
-        if claimed > run.stale_heartbeat > 0 and now - run.since > longest_pause(interval):
+        if peers_heartbeat > run.stale_heartbeat > 0 and now - run.since > longest_pause(interval):
             run.is_late = True
         run.last, run.heartbeat = now, asker.heartbeat
-        run.stale_heartbeat = max(run.stale_heartbeat, claimed)
+        run.stale_heartbeat = max(run.stale_heartbeat, peers_heartbeat)
         if run.has_lasted(longest_pause(interval)):
             self._owners.distrust_heartbeat(generation, run.stale_heartbeat, run.heartbeat, now, interval)
 

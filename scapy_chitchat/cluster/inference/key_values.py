@@ -16,7 +16,7 @@ from scapy_chitchat.cluster.traffic.digests import Digest
 from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.wire.protocol import DeletionStatus
 
-_ENTRY = 50
+_ENTRY_BYTES = 50
 """The bytes of a digest entry without its node_id, for IPv4, and about those of a section's Node operation."""
 _TIDY_GROWTH = 2
 """The factor by which a history may grow before we remove the versions that no replica holds. A lower one saves memory,
@@ -80,8 +80,15 @@ class KeyValues:
     def gc_version_rose(self, subject: int, before: int, after: int) -> list[Version]:
         """Report and return the deletions that a subject has garbage-collected, going by its own last_gc_version."""
         tombstones = self.histories[subject].tombstones(before, after)
-        for old in tombstones:
-            self._emit("collected", subject, key=old.key, value=old.value, version=old.version, status=old.status)
+        for tombstone in tombstones:
+            self._emit(
+                "collected",
+                subject,
+                key=tombstone.key,
+                value=tombstone.value,
+                version=tombstone.version,
+                status=tombstone.status,
+            )
         return tombstones
 
     def subject_restarted(self, subject: int) -> None:
@@ -90,7 +97,7 @@ class KeyValues:
 
     def answer_size(self, observer: Observer, digest: Digest | None) -> int:
         """Estimate how many bytes an observer's answer to a Syn with this digest has, without compression."""
-        size = sum(_ENTRY + len(self._ids[generation].node_id) for generation in observer.replicas)
+        size = sum(_ENTRY_BYTES + len(self._ids[generation].node_id) for generation in observer.replicas)
         for subject, (_, _, version) in observer.replicas.items():
             known_version = digest.max_version_of(subject) if digest else 0
             history = self.histories.get(subject)

@@ -262,4 +262,4 @@ class LossAccounting:
 
 def _knows_another(observer: Observer, generations: Iterable[int]) -> bool:
     """Return whether an observer's last digest names one of these generations, other than itself."""
-    return any(each != observer.generation and each in observer.last_digest for each in generations)
+    return any(generation != observer.generation and generation in observer.last_digest for generation in generations)

@@ -74,7 +74,7 @@ class Split(msgspec.Struct, eq=False):
 
     def sides_of(self, group: Collection[int]) -> tuple[int, ...]:
         """Return the indexes of the sides that contain any of these generations."""
-        return tuple(place for place, side in enumerate(self.groups) if not side.isdisjoint(group))
+        return tuple(index for index, side in enumerate(self.groups) if not side.isdisjoint(group))
 
     def regrouped(self, groups: list[set[int]], sides: list[list[str]]) -> None:
         """Replace the sides, because the split turns out to have had more of them from the start."""
@@ -83,8 +83,8 @@ class Split(msgspec.Struct, eq=False):
     def continued(self, groups: list[set[int]]) -> None:
         """Extend each side with the current ``groups`` that overlap it."""
         for group in groups:
-            for place in self.sides_of(group):
-                self.groups[place] = self.groups[place] | group
+            for index in self.sides_of(group):
+                self.groups[index] = self.groups[index] | group
 
     def last_answered(self, time: int, recently: int) -> None:
         """Record the ``time`` of the last answer between the sides. It only counts if it is later than ``recently``."""
@@ -128,7 +128,7 @@ class Splits:
         self._next_update = 0
         self._heartbeats: deque[tuple[int, dict[int, int]]] = deque(maxlen=_MAX_UPDATES)
         """The time of each recent update, and the highest heartbeat of each live generation then."""
-        self._lasting: list[Split] = []
+        self._ongoing: list[Split] = []
         self._ended: list[Split] = []
 
     def update(self, now: int) -> None:
@@ -140,26 +140,26 @@ class Splits:
         self._heartbeats.append((now, {generation: life.heartbeat for generation, life in live.items()}))
         active = self._active_nodes(live, now)
         unheard = self._unheard(active, now)
-        if not self._lasting and not any(unheard.values()):
+        if not self._ongoing and not any(unheard.values()):
             return
         # that others hear a deaf node proves no end: only its own digest does
-        deaf = (split.groups[1 - split.lost_from] for split in self._lasting if split.lost_from is not None)
+        deaf = (split.groups[1 - split.lost_from] for split in self._ongoing if split.lost_from is not None)
         groups = _groups(active.difference(*deaf) | unheard.keys(), unheard)
-        groups.sort(key=lambda group: (-len(group), _sides([group], self._ids)))
-        for split in self._lasting:
+        groups.sort(key=lambda group: (-len(group), _node_ids([group], self._ids)))
+        for split in self._ongoing:
             self._continue_split(split, groups, active, now)
-        self._ended += (split for split in self._lasting if split.until)
-        self._lasting = [split for split in self._lasting if not split.until]
+        self._ended += (split for split in self._ongoing if split.until)
+        self._ongoing = [split for split in self._ongoing if not split.until]
         by_sides: defaultdict[object, list[set[int]]] = defaultdict(list)
         for group in groups:
-            by_sides[tuple(split.sides_of(group) for split in self._lasting)].append(group)
+            by_sides[tuple(split.sides_of(group) for split in self._ongoing)].append(group)
         for separated in by_sides.values():
             if len(separated) > 1:
                 self._begin_split(separated, groups, unheard)
 
     def since(self, time: int) -> Iterator[Split]:
         """Yield the ongoing splits, and then those that ended after ``time`` or shortly before it, latest first."""
-        for split in self._lasting:
+        for split in self._ongoing:
             until = self._last_with_two_sides(split)
             is_over = self._owners.idle.watched(until, self._clock.time) > longest_silence(self._timing.interval)
             yield msgspec.structs.replace(split, until=until) if is_over else split
@@ -229,24 +229,24 @@ class Splits:
         since = max(last_heard, default=0)
         if self._last_answer_between(groups) > since + SECOND:
             return
-        for split in self._lasting:
+        for split in self._ongoing:
             if abs(split.since - (since or self._clock.began)) <= longest_pause(self._timing.interval):
-                split.regrouped(all_groups, _sides(all_groups, self._ids))
+                split.regrouped(all_groups, _node_ids(all_groups, self._ids))
                 return
         split = Split(
             groups=groups,
-            sides=_sides(groups, self._ids),
+            sides=_node_ids(groups, self._ids),
             since=since or self._clock.began,
             frame=self._clock.frame,
             from_start=not since,
             are_strangers=not last_heard,
             lost_from=self._lost_from(groups, unheard.keys(), since or self._clock.began) if len(groups) == 2 else None,
         )
-        self._lasting.append(split)
+        self._ongoing.append(split)
         if last_heard:
             self._report(split)
 
-    def _lost_from(self, groups: list[set[int]], speaking: Set[int], since: int) -> int | None:
+    def _lost_from(self, groups: list[set[int]], observers: Set[int], since: int) -> int | None:
         """Return the index of the group whose messages are lost, if a split only goes one way. Otherwise return None.
 
         That group still hears the other one well after the split began, but isn't heard itself.
@@ -254,7 +254,7 @@ class Splits:
         one, other = groups
         well_after = since + _SPREAD_ROUNDS * self._timing.interval
         hears = [
-            min((self._last_heard(observer, each) for observer in near & speaking for each in far), default=0)
+            min((self._last_heard(observer, each) for observer in near & observers for each in far), default=0)
             > well_after
             for near, far in ((one, other), (other, one))
         ]
@@ -294,7 +294,7 @@ class Splits:
         self._emit("split", None, sides=split.sides, since=split.since, **until, **from_start)
 
 
-def _sides(groups: Iterable[Collection[int]], ids: list[ChitchatId]) -> list[list[str]]:
+def _node_ids(groups: Iterable[Collection[int]], ids: list[ChitchatId]) -> list[list[str]]:
     """Return the node_ids of each group."""
     return [sorted({ids[generation].node_id for generation in group}) for group in groups]
 

@@ -104,7 +104,7 @@ class SpreadingVersion(msgspec.Struct, eq=False):
 
     version: int
     since: int
-    lacking: set[int]
+    awaited: set[int]
     """The observers that don't have it yet."""
     last_time: int
     """When ``last`` received it."""
@@ -115,7 +115,7 @@ class SpreadingVersion(msgspec.Struct, eq=False):
 
     def reached(self, observer: int, time: int) -> None:
         """Record that an observer has received the version."""
-        self.lacking.discard(observer)
+        self.awaited.discard(observer)
         if self.first is None:
             self.first = observer
         self.last, self.last_time = observer, time
@@ -149,17 +149,17 @@ class Propagation:
 
     def watch_version(self, subject: int, version: int, time: int, observers: Iterable[Observer]) -> None:
         """Watch a new version of a subject until all ``observers`` have it. The subject stated it at ``time``."""
-        lacking = {
+        awaited = {
             observer.generation
             for observer in observers
             if observer.has_stated
             and observer.last_digest_at >= self._dead_since.get(observer.generation, 0)
             and observer.replicas.max_version_of(subject) < version
         }
-        lacking.discard(subject)
-        if lacking:
+        awaited.discard(subject)
+        if awaited:
             spreading = self._spreading.setdefault(subject, deque(maxlen=_MAX_SPREADING))
-            spreading.append(SpreadingVersion(version, time, lacking, last_time=time))
+            spreading.append(SpreadingVersion(version, time, awaited, last_time=time))
 
     def replica_advanced(self, subject: int, observer: int, version: int, time: int) -> None:
         """Record that an observer has a higher version of a subject. Report those that all observers have now."""
@@ -181,9 +181,9 @@ class Propagation:
             return []
         complete = []
         for spreading in watched:
-            if spreading.version <= version and observer in spreading.lacking:
+            if spreading.version <= version and observer in spreading.awaited:
                 spreading.reached(observer, time)
-                if not spreading.lacking:
+                if not spreading.awaited:
                     complete.append(spreading)
         self._remove(subject, complete)
         return complete
@@ -199,11 +199,11 @@ class Propagation:
     def _note_followed(self, subject: int, observer: int, version: int, time: int) -> None:
         """Record that an observer has the followed versions of a subject, up to and including ``version``."""
         followed = self._followed[subject]
-        for step, lacking in followed:
-            if step.version <= version and observer in lacking:
-                lacking.discard(observer)
+        for step, awaited in followed:
+            if step.version <= version and observer in awaited:
+                awaited.discard(observer)
                 step.rungs.append(Rung(self._ids[observer], time))
-        followed[:] = [(step, lacking) for step, lacking in followed if lacking]
+        followed[:] = [(step, awaited) for step, awaited in followed if awaited]
         if not followed:
             del self._followed[subject]
 
@@ -217,9 +217,9 @@ class Propagation:
         for subject, watched in list(self._spreading.items()):
             complete = []
             for spreading in watched:
-                if observer in spreading.lacking:
-                    spreading.lacking.discard(observer)
-                    if not spreading.lacking:
+                if observer in spreading.awaited:
+                    spreading.awaited.discard(observer)
+                    if not spreading.awaited:
                         complete.append(spreading)
             self._remove(subject, complete)
             found += [(subject, spreading) for spreading in complete if spreading.last is not None]
@@ -229,13 +229,13 @@ class Propagation:
         """Stop following the versions of generations that are gone from the cluster, and stop waiting for them."""
         for generation in generations:
             self._spreading.pop(generation, None)
-            for _, lacking in self._followed.pop(generation, ()):
-                lacking.clear()
+            for _, awaited in self._followed.pop(generation, ()):
+                awaited.clear()
             self.give_up_observer(generation, 0)
             del self._dead_since[generation]
         for steps in self._followed.values():
-            for _, lacking in steps:
-                lacking -= generations
+            for _, awaited in steps:
+                awaited -= generations
 
     def follow_version(
         self, subject: int, version: Version, owner_time: int, time: int, observers: Iterable[Observer]
@@ -262,14 +262,14 @@ class Propagation:
             first_time=time,
             rungs=[],
         )
-        lacking = {each.generation for each in observers if each.has_stated and each.generation != subject}
-        self.steps.append((subject, step, lacking))
+        awaited = {each.generation for each in observers if each.has_stated and each.generation != subject}
+        self.steps.append((subject, step, awaited))
         followed = self._followed.setdefault(subject, [])
-        followed.append((step, lacking))
+        followed.append((step, awaited))
         for _, given_up in followed[:-_MAX_SPREADING]:
             given_up.clear()
         del followed[:-_MAX_SPREADING]
         for observer in observers:
             known_version = observer.replicas.max_version_of(subject)
-            if observer.generation in lacking and known_version >= version.version:
+            if observer.generation in awaited and known_version >= version.version:
                 self.note_replica(subject, observer.generation, known_version, time)

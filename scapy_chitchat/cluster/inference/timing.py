@@ -112,7 +112,7 @@ class Samples:
             self.guess = roundest(int(median(self._low)), int(median(self._high)))
 
 
-_ALL_CHOSEN = 3
+_PEERS_PER_ROUND = 3
 """The number of living nodes with which a node gossips in a round (GOSSIP_COUNT of the crate)."""
 
 _STEPS = tuple(unit * SECOND // 1000 for unit in (10000, 5000, 2000, 1000, 500, 200, 100, 50, 20, 10, 5, 2, 1))
@@ -137,8 +137,10 @@ class InitialInterval:
         """
         if not observer.started_in_capture:
             return False
-        addresses = {ids[each].gossip_advertise_addr for each in observer.replicas if each != observer.generation}
-        if len(addresses) > _ALL_CHOSEN:
+        addresses = {
+            ids[subject].gossip_advertise_addr for subject in observer.replicas if subject != observer.generation
+        }
+        if len(addresses) > _PEERS_PER_ROUND:
             return False
         has_learned = False
         now = observer.rounds.end

@@ -235,11 +235,13 @@ class Tracker:
         """Correct an observer's replicas from its own digest, and pass on whatever we hadn't predicted."""
         generation, now = observer.generation, self.clock.time
         own_before = observer.replicas.get(generation) if observer.has_stated else None
-        for wrong in observer.sent_digest(digest, now, self.timing.detector):
-            _, _, version = wrong.stated
-            if version > wrong.predicted_version:
-                self.propagation.replica_advanced(wrong.subject, generation, version, now)
-            self.owners.take_claim(wrong.subject, wrong.stated, self.clock.frame, now, self.timing.interval)
+        for misprediction in observer.sent_digest(digest, now, self.timing.detector):
+            _, _, version = misprediction.stated
+            if version > misprediction.predicted_version:
+                self.propagation.replica_advanced(misprediction.subject, generation, version, now)
+            self.owners.take_claim(
+                misprediction.subject, misprediction.stated, self.clock.frame, now, self.timing.interval
+            )
         self._take_own_entry(observer, own_before, digest[generation])
 
     def _take_own_entry(self, observer: Observer, before: Numbers | None, stated: Numbers) -> None:

@@ -61,8 +61,8 @@ class Verdicts:
             self._forget_long_dead(observer, self._timing.dead_grace)
         has_new_settings = self._timing.round_judged(observer)
         if has_new_settings:
-            for each in self._observers.values():
-                each.detector.judge_all_again()
+            for other in self._observers.values():
+                other.detector.judge_all_again()
 
     def _judge(self, observer: Observer, subject: int, digest: Digest) -> None:
         """Report whether an observer considers a subject alive, if that has changed.

@@ -54,16 +54,16 @@ DEFAULT: RulesName = "0.11.2"
 """The rules that we assume until a node's behaviour shows otherwise."""
 
 
-def like(name: RulesName) -> set[RulesName]:
+def versions_like(name: RulesName) -> set[RulesName]:
     """Return the chitchat versions that treat every section the same way as ``name``, including ``name`` itself."""
     own = RULES[name]._replace(name=name, remembers=0)
     return {other for other, rules in RULES.items() if rules._replace(name=name, remembers=0) == own}
 
 
-def shown(possible: set[RulesName]) -> RulesName | None:
+def identify_version(possible: set[RulesName]) -> RulesName | None:
     """Return the oldest of the ``possible`` chitchat versions if they all behave alike, or None if they don't."""
     oldest = next(name for name in RULES if name in possible)
-    return oldest if possible <= like(oldest) else None
+    return oldest if possible <= versions_like(oldest) else None
 
 
 def outcome(rules: Rules, numbers: Numbers, section: ReadSection) -> tuple[Kind, Numbers]:

@@ -120,9 +120,9 @@ class FailureDetector:
             begin = end
         self._clear_batches()
         windows, judge_later = self._windows, self._replicas.judge_later
-        subjects = dict(zip(self._replicas.places.values(), self._replicas.places, strict=True))
+        subject_at = dict(zip(self._replicas.places.values(), self._replicas.places, strict=True))
         for place, times in times_of.items():
-            subject = subjects[place]
+            subject = subject_at[place]
             window = windows.get(subject)
             if window is None:
                 window = windows[subject] = Window()
@@ -137,9 +137,9 @@ class FailureDetector:
         """Remove the unconfirmed heartbeats of the subjects at ``places`` from the queue."""
         risen, begin, batches = array("I"), 0, []
         for now, end in self._batches:
-            for number in range(begin, end):
-                if number < self._proven or self._risen[number] not in places:
-                    risen.append(self._risen[number])
+            for index in range(begin, end):
+                if index < self._proven or self._risen[index] not in places:
+                    risen.append(self._risen[index])
             batches.append((now, len(risen)))
             begin = end
         self._risen, self._batches = risen, batches
@@ -154,11 +154,11 @@ class FailureDetector:
 
     def subjects_to_judge(self, now: int) -> list[int]:
         """Return the subjects about which the observer's verdict may have changed by the time ``now``."""
-        found = self._replicas.subjects_to_judge(now)
-        if found and self._risen:
+        due = self._replicas.subjects_to_judge(now)
+        if due and self._risen:
             self._fill_windows()
-            found = self._replicas.subjects_to_judge(now)
-        return found
+            due = self._replicas.subjects_to_judge(now)
+        return due
 
     def schedule_verdict(self, subject: int, settings: DetectorSettings) -> None:
         """Decide when the observer judges a subject again. Call it after each verdict about the subject."""

@@ -34,7 +34,7 @@ Ranges = tuple[tuple[int, int], ...]
 """Disjoint ranges (after, up to] of versions, ascending. They may have up to 2**64 versions: do not iterate them."""
 MAX_RANGES = 64
 """The number of ranges that are kept. If there are more, the lowest ones become one range."""
-_MAX_SINGLE = 4096
+_MAX_CUT_OUT = 4096
 """The most known versions that we cut out of a replica's unknown ranges one by one. Beyond that, the ranges are left
 whole, which is less precise but limits the work."""
 NEVER = 2**64
@@ -197,7 +197,7 @@ class History:
         if ranges:
             (lowest, _), (_, highest) = ranges[0], ranges[-1]
             within = self._numbers(lowest, highest)
-            if len(within) <= _MAX_SINGLE:
+            if len(within) <= _MAX_CUT_OUT:
                 ranges = tuple(part for after, up_to in ranges for part in self._between_known(after, up_to))
         return ranges
 

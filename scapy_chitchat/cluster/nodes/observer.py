@@ -22,7 +22,7 @@ from scapy_chitchat.cluster.traffic.digests import EMPTY_DIGEST, Digest
 from scapy_chitchat.cluster.traffic.inbox import Delivered, Inbox, InboxResult
 from scapy_chitchat.cluster.traffic.peers import Peer
 
-_MAX_EARLIER = 16
+_MAX_OWN_VERSIONS = 16
 """How many samples of a node's own max_version to keep. They must reach back further than ``longest_silence``."""
 _VERSIONS_PER_SILENCE = 12
 """How many of those samples to take per ``longest_silence``. It must be less than ``_MAX_OWN_VERSIONS``."""
@@ -58,7 +58,7 @@ class Observer:
         """Whether the observer has sent a digest."""
         self.started_in_capture = False
         """Whether its first digest shows that it had only just started, so the capture covers its whole life."""
-        self.own_versions: deque[OwnVersion] = deque(maxlen=_MAX_EARLIER)
+        self.own_versions: deque[OwnVersion] = deque(maxlen=_MAX_OWN_VERSIONS)
         self.dropped: dict[int, int] = {}
         """The subjects that have disappeared from its digests, and when each one did."""
 

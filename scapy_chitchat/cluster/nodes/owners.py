@@ -74,7 +74,7 @@ class Owners:
         for generation in generations:
             del self.lives[generation]
             self._reported_silences.pop(generation, None)
-        self._owner_of = {name: each for name, each in self._owner_of.items() if each not in generations}
+        self._owner_of = {name: owner for name, owner in self._owner_of.items() if owner not in generations}
 
     def live(self, interval: int) -> dict[int, Life]:
         """Return the generations that haven't been replaced, and whose heartbeat increased recently.
@@ -194,14 +194,18 @@ class Owners:
 
     def _report_both(self, generation: int, earlier: int) -> None:
         """Report that ``generation`` and an ``earlier`` one are both running with the same node_id or address."""
-        one, two = self._ids[generation], self._ids[earlier]
-        if one.node_id == two.node_id:
-            addresses = [two.gossip_advertise_addr, one.gossip_advertise_addr]
-            self._emit("same-name", generation, earlier_generation_id=two.generation_id, addresses=addresses)
+        newer, older = self._ids[generation], self._ids[earlier]
+        if newer.node_id == older.node_id:
+            addresses = [older.gossip_advertise_addr, newer.gossip_advertise_addr]
+            self._emit("same-name", generation, earlier_generation_id=older.generation_id, addresses=addresses)
         else:
-            why = f"{two.node_id} advertises it, too"
+            why = f"{older.node_id} advertises it, too"
             self._emit(
-                "odd-address", generation, addresses=[one.gossip_advertise_addr], earlier_node_id=two.node_id, why=why
+                "odd-address",
+                generation,
+                addresses=[newer.gossip_advertise_addr],
+                earlier_node_id=older.node_id,
+                why=why,
             )
 
     # --- the numbers that a generation states of itself ---

@@ -25,9 +25,9 @@ from scapy_chitchat.cluster.base.settings import Settings
 from scapy_chitchat.cluster.base.units import MICROSECOND, SECOND
 from scapy_chitchat.cluster.traffic.digests import LONG
 
-_LONGEST = 2**32 - 1
+_MAX_MICROSECONDS = 2**32 - 1
 """The longest interval that fits in a window's four-byte slots, in microseconds. It is over an hour."""
-_SIZE = array("I").itemsize
+_SLOT_BYTES = array("I").itemsize
 """The size of one stored interval in bytes."""
 PRIOR_WEIGHT = 5
 """How many intervals of ``initial_interval`` chitchat includes in the mean."""
@@ -77,7 +77,7 @@ class Window(msgspec.Struct, gc=False):
         """Record that the subject's heartbeat increased at ``now``."""
         interval = now - self.last
         if self.last and interval <= settings.longest:
-            self._keep(array("I", [min(max(0, interval) // MICROSECOND, _LONGEST)]), settings.window)
+            self._keep(array("I", [min(max(0, interval) // MICROSECOND, _MAX_MICROSECONDS)]), settings.window)
         self.last = now
 
     def report_all(self, times: list[int], settings: DetectorSettings) -> None:
@@ -89,7 +89,7 @@ class Window(msgspec.Struct, gc=False):
             not (last and kept)
             or (end > most if self.count == most else self.count + count > most)
             or min(intervals) < 0
-            or max(intervals) >= min(settings.longest // MICROSECOND, _LONGEST)
+            or max(intervals) >= min(settings.longest // MICROSECOND, _MAX_MICROSECONDS)
         ):
             for now in times:
                 self.report(now, settings)
@@ -97,21 +97,21 @@ class Window(msgspec.Struct, gc=False):
         self._keep(array("I", intervals), most)
         self.last = times[-1]
 
-    def _keep(self, intervals: array[int], most: int) -> None:
+    def _keep(self, intervals: array[int], capacity: int) -> None:
         """Add ``intervals``, in microseconds. In a full window, they overwrite the oldest ones.
 
         The caller must make sure that they don't run past the end of the buffer.
         """
         if self.kept is None:
             self.kept = bytearray()
-        if self.count < most:
+        if self.count < capacity:
             self.kept += intervals
             self.count += len(intervals)
         else:
             end = self.oldest + len(intervals)
             self.total -= _sum(self.kept, self.oldest, end) * MICROSECOND
-            self.kept[self.oldest * _SIZE : end * _SIZE] = intervals
-            self.oldest = end % most
+            self.kept[self.oldest * _SLOT_BYTES : end * _SLOT_BYTES] = intervals
+            self.oldest = end % capacity
         self.total += sum(intervals) * MICROSECOND
 
     def phi(self, now: int, settings: DetectorSettings) -> float | None:
@@ -119,8 +119,8 @@ class Window(msgspec.Struct, gc=False):
         count = self.count
         if not count:
             return None
-        weighed = self.total + PRIOR_WEIGHT * settings.initial
-        return (now - self.last) * (count + PRIOR_WEIGHT) / weighed if weighed else None
+        total_with_prior = self.total + PRIOR_WEIGHT * settings.initial
+        return (now - self.last) * (count + PRIOR_WEIGHT) / total_with_prior if total_with_prior else None
 
     def verdict(self, now: int, settings: DetectorSettings) -> bool | None:
         """Return whether the observer considers the subject alive; None if that is unknown.
@@ -176,7 +176,7 @@ class Window(msgspec.Struct, gc=False):
 
 def _sum(kept: bytearray, first: int, end: int) -> int:
     """Return the sum of the intervals ``kept[first:end]``, in microseconds."""
-    return sum(memoryview(kept)[first * _SIZE : end * _SIZE].cast("I"))
+    return sum(memoryview(kept)[first * _SLOT_BYTES : end * _SLOT_BYTES].cast("I"))
 
 
 def initial_interval_above(window: Window, now: int, settings: DetectorSettings) -> int:

@@ -20,7 +20,7 @@ from dataclasses import dataclass, field
 import msgspec
 
 from scapy_chitchat.cluster.base.settings import RulesName
-from scapy_chitchat.cluster.nodes.delta_rules import DEFAULT, RULES, Kind, Rules, like, outcome
+from scapy_chitchat.cluster.nodes.delta_rules import DEFAULT, RULES, Kind, Rules, outcome, versions_like
 from scapy_chitchat.cluster.nodes.key_history import NEVER, NO_GAPS, Gaps, add_range
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.cluster.traffic.digests import Digest, Numbers, Replicas
@@ -222,7 +222,7 @@ class ReplicaModel:
         heartbeat, _, version = stated
         for rules, (other_heartbeat, _, other_version), gaps in self.alternatives[subject]:
             if other_version == version and other_heartbeat <= heartbeat:
-                self.possible_rules -= like(self.rules.name)
+                self.possible_rules -= versions_like(self.rules.name)
                 self.rules = rules
                 self.replicas[subject] = stated
                 self._set_gaps(subject, gaps)
@@ -235,7 +235,7 @@ class ReplicaModel:
             if subject in digest and digest[subject] == self.replicas.get(subject):
                 for rules, (_, _, version), _ in alternatives:
                     if rules is not self.rules and version != digest.max_version_of(subject):
-                        self.possible_rules -= like(rules.name)
+                        self.possible_rules -= versions_like(rules.name)
         self.alternatives.clear()
 
     # --- subjects that are gone ---

@@ -105,10 +105,10 @@ def with_former_fields(reach: Reach, tracker: Tracker, peers: Peers) -> Reach:
 
 def _members(reach: Reach, tracker: Tracker) -> list[Lifetime]:
     """Return the members. If a generation_id is a time, these fields take it as the member's start."""
-    times = {tracker.ids[each].generation_id for each in tracker.lives if has_start_as_id(tracker, each)}
+    times = {tracker.ids[member].generation_id for member in tracker.lives if has_start_as_id(tracker, member)}
     return [
-        structs.replace(each, started=each.generation_id) if each.generation_id in times else each
-        for each in reach.past.members
+        structs.replace(member, started=member.generation_id) if member.generation_id in times else member
+        for member in reach.past.members
     ]
 
 
@@ -131,7 +131,7 @@ def _times_of_dropping(tracker: Tracker) -> dict[str, int]:
 
 def _absences(generations: list[Lifetime], reach: Reach, dropped_at: dict[str, int]) -> Iterator[MissingNode]:
     """Yield the times in which the node with these generations was gone."""
-    ordered = sorted(generations, key=lambda each: (each.first, each.generation_id))
+    ordered = sorted(generations, key=lambda generation: (generation.first, generation.generation_id))
     for member, successor in zip(ordered, [*ordered[1:], None], strict=True):
         for since, until, has_stalled, has_restarted in member.absences:
             absence = _absence(member, reach, since, until, "restarted" if has_restarted else "came-back")
@@ -143,7 +143,7 @@ def _absences(generations: list[Lifetime], reach: Reach, dropped_at: dict[str, i
         if successor and successor.lived and successor.first > member.first:
             absence = _absence(member, reach, min(member.last, successor.first), successor.first, "restarted")
             yield absence._replace(generation_step=successor.generation_id - member.generation_id)
-        elif successor or not all(each.is_gone for each in ordered):
+        elif successor or not all(generation.is_gone for generation in ordered):
             continue  # it was replaced before the capture, or another generation still has the name
         elif member.is_dropped:
             forgotten = max(dropped_at.get(member.node_id, 0), member.last + reach.silence)

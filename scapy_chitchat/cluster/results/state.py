@@ -19,7 +19,7 @@ import msgspec
 
 from scapy_chitchat.cluster.base.events import Result
 from scapy_chitchat.cluster.base.units import SECOND
-from scapy_chitchat.cluster.nodes.delta_rules import shown
+from scapy_chitchat.cluster.nodes.delta_rules import identify_version
 from scapy_chitchat.cluster.nodes.key_history import NO_GAPS, Gaps, History, Ranges
 from scapy_chitchat.cluster.nodes.liveness_rules import counts_in_state
 from scapy_chitchat.cluster.nodes.observer import Observer
@@ -262,5 +262,5 @@ def _node(
         last_spoke=life.last_spoke,
         heartbeat_rate=rate,
         stuck=tracker.anomalies.is_stuck(generation),
-        rules=shown(observer.model.possible_rules) if observer else None,
+        rules=identify_version(observer.model.possible_rules) if observer else None,
     )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from scapy_chitchat.cluster import Settings
-from scapy_chitchat.cluster.nodes.delta_rules import RULES, outcome, shown
+from scapy_chitchat.cluster.nodes.delta_rules import RULES, identify_version, outcome
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
@@ -75,9 +75,9 @@ def test_of_how_many_forgotten_runs_the_heartbeat_is_kept() -> None:
 
 
 def test_versions_that_no_section_tells_apart_are_shown_by_the_oldest() -> None:
-    assert shown({"0.11.2", "0.10.1"}) == "0.10.1"
-    assert shown({"0.11.2", "0.10.0"}) is None
-    assert shown({"0.9"}) == "0.9"
+    assert identify_version({"0.11.2", "0.10.1"}) == "0.10.1"
+    assert identify_version({"0.11.2", "0.10.0"}) is None
+    assert identify_version({"0.9"}) == "0.9"
 
 
 def test_the_option_takes_the_place_of_guessing() -> None:
