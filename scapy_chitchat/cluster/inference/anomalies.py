@@ -6,6 +6,8 @@ Each one is reported once, and again if it clears up and then comes back.
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from scapy_chitchat.cluster.base.emitter import Emit
 from scapy_chitchat.cluster.traffic.addresses import is_loopback
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
@@ -20,13 +22,19 @@ _LOOPBACK_AFTER = 5
 """How many digests in a row a node must send from another address before we report its advertised loopback address."""
 
 
+class _EmptySections(NamedTuple):
+    repeats: int
+    highest_start: int
+    """The highest from_version_excluded among them. A section that gets beyond it shows progress."""
+
+
 class Anomalies:
     """Reports anomalies of one cluster: too large key-values, digests near the size limit, wrong addresses."""
 
     def __init__(self, ids: list[ChitchatId], emit: Emit) -> None:
         self._ids = ids
         self._emit = emit
-        self._empty_sections: dict[int, tuple[int, int]] = {}
+        self._empty_sections: dict[int, _EmptySections] = {}
         """By subject, the empty sections that have been sent about it since it last made progress."""
         self.near_limit: set[int] = set()
         """The generations whose last digest nearly fills a datagram."""
@@ -44,17 +52,18 @@ class Anomalies:
         The symptom is a section that is empty although its sender has newer versions. This only counts in the first
         section of a delta, since a later one may simply have run out of room.
         """
-        if section.max_version and subject not in self._empty_sections:
+        if section.max_version:
+            if subject in self._empty_sections and section.max_version > self._empty_sections[subject].highest_start:
+                del self._empty_sections[subject]
             return
         start = section.from_version_excluded
-        count, highest = self._empty_sections.get(subject, (0, start))
-        if section.max_version:
-            if section.max_version > highest and count:
-                del self._empty_sections[subject]
-        elif sender_version > start and is_first:
-            self._empty_sections[subject] = count + 1, max(start, highest)
-            if count + 1 == _STUCK_AFTER:
-                self._emit("stuck", subject, from_version_excluded=start, behind=sender_version - start)
+        if not is_first or sender_version <= start:
+            return
+        earlier = self._empty_sections.get(subject, _EmptySections(0, start))
+        repeats = earlier.repeats + 1
+        self._empty_sections[subject] = _EmptySections(repeats, max(start, earlier.highest_start))
+        if repeats == _STUCK_AFTER:
+            self._emit("stuck", subject, from_version_excluded=start, behind=sender_version - start)
 
     def fatal_section_sent(self, message: Delivered, finding: str) -> None:
         """Remember that a message has a section that makes its receiver panic, for the reason ``finding``."""
@@ -62,8 +71,7 @@ class Anomalies:
 
     def is_stuck(self, subject: int) -> bool:
         """Return whether gossip about a subject is stuck: its next key-value is too large for a datagram."""
-        count, _ = self._empty_sections.get(subject, (0, 0))
-        return count >= _STUCK_AFTER
+        return subject in self._empty_sections and self._empty_sections[subject].repeats >= _STUCK_AFTER
 
     def stuck(self) -> list[int]:
         """Return the subjects about which gossip is stuck: their next key-value is too large for a datagram."""
@@ -93,10 +101,13 @@ class Anomalies:
             if self._from_elsewhere:
                 self._from_elsewhere.pop(generation, None)
             return
-        count = self._from_elsewhere[generation] = self._from_elsewhere.get(generation, 0) + 1
-        if count <= _LOOPBACK_AFTER and is_loopback(advertised) and not (is_loopback(source) or is_loopback(to)):
-            self.loopback.add(generation)
-            if count == _LOOPBACK_AFTER:
-                self._emit(
-                    "odd-address", generation, addresses=[advertised], why=f"a loopback address; it sends from {source}"
-                )
+        count = self._from_elsewhere.get(generation, 0) + 1
+        self._from_elsewhere[generation] = count
+        if count > _LOOPBACK_AFTER or not is_loopback(advertised):
+            return
+        if is_loopback(source) or is_loopback(to):
+            return  # within one host, a loopback address works
+        self.loopback.add(generation)
+        if count == _LOOPBACK_AFTER:
+            why = f"a loopback address; it sends from {source}"
+            self._emit("odd-address", generation, addresses=[advertised], why=why)

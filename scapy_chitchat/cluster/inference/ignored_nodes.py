@@ -64,9 +64,13 @@ class IgnoredNodes:
         generation, now = asker.generation, syn_ack.time
         peers_heartbeat = digest.heartbeat_of(generation)
         run = self._runs.get(generation)
-        if peers_heartbeat <= asker.heartbeat and generation in digest.places:
+        is_accepted = peers_heartbeat <= asker.heartbeat and generation in digest.places
+        if is_accepted:
+            if run is None:
+                return
             # A peer that has just started accepts any heartbeat, but only until it hears the stale one from the others.
-            if run and not (run.is_proven(interval) and asker.heartbeat < run.stale_heartbeat):
+            is_still_behind = run.is_proven(interval) and asker.heartbeat < run.stale_heartbeat
+            if not is_still_behind:
                 del self._runs[generation]
             return
         if not interval or now - asker.last_digest_at > longest_pause(interval):
@@ -75,7 +79,13 @@ class IgnoredNodes:
             run = None  # the node has only now restarted, so the earlier answers had some other reason
         if run is None or self._has_expired(run, now, interval):
             run = IgnoredRun(
-                now, syn_ack.frame, asker.heartbeat, now, asker.heartbeat, peers_heartbeat, len(digest.places)
+                since=now,
+                first_frame=syn_ack.frame,
+                first_heartbeat=asker.heartbeat,
+                last=now,
+                heartbeat=asker.heartbeat,
+                stale_heartbeat=peers_heartbeat,
+                cluster_size=len(digest.places),
             )
             self._runs[generation] = run
         # For a few rounds after a restart, the last heartbeats of the previous run are still spreading.

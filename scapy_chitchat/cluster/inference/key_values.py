@@ -63,9 +63,10 @@ class KeyValues:
         """Report the newest version of a key."""
         history = self.histories[subject]
         earlier = history.before(version)
-        # a node gives a key a new version only if its value changes
-        is_ready = earlier is None and (version.key, version.value) == ("readiness", "READY")
-        if is_ready and life.versions.early and history.has_all(life.versions.early, version.version):
+        # A key only gets a new version when its value changes. So if the first value that we see for it is READY, and
+        # it was written during the capture, the node wasn't ready before.
+        is_first_seen_as_ready = earlier is None and (version.key, version.value) == ("readiness", "READY")
+        if is_first_seen_as_ready and life.versions.early and history.has_all(life.versions.early, version.version):
             self.turned_ready[subject] = now
         self._emit(
             "deleted" if DeletionStatus[version.status].is_deleted else "changed",
@@ -107,8 +108,13 @@ class KeyValues:
 
     def tidy(self, subject: int, history: History) -> None:
         """Remove the versions that no replica can hold any more from a subject's ``history``."""
-        replicas = [numbers for observer in self._observers.values() if (numbers := observer.replicas.get(subject))]
-        history.tidy([(version, gc_version) for _, gc_version, version in replicas])
+        replicas = []
+        for observer in self._observers.values():
+            numbers = observer.replicas.get(subject)
+            if numbers:
+                _, gc_version, version = numbers
+                replicas.append((version, gc_version))
+        history.tidy(replicas)
 
     def forget(self, generations: set[int]) -> None:
         """Forget the key-values of generations that are gone from the cluster."""

@@ -132,10 +132,14 @@ class LossAccounting:
 
         Generations whose traffic is mostly outside the capture are left out.
         """
-        observers = (self._observers[generation] for generation in generations if generation in self._observers)
-        inboxes = [observer.inbox for observer in observers if observer.inbox.share >= TRAFFIC_SHARE]
-        read = sum(inbox.read_captured + inbox.read_uncaptured for inbox in inboxes)
-        return sum(inbox.read_captured for inbox in inboxes) / read if read else None
+        captured = uncaptured = 0
+        for generation in generations:
+            observer = self._observers.get(generation)
+            if observer is not None and observer.inbox.share >= TRAFFIC_SHARE:
+                captured += observer.inbox.read_captured
+                uncaptured += observer.inbox.read_uncaptured
+        read = captured + uncaptured
+        return captured / read if read else None
 
     # --- when a node sends a digest ---
 
@@ -147,7 +151,8 @@ class LossAccounting:
         ``begins_round`` says whether its new digest begins a round. ``loopback`` has the generations that advertise a
         loopback address.
         """
-        inbox, unexplained = observer.inbox, result.read_uncaptured
+        inbox = observer.inbox
+        unexplained = result.read_uncaptured
         if unexplained >= HANDSHAKE_MESSAGES and self._gossips_with_itself(observer, loopback):
             unexplained %= HANDSHAKE_MESSAGES
         if unexplained:
@@ -177,7 +182,7 @@ class LossAccounting:
     def _count_not_read(self, observer: Observer, message: Delivered) -> None:
         """Count and report a message that an observer has skipped, if that is proven (rule 4)."""
         if observer.inbox.take_unexplained_read():
-            return  # the frames are out of order: it was read before its frame
+            return  # the frames are out of order, and the node had read the message before we saw it
         first_spoke, _ = self._lives[observer.generation].first_statement or (0, 0)
         if message.time < first_spoke:
             return  # it went to an earlier generation
@@ -195,10 +200,12 @@ class LossAccounting:
         series."""
         count = unexplained
         if interval and observer.rounds.start:
-            # a node that knows no other one has rounds without a Syn
+            # A node without peers sends no Syns, so some of the steps may be rounds that we couldn't see.
             elapsed = self._clock.time - observer.rounds.start
-            rounds = (elapsed + interval // ROUND_JITTER_DIVISOR) // interval
-            count -= max(0, rounds - begins_round)
+            unseen_rounds = (elapsed + interval // ROUND_JITTER_DIVISOR) // interval
+            if begins_round:
+                unseen_rounds -= 1
+            count -= max(0, unseen_rounds)
         if count <= 0:
             return
         inbox = observer.inbox
@@ -216,16 +223,22 @@ class LossAccounting:
         ``now`` and ``frame`` are those of the current message, which may belong to another cluster.
         """
         if pair.destination.cut_at >= request.time:
-            return  # the answer may be among the messages that the capture has cut short
+            return  # the answer may be one of the messages that the capture truncated
         receiver = self._peers.generation_at(pair.destination)
         has_gap_at_sender = pair.source.inbox.read_uncaptured_or_rounds > request.uncaptured_at_sender
         has_gap_at_receiver = pair.destination.inbox.read_uncaptured_or_rounds > request.uncaptured_at_receiver
         if has_gap_at_sender:
             pair.back.message_missed()
 
-        got_no_answer = not has_gap_at_sender and self._has_spoken_after(request.sender, request.time + interval)
-        is_unread = not has_gap_at_receiver and self._has_spoken_after(receiver, request.time + interval)
-        if not (got_no_answer or is_unread) or pair.take_unmatched_answer(request) or pair.may_be_refused(request):
+        # Either end can prove the failure, once it has had a round to read the message and has sent another digest.
+        deadline = request.time + interval
+        got_no_answer = not has_gap_at_sender and self._has_spoken_after(request.sender, deadline)
+        is_unread = not has_gap_at_receiver and self._has_spoken_after(receiver, deadline)
+        if not (got_no_answer or is_unread):
+            pair.settle(request)
+            return
+        had_unmatched_answer = pair.take_unmatched_answer(request)
+        if had_unmatched_answer or pair.may_be_refused(request):
             pair.settle(request)
             return
 
@@ -246,7 +259,9 @@ class LossAccounting:
     def _was_alive(self, generation: int, time: int, interval: int) -> bool:
         """Return whether a generation's heartbeat rose by this time, and again over a round later (rule 8)."""
         life = self._lives.get(generation)
-        return life is not None and 0 < life.lives_since <= time < life.last_rise - interval
+        if life is None or life.lives_since <= 0:
+            return False
+        return life.lives_since <= time and life.last_rise > time + interval
 
     # --- memory ---
 

@@ -20,15 +20,16 @@ just started or woken up has old heartbeats for everyone, and would look like a 
 
 from __future__ import annotations
 
-from collections import defaultdict, deque
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
-from math import inf
+from itertools import product
 
 import msgspec
 
 from scapy_chitchat.cluster.base.clock import ClusterClock
 from scapy_chitchat.cluster.base.emitter import Emit
 from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.inference.hearing import HeartbeatHistory, Unheard, connected_groups
 from scapy_chitchat.cluster.inference.timing import Timing
 from scapy_chitchat.cluster.nodes.life import Life
 from scapy_chitchat.cluster.nodes.liveness_rules import counts_in_state, longest_pause, longest_silence
@@ -40,8 +41,7 @@ from scapy_chitchat.records.identity import ChitchatId
 _SPREAD_ROUNDS = 3
 """How many rounds a heartbeat takes to reach every node. If this is too low, a node that has just started looks cut
 off. If it is too high, splits are noticed later."""
-_MAX_UPDATES = 30
-"""The number of updates whose heartbeats are kept. They cover a longer time than it takes to notice a split."""
+
 _GIVEN_UP_AFTER = 600 * SECOND
 """How long a side may be silent before we stop expecting its split to heal. This is generous, because a running node
 that gets no ARP replies sends nothing at all. Until then, the split is checked in every update."""
@@ -78,7 +78,9 @@ class Split(msgspec.Struct, eq=False):
 
     def regrouped(self, groups: list[set[int]], sides: list[list[str]]) -> None:
         """Replace the sides, because the split turns out to have had more of them from the start."""
-        self.groups, self.sides, self.lost_from = groups, sides, None
+        self.groups = groups
+        self.sides = sides
+        self.lost_from = None
 
     def continued(self, groups: list[set[int]]) -> None:
         """Extend each side with the current ``groups`` that overlap it."""
@@ -126,44 +128,62 @@ class Splits:
         self._clock = clock
         self._emit = emit
         self._next_update = 0
-        self._heartbeats: deque[tuple[int, dict[int, int]]] = deque(maxlen=_MAX_UPDATES)
-        """The time of each recent update, and the highest heartbeat of each live generation then."""
+        self._heartbeats = HeartbeatHistory()
         self._ongoing: list[Split] = []
         self._ended: list[Split] = []
 
     def update(self, now: int) -> None:
         """Check whether a split has begun or ended. This runs at most once per second, and once per round."""
-        if now < self._next_update or not self._timing.interval:
+        interval = self._timing.interval
+        if now < self._next_update or not interval:
             return
-        self._next_update = now + max(SECOND, self._timing.interval)
-        live = self._owners.live(self._timing.interval)
-        self._heartbeats.append((now, {generation: life.heartbeat for generation, life in live.items()}))
+        self._next_update = now + max(SECOND, interval)
+
+        live = self._owners.live(interval)
+        self._heartbeats.add(now, {generation: life.heartbeat for generation, life in live.items()})
         active = self._active_nodes(live, now)
         unheard = self._unheard(active, now)
         if not self._ongoing and not any(unheard.values()):
             return
-        # that others hear a deaf node proves no end: only its own digest does
-        deaf = (split.groups[1 - split.lost_from] for split in self._ongoing if split.lost_from is not None)
-        groups = _groups(active.difference(*deaf) | unheard.keys(), unheard)
-        groups.sort(key=lambda group: (-len(group), _node_ids([group], self._ids)))
+
+        groups = self._current_groups(active, unheard)
         for split in self._ongoing:
             self._continue_split(split, groups, active, now)
-        self._ended += (split for split in self._ongoing if split.until)
+        self._ended.extend(split for split in self._ongoing if split.until)
         self._ongoing = [split for split in self._ongoing if not split.until]
+        for separated in self._unexplained_separations(groups):
+            self._begin_split(separated, groups, unheard)
+
+    def _current_groups(self, active: set[int], unheard: Unheard) -> list[set[int]]:
+        """Return the groups of nodes that hear each other, largest first."""
+        # In a one-way split, one side is deaf. The other side hears it all along, which doesn't mean that the split
+        # has healed. So a deaf node is left out unless we have a recent digest from it.
+        deaf_sides = [split.groups[1 - split.lost_from] for split in self._ongoing if split.lost_from is not None]
+        nodes = active.difference(*deaf_sides) | unheard.keys()
+        groups = connected_groups(nodes, unheard)
+        groups.sort(key=lambda group: (-len(group), _node_ids([group], self._ids)))
+        return groups
+
+    def _unexplained_separations(self, groups: list[set[int]]) -> list[list[set[int]]]:
+        """Return each list of groups that are apart, although they are on the same side of every ongoing split."""
         by_sides: defaultdict[object, list[set[int]]] = defaultdict(list)
         for group in groups:
-            by_sides[tuple(split.sides_of(group) for split in self._ongoing)].append(group)
-        for separated in by_sides.values():
-            if len(separated) > 1:
-                self._begin_split(separated, groups, unheard)
+            sides = tuple(split.sides_of(group) for split in self._ongoing)
+            by_sides[sides].append(group)
+        return [separated for separated in by_sides.values() if len(separated) > 1]
 
     def since(self, time: int) -> Iterator[Split]:
         """Yield the ongoing splits, and then those that ended after ``time`` or shortly before it, latest first."""
         for split in self._ongoing:
             until = self._last_with_two_sides(split)
-            is_over = self._owners.idle.watched(until, self._clock.time) > longest_silence(self._timing.interval)
-            yield msgspec.structs.replace(split, until=until) if is_over else split
+            silence = self._owners.idle.watched(until, self._clock.time)
+            if silence > longest_silence(self._timing.interval):
+                # Only one side is left. Show the split as over, but keep it in case another side comes back.
+                yield msgspec.structs.replace(split, until=until)
+            else:
+                yield split
         for split in reversed(self._ended):
+            # A split can be added to the list as much as _GIVEN_UP_AFTER after its end, so the order isn't exact.
             if (split.until or 0) + _GIVEN_UP_AFTER < time:
                 return
             yield split
@@ -175,101 +195,122 @@ class Splits:
     def _last_with_two_sides(self, split: Split) -> int:
         """Return the last time at which at least two of a split's sides showed signs of life."""
         lives = self._owners.lives
-        signs = sorted(
-            max((lives[each].last_rise for each in side if each in lives), default=0) for side in split.groups
-        )
-        return max(signs[-2], split.since)
+        last_sign_per_side = []
+        for side in split.groups:
+            signs = (lives[generation].last_rise for generation in side if generation in lives)
+            last_sign_per_side.append(max(signs, default=0))
+        second_latest = sorted(last_sign_per_side)[-2]
+        return max(second_latest, split.since)
 
     def _active_nodes(self, live: dict[int, Life], now: int) -> set[int]:
         """Return the generations that have been running for so long that every node ought to be hearing them."""
-        interval, observers = self._timing.interval, self._observers
-        since = now - longest_silence(interval) - _SPREAD_ROUNDS * interval
-        if since >= self._clock.began:
-            # The capture shows the first heartbeats one by one. A split would lack the nodes that came a moment later.
-            since = max(since, self._clock.began + _SPREAD_ROUNDS * interval)
-        return {
-            generation
-            for generation, life in live.items()
-            if life.active_since <= since
-            and now - life.last_rise <= longest_pause(interval)
-            and (generation not in observers or len(observers[generation].last_digest) != 1)
-        }
+        interval = self._timing.interval
+        spread_time = _SPREAD_ROUNDS * interval
+        cutoff = now - longest_silence(interval) - spread_time
+        if cutoff >= self._clock.began:
+            # At the start of a capture, the nodes appear one by one. Admit them together, or a split that is already
+            # under way would be reported without those that appeared a moment later.
+            cutoff = max(cutoff, self._clock.began + spread_time)
+        max_silence = longest_pause(interval)
+        active = set()
+        for generation, life in live.items():
+            if life.active_since > cutoff or now - life.last_rise > max_silence:
+                continue
+            # A node that knows only itself has never joined, so it isn't on any side.
+            observer = self._observers.get(generation)
+            if observer is None or len(observer.last_digest) != 1:
+                active.add(generation)
+        return active
 
-    def _unheard(self, active: set[int], now: int) -> dict[int, set[int]]:
+    def _unheard(self, active: set[int], now: int) -> Unheard:
         """Find out which of the active nodes each of them doesn't hear."""
-        found = {}
-        for observer in (self._observers[each] for each in active if each in self._observers):
-            latest = observer.last_digest_at - longest_silence(self._timing.interval)
-            earlier = next((heartbeats for time, heartbeats in reversed(self._heartbeats) if time <= latest), None)
-            if earlier and counts_in_state(observer.last_digest_at, now, self._timing.interval):
+        interval = self._timing.interval
+        unheard = {}
+        for generation in active:
+            observer = self._observers.get(generation)
+            if observer is None or not counts_in_state(observer.last_digest_at, now, interval):
+                continue
+            # These heartbeats are so old that they must have reached the observer, unless it is cut off.
+            expected = self._heartbeats.as_of(observer.last_digest_at - longest_silence(interval))
+            if expected:
                 heartbeat_of = observer.last_digest.heartbeat_of
-                found[observer.generation] = {each for each in active if heartbeat_of(each) < earlier.get(each, 0)}
-        return found
+                unheard[generation] = {other for other in active if heartbeat_of(other) < expected.get(other, 0)}
+        return unheard
 
     def _last_heard(self, observer: int, subject: int) -> int:
         """Return roughly when an observer last had a subject's newest heartbeat, or 0 if that predates the capture."""
-        known = self._observers[observer].last_digest.heartbeat_of(subject)
-        times = (time for time, heartbeats in reversed(self._heartbeats) if heartbeats.get(subject, inf) <= known)
-        return next(times, self._heartbeats[0][0] if len(self._heartbeats) == _MAX_UPDATES else 0)
+        heartbeat = self._observers[observer].last_digest.heartbeat_of(subject)
+        return self._heartbeats.last_up_to_date(subject, heartbeat)
 
-    def _begin_split(self, groups: list[set[int]], all_groups: list[set[int]], unheard: dict[int, set[int]]) -> None:
+    def _begin_split(self, groups: list[set[int]], all_groups: list[set[int]], unheard: Unheard) -> None:
         """Record and report a split between ``groups``, unless they turn out to be answering each other.
 
         If an ongoing split began at about the same time, this is the same incident. That split gets ``all_groups`` as
         its sides instead.
         """
-        observers = self._observers
-        side_of = {generation: number for number, group in enumerate(groups) for generation in group}
-        last_heard = [
-            self._last_heard(generation, other)
-            for generation in side_of.keys() & unheard.keys()
-            for other in unheard[generation] & side_of.keys()
-            if other in observers[generation].last_digest and side_of[other] != side_of[generation]
-        ]
-        since = max(last_heard, default=0)
-        if self._last_answer_between(groups) > since + SECOND:
+        contact_times = self._last_contacts(groups, unheard)
+        last_contact = max(contact_times, default=0)
+        if self._last_answer_between(groups) > last_contact + SECOND:
             return
+        since = last_contact or self._clock.began
         for split in self._ongoing:
-            if abs(split.since - (since or self._clock.began)) <= longest_pause(self._timing.interval):
+            if abs(split.since - since) <= longest_pause(self._timing.interval):
                 split.regrouped(all_groups, _node_ids(all_groups, self._ids))
                 return
         split = Split(
             groups=groups,
             sides=_node_ids(groups, self._ids),
-            since=since or self._clock.began,
+            since=since,
             frame=self._clock.frame,
-            from_start=not since,
-            are_strangers=not last_heard,
-            lost_from=self._lost_from(groups, unheard.keys(), since or self._clock.began) if len(groups) == 2 else None,
+            from_start=not last_contact,
+            are_strangers=not contact_times,
+            lost_from=self._lost_from(groups, unheard.keys(), since),
         )
         self._ongoing.append(split)
-        if last_heard:
+        if not split.are_strangers:
             self._report(split)
+
+    def _last_contacts(self, groups: list[set[int]], unheard: Unheard) -> list[int]:
+        """Return when nodes last heard the nodes in other groups that they know of, but no longer hear."""
+        side_of = _index_by_generation(groups)
+        times = []
+        for observer in side_of.keys() & unheard.keys():
+            digest = self._observers[observer].last_digest
+            for subject in unheard[observer] & side_of.keys():
+                if subject in digest and side_of[subject] != side_of[observer]:
+                    times.append(self._last_heard(observer, subject))
+        return times
 
     def _lost_from(self, groups: list[set[int]], observers: Set[int], since: int) -> int | None:
         """Return the index of the group whose messages are lost, if a split only goes one way. Otherwise return None.
 
         That group still hears the other one well after the split began, but isn't heard itself.
         """
-        one, other = groups
+        if len(groups) != 2:
+            return None
+        first, second = groups
         well_after = since + _SPREAD_ROUNDS * self._timing.interval
-        hears = [
-            min((self._last_heard(observer, each) for observer in near & observers for each in far), default=0)
-            > well_after
-            for near, far in ((one, other), (other, one))
-        ]
-        return None if hears[0] == hears[1] else hears.index(True)
+        first_hears = self._last_heard_all(first & observers, second) > well_after
+        second_hears = self._last_heard_all(second & observers, first) > well_after
+        if first_hears == second_hears:
+            return None
+        return 0 if first_hears else 1
+
+    def _last_heard_all(self, observers: Iterable[int], subjects: Iterable[int]) -> int:
+        """Return roughly when all these observers were last up to date with all these subjects, or 0 if unknown."""
+        times = (self._last_heard(observer, subject) for observer, subject in product(observers, subjects))
+        return min(times, default=0)
 
     def _last_answer_between(self, groups: Iterable[Iterable[int]]) -> int:
         """Return when two generations of different groups last answered each other; 0 if they never did."""
-        side_of = {generation: number for number, group in enumerate(groups) for generation in group}
-        # a captured answer may be lost on its further way, but not if it has an answer itself
-        answers = (
-            min(pair.answered_at, pair.back.answered_at)
-            for source, destination, pair in self._recent_pairs.at(self._clock.time)
-            if source in side_of and destination in side_of and side_of[source] != side_of[destination]
-        )
-        return max(answers, default=0)
+        side_of = _index_by_generation(groups)
+        latest = 0
+        for source, destination, pair in self._recent_pairs.at(self._clock.time):
+            if source in side_of and destination in side_of and side_of[source] != side_of[destination]:
+                # An answer may be lost after it was captured, so insist on answers in both directions.
+                answered_at = min(pair.answered_at, pair.back.answered_at)
+                latest = max(latest, answered_at)
+        return latest
 
     def _continue_split(self, split: Split, groups: list[set[int]], active: Iterable[int], now: int) -> None:
         """Check whether a split has ended, given the current ``groups``. If it hasn't, add any new nodes to its sides.
@@ -279,40 +320,37 @@ class Splits:
         """
         answered_at = self._last_answer_between(split.groups)
         split.last_answered(answered_at, recently=now - longest_silence(self._timing.interval))
-        if any(len(split.sides_of(group)) > 1 for group in groups):
-            split.healed(now, {self._ids[each].node_id for each in active})
+
+        have_sides_merged = any(len(split.sides_of(group)) > 1 for group in groups)
+        if have_sides_merged:
+            split.healed(now, {self._ids[generation].node_id for generation in active})
             if not split.are_strangers:
                 self._report(split)
-        elif now - (last := self._last_with_two_sides(split)) > _GIVEN_UP_AFTER:
-            split.lost_other_sides(last)
+            return
+
+        last_with_two_sides = self._last_with_two_sides(split)
+        if now - last_with_two_sides > _GIVEN_UP_AFTER:
+            split.lost_other_sides(last_with_two_sides)
         else:
             split.continued(groups)
 
     def _report(self, split: Split) -> None:
-        until = {"until": split.until} if split.until else {}
-        from_start = {"from_start": True} if split.from_start else {}
-        self._emit("split", None, sides=split.sides, since=split.since, **until, **from_start)
+        fields: dict[str, object] = {"sides": split.sides, "since": split.since}
+        if split.until:
+            fields["until"] = split.until
+        if split.from_start:
+            fields["from_start"] = True
+        self._emit("split", None, **fields)
+
+
+def _index_by_generation(groups: Iterable[Iterable[int]]) -> dict[int, int]:
+    """Return the index of each generation's group."""
+    indexes: dict[int, int] = {}
+    for index, group in enumerate(groups):
+        indexes.update(dict.fromkeys(group, index))
+    return indexes
 
 
 def _node_ids(groups: Iterable[Collection[int]], ids: list[ChitchatId]) -> list[list[str]]:
     """Return the node_ids of each group."""
     return [sorted({ids[generation].node_id for generation in group}) for group in groups]
-
-
-def _groups(active: set[int], unheard: dict[int, set[int]]) -> list[set[int]]:
-    """Return the groups of nodes that hear each other, directly or through others.
-
-    A node without a recent digest connects no groups. Of those that hear it, it joins the one that hears the fewest.
-    """
-    groups: list[set[int]] = []
-    for node, missed in unheard.items():
-        touching = [
-            group for group in groups if any(each not in missed and node not in unheard[each] for each in group)
-        ]
-        groups = [group for group in groups if group not in touching] + [{node}.union(*touching)]
-    left = active - unheard.keys()
-    missed_by_all = [set.intersection(*(unheard[each] for each in group)) for group in groups]
-    for group, missed in sorted(zip(groups, missed_by_all, strict=True), key=lambda pair: -len(pair[1])):
-        group |= left - missed
-        left &= missed
-    return groups

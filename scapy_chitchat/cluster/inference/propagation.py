@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, Literal, NamedTuple
 
 import msgspec
 
@@ -82,16 +82,15 @@ class Step(Result, frozen=True, kw_only=True, gc=False):
             "status": self.status,
             "time": seconds(self.owner_time, self.decimals),
             "since": seconds(self.first_time, self.decimals),
-            "observers": [
-                {
-                    **rung.observer._asdict(),
-                    "time": None if rung.time is None else seconds(rung.time, self.decimals),
-                    "seconds": None if rung.time is None else seconds(rung.time - self.owner_time, self.decimals),
-                    "why": rung.why,
-                }
-                for rung in self.rungs
-            ],
+            "observers": [self._rung_as_dict(rung) for rung in self.rungs],
         }
+
+    def _rung_as_dict(self, rung: Rung) -> dict[str, Json]:
+        time = delay = None
+        if rung.time is not None:
+            time = seconds(rung.time, self.decimals)
+            delay = seconds(rung.time - self.owner_time, self.decimals)
+        return {**rung.observer._asdict(), "time": time, "seconds": delay, "why": rung.why}
 
 
 _MAX_SPREADING = 32
@@ -130,6 +129,14 @@ class SpreadingVersion(msgspec.Struct, eq=False):
         }
 
 
+class FollowedVersion(NamedTuple):
+    """A version of a followed key, and the observers that we are still expecting to receive it."""
+
+    subject: int
+    step: Step
+    awaited: set[int]
+
+
 class Propagation:
     """Follows how new versions spread through one cluster."""
 
@@ -140,22 +147,20 @@ class Propagation:
         self._ids = ids
         self._spreading: dict[int, deque[SpreadingVersion]] = {}
         """The versions that are watched, by subject."""
-        self.steps: deque[tuple[int, Step, set[int]]] = deque(maxlen=settings.follow_limit)
+        self.steps: deque[FollowedVersion] = deque(maxlen=settings.follow_limit)
         """The followed versions, oldest first."""
-        self._followed: dict[int, list[tuple[Step, set[int]]]] = {}
+        self._followed: dict[int, list[FollowedVersion]] = {}
         """The followed versions that some observers don't have yet, by subject."""
         self._dead_since: dict[int, int] = {}
         """When each observer was last declared dead. We don't wait for it until it sends another digest."""
 
     def watch_version(self, subject: int, version: int, time: int, observers: Iterable[Observer]) -> None:
         """Watch a new version of a subject until all ``observers`` have it. The subject stated it at ``time``."""
-        awaited = {
-            observer.generation
-            for observer in observers
-            if observer.has_stated
-            and observer.last_digest_at >= self._dead_since.get(observer.generation, 0)
-            and observer.replicas.max_version_of(subject) < version
-        }
+        awaited = set()
+        for observer in observers:
+            is_dead = observer.last_digest_at < self._dead_since.get(observer.generation, 0)
+            if observer.has_stated and not is_dead and observer.replicas.max_version_of(subject) < version:
+                awaited.add(observer.generation)
         awaited.discard(subject)
         if awaited:
             spreading = self._spreading.setdefault(subject, deque(maxlen=_MAX_SPREADING))
@@ -199,11 +204,11 @@ class Propagation:
     def _note_followed(self, subject: int, observer: int, version: int, time: int) -> None:
         """Record that an observer has the followed versions of a subject, up to and including ``version``."""
         followed = self._followed[subject]
-        for step, awaited in followed:
+        for _, step, awaited in followed:
             if step.version <= version and observer in awaited:
                 awaited.discard(observer)
                 step.rungs.append(Rung(self._ids[observer], time))
-        followed[:] = [(step, awaited) for step, awaited in followed if awaited]
+        followed[:] = [entry for entry in followed if entry.awaited]
         if not followed:
             del self._followed[subject]
 
@@ -222,6 +227,7 @@ class Propagation:
                     if not spreading.awaited:
                         complete.append(spreading)
             self._remove(subject, complete)
+            # A version that never reached anyone hasn't propagated.
             found += [(subject, spreading) for spreading in complete if spreading.last is not None]
         return found
 
@@ -229,13 +235,13 @@ class Propagation:
         """Stop following the versions of generations that are gone from the cluster, and stop waiting for them."""
         for generation in generations:
             self._spreading.pop(generation, None)
-            for _, awaited in self._followed.pop(generation, ()):
-                awaited.clear()
+            for entry in self._followed.pop(generation, ()):
+                entry.awaited.clear()
             self.give_up_observer(generation, 0)
             del self._dead_since[generation]
-        for steps in self._followed.values():
-            for _, awaited in steps:
-                awaited -= generations
+        for followed in self._followed.values():
+            for entry in followed:
+                entry.awaited.difference_update(generations)
 
     def follow_version(
         self, subject: int, version: Version, owner_time: int, time: int, observers: Iterable[Observer]
@@ -247,9 +253,11 @@ class Propagation:
         """
         if self._follow is None:
             return
-        key, nodes = self._follow
+        key_pattern, node_patterns = self._follow
+        if not fnmatchcase(version.key, key_pattern):
+            return
         node_id = self._ids[subject].node_id
-        if not (fnmatchcase(version.key, key) and any(fnmatchcase(node_id, node) for node in each_of(nodes))):
+        if not any(fnmatchcase(node_id, pattern) for pattern in each_of(node_patterns)):
             return
         step = Step(
             cluster_id=self._cluster_id,
@@ -262,13 +270,17 @@ class Propagation:
             first_time=time,
             rungs=[],
         )
-        awaited = {each.generation for each in observers if each.has_stated and each.generation != subject}
-        self.steps.append((subject, step, awaited))
+        awaited = {observer.generation for observer in observers if observer.has_stated}
+        awaited.discard(subject)
+        entry = FollowedVersion(subject, step, awaited)
+        self.steps.append(entry)
         followed = self._followed.setdefault(subject, [])
-        followed.append((step, awaited))
-        for _, given_up in followed[:-_MAX_SPREADING]:
-            given_up.clear()
+        followed.append(entry)
+        for given_up in followed[:-_MAX_SPREADING]:
+            given_up.awaited.clear()
         del followed[:-_MAX_SPREADING]
+
+        # Some observers may already have the version, from a message that wasn't captured.
         for observer in observers:
             known_version = observer.replicas.max_version_of(subject)
             if observer.generation in awaited and known_version >= version.version:

@@ -115,7 +115,7 @@ class Samples:
 _PEERS_PER_ROUND = 3
 """The number of living nodes with which a node gossips in a round (GOSSIP_COUNT of the crate)."""
 
-_STEPS = tuple(unit * SECOND // 1000 for unit in (10000, 5000, 2000, 1000, 500, 200, 100, 50, 20, 10, 5, 2, 1))
+_STEPS = tuple(step * MILLISECOND for step in (10000, 5000, 2000, 1000, 500, 200, 100, 50, 20, 10, 5, 2, 1))
 """The multiples that count as round, roundest first."""
 
 
@@ -136,7 +136,7 @@ class InitialInterval:
         ``ids`` has the ChitchatId of each generation.
         """
         if not observer.started_in_capture:
-            return False
+            return False  # it has heartbeat intervals that we don't know about
         addresses = {
             ids[subject].gossip_advertise_addr for subject in observer.replicas if subject != observer.generation
         }
@@ -150,6 +150,7 @@ class InitialInterval:
             pair = observer.generation, subject
             low, high = self._bounds.get(pair, (0, 0))
             if ids[subject].gossip_advertise_addr in observer.rounds.peers:
+                # It was still alive at the end of the previous round, so that round's upper bound is now the lower one.
                 self._bounds[pair] = (high, initial_interval_above(window, now, detector_settings))
             elif now - window.last > _ROUNDS_UNHEARD * interval and high > 0:
                 del self._bounds[pair]

@@ -29,8 +29,9 @@ from scapy_chitchat.cluster.inference.verdicts import Verdicts
 from scapy_chitchat.cluster.nodes.life import Life
 from scapy_chitchat.cluster.nodes.observer import Observer
 from scapy_chitchat.cluster.nodes.owners import Owners
+from scapy_chitchat.cluster.nodes.replica_model import SectionEffect
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
-from scapy_chitchat.cluster.traffic.digests import EMPTY_DIGEST, Digest, Numbers
+from scapy_chitchat.cluster.traffic.digests import EMPTY_DIGEST, Digest, Numbers, Replicas
 from scapy_chitchat.cluster.traffic.inbox import Delivered
 from scapy_chitchat.cluster.traffic.peers import Peer, Peers, RecentPairs
 from scapy_chitchat.cluster.traffic.requests import Pair
@@ -118,12 +119,14 @@ class Tracker:
         The digest is ``size`` bytes long, and came in the message ``sent``, from ``generation`` at ``peer``. For a
         SynAck, ``answered`` is the Syn that it answers, or None if that wasn't captured.
         """
-        now, heartbeat, is_syn = sent.time, sent.heartbeat, sent.kind == "Syn"
+        now = sent.time
+        heartbeat = sent.heartbeat
+        is_syn = sent.kind == "Syn"
 
         # The digest is a sign of life.
         self.owners.add_generations(digest.places, now)
         observer = self._observer_of(generation, peer, heartbeat)
-        if observer is None:  # the message is late, and a newer digest of its sender was already taken
+        if observer is None:  # the message is late, and we already have a newer digest from its sender
             return
         life = self.owners.lives[generation]
         self.owners.take_own_heartbeat(generation, heartbeat, peer.inbox, now, self.timing.interval)
@@ -162,11 +165,9 @@ class Tracker:
         """Take a shortcut for a Syn that repeats its round's digest. Return False if it needs ``take_digest``
         instead."""
         observer = self.observers.get(generation)
-        if (
-            observer is None
-            or observer.last_digest is not syn.digest
-            or observer.heartbeat != observer.rounds.heartbeat
-        ):
+        if observer is None or observer.last_digest is not syn.digest:
+            return False
+        if observer.heartbeat != observer.rounds.heartbeat:
             return False
         observer.repeated_digest(syn.to, syn.time)
         self.owners.lives[generation].spoke(syn.time, syn.frame)
@@ -221,15 +222,22 @@ class Tracker:
             for effect in observer.read_message(message, self.timing.detector):
                 if effect.version_after > effect.version_before:
                     self.propagation.replica_advanced(effect.subject, generation, effect.version_after, now)
-                if effect.kind in ("gap", "inapplicable") or (effect.kind == "reset" and effect.version_before):
-                    self._emit(
-                        effect.kind,
-                        effect.subject,
-                        generation,
-                        from_version_excluded=effect.section.from_version_excluded,
-                        max_version=effect.section.max_version,
-                        last_gc_version=effect.section.last_gc_version,
-                    )
+                if effect.kind != "apply":
+                    self._report_irregular_section(generation, effect)
+
+    def _report_irregular_section(self, observer: int, effect: SectionEffect) -> None:
+        """Report a section that an observer couldn't apply, or that reset its replica."""
+        assert effect.kind in ("gap", "inapplicable", "reset")
+        if effect.kind == "reset" and not effect.version_before:
+            return  # filling an empty replica can technically be a reset, but nothing is lost
+        self._emit(
+            effect.kind,
+            effect.subject,
+            observer,
+            from_version_excluded=effect.section.from_version_excluded,
+            max_version=effect.section.max_version,
+            last_gc_version=effect.section.last_gc_version,
+        )
 
     def _correct_replicas(self, observer: Observer, digest: Digest) -> None:
         """Correct an observer's replicas from its own digest, and pass on whatever we hadn't predicted."""
@@ -269,12 +277,15 @@ class Tracker:
 
         The ``digest`` of a SynAck has these versions. An Ack has no digest: they come from the replicas of ``sender``.
         """
-        observer = self.observers.get(sender) if sender is not None else None
-        numbers = digest if digest is not None else observer.replicas if observer else EMPTY_DIGEST
+        senders_view: Digest | Replicas = EMPTY_DIGEST
+        if digest is not None:
+            senders_view = digest
+        elif sender is not None and sender in self.observers:
+            senders_view = self.observers[sender].replicas
         lives, now = self.owners.lives, self.clock.time
         sender_versions = []
         for subject, section in sections:
-            sender_version = max(section.max_version, numbers.max_version_of(subject))
+            sender_version = max(section.max_version, senders_view.max_version_of(subject))
             sender_versions.append(sender_version)
             if subject not in lives:
                 self.owners.add_generations({subject: 0}, now)
@@ -329,10 +340,11 @@ class Tracker:
 
         The generations themselves are kept, because other nodes go on listing a dead node for hours.
         """
-        last_signs = {
-            each: max(observer.last_digest_at, self.lives[each].last_rise) for each, observer in self.observers.items()
-        }
-        silent = {generation for generation, time in last_signs.items() if time < before}
+        silent = set()
+        for generation, observer in self.observers.items():
+            last_sign_of_life = max(observer.last_digest_at, self.lives[generation].last_rise)
+            if last_sign_of_life < before:
+                silent.add(generation)
         for generation in silent:
             self.losses.observer_retired(generation)
             del self.observers[generation]
@@ -346,9 +358,14 @@ class Tracker:
         self.recent_pairs.forget(before)
         for life in self.lives.values():
             life.forget_absences(before)
-        lasting = [observer for observer in self.observers.values() if observer.last_digest_at >= before]
-        named = {subject for observer in lasting for subject in observer.last_digest}
-        gone = {each for each, life in self.lives.items() if life.last_seen < before and each not in named}
+        still_listed: set[int] = set()
+        for observer in self.observers.values():
+            if observer.last_digest_at >= before:
+                still_listed.update(observer.last_digest)
+        gone = set()
+        for generation, life in self.lives.items():
+            if life.last_seen < before and generation not in still_listed:
+                gone.add(generation)
         if not gone:
             return gone
         for generation in gone:

@@ -74,24 +74,32 @@ class Verdicts:
         is_alive = window.verdict(now, settings)
         if is_alive is None:
             window.become_unknown()
-        elif is_alive:
+            return
+
+        if is_alive:
+            # Don't revive a subject on the strength of a heartbeat that the observer may never have read.
             was_read = subject in digest and digest.heartbeat_of(subject) >= observer.replicas.heartbeat_of(subject)
             if was_read and not window.alive:
                 window.live()
                 self._emit("alive", subject, observer.generation, phi=window.phi(now, settings))
-        else:
-            if window.alive or window.incomplete_since:
-                self._emit("dead", subject, observer.generation, phi=window.phi(now, settings))
-                self._propagation.observer_died(subject, self._clock.time)
-                silence = self._proven_silence(subject, now)
-                self._owners.report_silence(subject, silence, observer.generation, observer.rounds.pause_before, now)
-            window.die(now)
+            return
+
+        may_have_been_alive = window.alive or window.incomplete_since
+        if may_have_been_alive:
+            self._emit("dead", subject, observer.generation, phi=window.phi(now, settings))
+            self._propagation.observer_died(subject, self._clock.time)
+            silence = self._proven_silence(subject, now)
+            self._owners.report_silence(subject, silence, observer.generation, observer.rounds.pause_before, now)
+        window.die(now)
 
     def _proven_silence(self, generation: int, now: int) -> int:
         """Return for how many nanoseconds a generation has given no sign of life; 0 if its silence is not proved."""
         silence = now - self._owners.lives[generation].last_rise
-        is_long = silence > ROUNDS_UNTIL_SILENT * self._timing.interval > 0
-        return silence if is_long and self._has_traffic_of(generation) else 0
+        interval = self._timing.interval
+        is_long = interval > 0 and silence > ROUNDS_UNTIL_SILENT * interval
+        if is_long and self._has_traffic_of(generation):
+            return silence
+        return 0
 
     def _forget_long_dead(self, observer: Observer, grace: int) -> None:
         """Let an observer forget the dropped subjects that it has considered dead for the whole grace period."""

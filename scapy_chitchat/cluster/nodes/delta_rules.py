@@ -68,20 +68,34 @@ def identify_version(possible: set[RulesName]) -> RulesName | None:
 
 def outcome(rules: Rules, numbers: Numbers, section: ReadSection) -> tuple[Kind, Numbers]:
     """Return what a node with these rules does with a section, and the numbers of its replica afterwards."""
-    heartbeat, collected, version = numbers
-    _, gc_version, start, _, reached, _ = section
+    heartbeat, gc_version, version = numbers
+    _, sender_gc_version, start, _, end, _ = section
     if start > version:
         return "gap", numbers
-    if gc_version > collected and (gc_version > version or (rules.equal_resets and gc_version == version)):
-        if rules.lossy_resets and not reached:
-            return "old", numbers
-        if start and not rules.lossy_resets:
-            return "inapplicable", numbers
-        return "reset", (0, gc_version, reached if rules.set_max_version else _highest_key(section, 0, gc_version))
-    reached = reached if rules.set_max_version else _highest_key(section, version, collected)
-    if reached > version:
-        return "apply", (heartbeat, collected, reached)
+
+    may_have_missed_deletion = sender_gc_version > version
+    if rules.equal_resets:
+        may_have_missed_deletion = sender_gc_version >= version
+    if may_have_missed_deletion and sender_gc_version > gc_version:
+        return _reset_outcome(rules, numbers, section)
+
+    if not rules.set_max_version:
+        end = _highest_key(section, version, gc_version)
+    if end > version:
+        return "apply", (heartbeat, gc_version, end)
     return "old", numbers
+
+
+def _reset_outcome(rules: Rules, numbers: Numbers, section: ReadSection) -> tuple[Kind, Numbers]:
+    """Return the outcome for a replica that is so far behind that it has to start over."""
+    _, sender_gc_version, start, _, end, _ = section
+    if rules.lossy_resets and not end:
+        return "old", numbers
+    if start and not rules.lossy_resets:
+        return "inapplicable", numbers
+    if not rules.set_max_version:
+        end = _highest_key(section, 0, sender_gc_version)
+    return "reset", (0, sender_gc_version, end)  # a reset also clears the heartbeat
 
 
 def _highest_key(section: ReadSection, version: int, collected: int) -> int:

@@ -90,9 +90,12 @@ class FailureDetector:
         is its digest before that. Call this before correcting the replicas.
         """
         replicas = self._replicas
-        risen, unread = [], set()
+        risen = []
+        unread = set()
         for subject in differing:
-            heartbeat, predicted = digest.heartbeat_of(subject), replicas.heartbeat_of(subject)
+            heartbeat = digest.heartbeat_of(subject)
+            predicted = replicas.heartbeat_of(subject)
+            # A heartbeat of 0 means that the replica is new or was reset. Neither is a sign of life.
             if heartbeat > predicted > 0:
                 risen.append(replicas.postpone_verdict(subject, now))
             elif predicted > heartbeat > 0 and previous.heartbeat_of(subject) == heartbeat:
@@ -112,14 +115,16 @@ class FailureDetector:
 
     def _fill_windows(self) -> None:
         """Add the risen heartbeats of several messages to the windows of their subjects: faster than one by one."""
-        settings, begin = self._settings, 0
+        settings = self._settings
+        begin = 0
         times_of: defaultdict[int, list[int]] = defaultdict(list)
         for now, end in self._batches:
             for place in self._risen[begin:end]:
                 times_of[place].append(now)
             begin = end
         self._clear_batches()
-        windows, judge_later = self._windows, self._replicas.judge_later
+        windows = self._windows
+        judge_later = self._replicas.judge_later
         subject_at = dict(zip(self._replicas.places.values(), self._replicas.places, strict=True))
         for place, times in times_of.items():
             subject = subject_at[place]
@@ -131,11 +136,15 @@ class FailureDetector:
             judge_later(place, patience, times[-1] + patience)
 
     def _clear_batches(self) -> None:
-        self._risen, self._batches, self._proven = array("I"), [], 0
+        self._risen = array("I")
+        self._batches = []
+        self._proven = 0
 
     def _remove_unread(self, places: set[int]) -> None:
         """Remove the unconfirmed heartbeats of the subjects at ``places`` from the queue."""
-        risen, begin, batches = array("I"), 0, []
+        risen = array("I")
+        batches = []
+        begin = 0
         for now, end in self._batches:
             for index in range(begin, end):
                 if index < self._proven or self._risen[index] not in places:
@@ -156,15 +165,18 @@ class FailureDetector:
         """Return the subjects about which the observer's verdict may have changed by the time ``now``."""
         due = self._replicas.subjects_to_judge(now)
         if due and self._risen:
+            # The queued heartbeats may extend some of the deadlines.
             self._fill_windows()
             due = self._replicas.subjects_to_judge(now)
         return due
 
     def schedule_verdict(self, subject: int, settings: DetectorSettings) -> None:
         """Decide when the observer judges a subject again. Call it after each verdict about the subject."""
-        place, window = self._replicas.places[subject], self._windows.get(subject)
+        place = self._replicas.places[subject]
+        window = self._windows.get(subject)
         if window is None or window.alive is False or subject == self._generation:
-            self._replicas.judge_later(place, -1, FOREVER)  # until the next heartbeat; never for the observer itself
+            # A dead subject stays dead until its next heartbeat, and an observer never judges itself.
+            self._replicas.judge_later(place, -1, FOREVER)
         elif window.alive:
             until = window.last + window.patience(settings, 0)
             self._replicas.judge_later(place, window.patience(settings, _MAX_BATCHES), until)

@@ -59,7 +59,8 @@ class IdlePeriods:
 
     def digest_captured(self, digest: Digest, is_syn: bool, now: int, interval: int) -> None:
         """Record that the capture has a digest of the cluster. After a pause, this ends an idle period."""
-        since, self._last_digest_at = self._last_digest_at, now
+        since = self._last_digest_at
+        self._last_digest_at = now
         if since and now - since > longest_pause(interval):
             self.all.append(IdlePeriod(since, now, ends_with_start=is_syn and len(digest) == 1))
             self.resumed = now
@@ -77,6 +78,8 @@ class IdlePeriods:
         if since >= self.resumed:
             return length
         for period in self.all:
-            if period.is_gap and not (of_restart and period.ends_with_start):
-                length -= max(0, min(until, period.until) - max(since, period.since))
+            is_downtime = of_restart and period.ends_with_start
+            if period.is_gap and not is_downtime:
+                overlap = min(until, period.until) - max(since, period.since)
+                length -= max(0, overlap)
         return length

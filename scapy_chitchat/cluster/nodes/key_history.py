@@ -27,49 +27,19 @@ from typing import NamedTuple
 
 import msgspec
 
+from scapy_chitchat.cluster.nodes.version_ranges import MAX_RANGES, Ranges, add_range, subtract_range
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.wire.protocol import DeletionStatus
 
-Ranges = tuple[tuple[int, int], ...]
-"""Disjoint ranges (after, up to] of versions, ascending. They may have up to 2**64 versions: do not iterate them."""
-MAX_RANGES = 64
-"""The number of ranges that are kept. If there are more, the lowest ones become one range."""
 _MAX_CUT_OUT = 4096
 """The most known versions that we cut out of a replica's unknown ranges one by one. Beyond that, the ranges are left
 whole, which is less precise but limits the work."""
+_MIN_TIDY_SIZE = 64
+"""The lowest ``size_when_tidied``, so that a small history isn't tidied over and over for little gain."""
+_KEY_VALUE_OVERHEAD = 14
+"""The bytes that a key-value needs besides its text: the operation's tag, two lengths, the version and the status."""
 NEVER = 2**64
 """A version above all others."""
-
-
-def add_range(ranges: Ranges, after: int, up_to: int) -> Ranges:
-    """Add the versions above ``after``, up to and including ``up_to``, to ``ranges``. Return the new ranges."""
-    if after >= up_to:
-        return ranges
-    kept = []
-    for low, high in ranges:
-        if high < after or low > up_to:
-            kept.append((low, high))
-        else:
-            after, up_to = min(low, after), max(high, up_to)
-    joined = sorted([*kept, (after, up_to)])
-    while len(joined) > MAX_RANGES:
-        (low, _), (_, high), *others = joined
-        joined = [(low, high), *others]
-    return tuple(joined)
-
-
-def subtract_range(ranges: Ranges, after: int, up_to: int) -> Ranges:
-    """Remove the versions above ``after``, up to and including ``up_to``, from ``ranges``. Return the new ranges."""
-    kept: list[tuple[int, int]] = []
-    for low, high in ranges:
-        if high <= after or low >= up_to:
-            kept.append((low, high))
-            continue
-        if low < after:
-            kept.append((low, after))
-        if up_to < high:
-            kept.append((up_to, high))
-    return tuple(kept)
 
 
 class Version(msgspec.Struct, gc=False):
@@ -121,7 +91,7 @@ class History:
         self._last_sections: dict[int, tuple[ReadSection, int]] = {}
         """The last section for each from_version_excluded, with its sender_version. Gossip sends the same section to
         many nodes, and this lets us skip the repeats."""
-        self.size_when_tidied = 64
+        self.size_when_tidied = _MIN_TIDY_SIZE
 
     def has(self, section: ReadSection, sender_version: int) -> bool:
         """Return whether this section was already added, with this sender_version or a higher one."""
@@ -133,7 +103,7 @@ class History:
 
         Return the new versions, and the known versions for which the section has another content.
         """
-        _, gc_version, start, key_values, reached, _ = section
+        _, gc_version, start, key_values, end, _ = section
         new: list[Version] = []
         contested: list[Version] = []
         versions = self.versions
@@ -152,11 +122,17 @@ class History:
                 known.alive_at = sender_version
         if new:
             self._last_sections.clear()
-        within = self._numbers(start, reached)
-        if len(within) != len(key_values):
-            for number in set(within).difference(op.version for op in key_values):
+
+        in_range = self._numbers(start, end)
+        if len(in_range) != len(key_values):
+            skipped = set(in_range).difference(op.version for op in key_values)
+            for number in skipped:
                 versions[number].gone_at = min(versions[number].gone_at, sender_version)
-        self._cover(max(start, gc_version) if start else 0, reached, sender_version)
+
+        # A section that starts above 0 proves nothing up to its last_gc_version. A deletion may have been collected
+        # there, and we can't tell which of the older keys it removed.
+        covered_after = max(start, gc_version) if start else 0
+        self._cover(covered_after, end, sender_version)
         self._last_sections[start] = section, sender_version
         return new, contested
 
@@ -166,7 +142,8 @@ class History:
 
     def has_all(self, after: int, up_to: int) -> bool:
         """Return whether there are versions above ``after``, up to and including ``up_to``, and all are known."""
-        return 0 < len(self._numbers(after, up_to)) == up_to - after
+        count = len(self._numbers(after, up_to))
+        return count > 0 and count == up_to - after
 
     def _cover(self, after: int, up_to: int, sender_version: int) -> None:
         """Record in ``covered`` that a section has shown all versions in (after, up_to] that its sender had."""
@@ -174,13 +151,15 @@ class History:
             return
         kept = []
         for covered in self.covered:
-            low, high, version = covered
+            low, high, earlier_sender_version = covered
             if high < after or low > up_to:
                 kept.append(covered)
             elif low <= after and up_to <= high:
-                after, up_to, sender_version = covered
+                after, up_to, sender_version = covered  # the new range adds nothing
             else:
-                after, up_to, sender_version = min(low, after), max(high, up_to), max(version, sender_version)
+                # The merged range only holds for replicas that have caught up with both senders.
+                after, up_to = min(low, after), max(high, up_to)
+                sender_version = max(earlier_sender_version, sender_version)
         insort(kept, (after, up_to, sender_version))
         self.covered = kept[-MAX_RANGES:]
 
@@ -194,12 +173,16 @@ class History:
         for after, up_to, sender_version in self.covered:
             if ranges and sender_version <= max_version:
                 ranges = subtract_range(ranges, after, up_to)
-        if ranges:
-            (lowest, _), (_, highest) = ranges[0], ranges[-1]
-            within = self._numbers(lowest, highest)
-            if len(within) <= _MAX_CUT_OUT:
-                ranges = tuple(part for after, up_to in ranges for part in self._between_known(after, up_to))
-        return ranges
+        if not ranges:
+            return ranges
+        lowest, _ = ranges[0]
+        _, highest = ranges[-1]
+        if len(self._numbers(lowest, highest)) > _MAX_CUT_OUT:
+            return ranges
+        remaining: list[tuple[int, int]] = []
+        for after, up_to in ranges:
+            remaining.extend(self._between_known(after, up_to))
+        return tuple(remaining)
 
     def _between_known(self, after: int, up_to: int) -> Iterator[tuple[int, int]]:
         """Yield the ranges that are left of (after, up_to] without the known versions."""
@@ -215,23 +198,27 @@ class History:
         """
         _, highest_unknown = gaps.unknown[-1] if gaps.unknown else (0, 0)
         for numbers in self.keys.values():
-            place = bisect_right(numbers, max_version) - 1
-            if place < 0 or numbers[place] <= gaps.lost_up_to:
+            index = bisect_right(numbers, max_version) - 1
+            if index < 0 or numbers[index] <= gaps.lost_up_to:
                 continue
-            held = self.versions[numbers[place]]
+            held = self.versions[numbers[index]]
             is_collected = held.version <= gc_version and DeletionStatus[held.status].is_collectable
             if is_collected or held.gone_at <= max_version:
                 continue
-            # the max_version of the sender from which the replica has this version; 0: not above that of the replica
-            sender_version = next((version for after, version in reversed(gaps.cuts) if after < held.version), 0)
+
+            sender_version = _sender_version_of_cut(gaps, held.version)
             if sender_version > max_version:
-                next_version = numbers[place + 1] if place + 1 < len(numbers) else NEVER
-                if min(next_version, held.gone_at) <= sender_version < NEVER:
+                # The replica has only part of what its sender had. If the sender had already replaced this version,
+                # the replica never got it, even though it doesn't have the replacement yet.
+                next_version = numbers[index + 1] if index + 1 < len(numbers) else NEVER
+                replaced_at = min(next_version, held.gone_at)
+                if replaced_at <= sender_version < NEVER:
                     continue
                 is_proven = held.alive_at >= sender_version
             else:
                 is_proven = held.alive_at >= max_version or highest_unknown <= max(held.version, held.alive_at)
-            yield held, is_proven and not held.contested and held.version > self.contested_up_to
+            is_contested = held.contested or held.version <= self.contested_up_to
+            yield held, is_proven and not is_contested
 
     def restart(self) -> None:
         """Record that the subject restarted with the same generation_id. The same versions get new contents."""
@@ -242,7 +229,7 @@ class History:
     def size_above(self, max_version: int) -> int:
         """Estimate how many bytes it takes to send the key-values above ``max_version``."""
         above = (self.versions[number] for number in self._numbers(max_version, NEVER))
-        return sum(len(version.key) + len(version.value) + 14 for version in above)
+        return sum(len(version.key) + len(version.value) + _KEY_VALUE_OVERHEAD for version in above)
 
     def newest(self, key: str) -> Version | None:
         """Return the newest version of a key; None if there is none."""
@@ -278,16 +265,9 @@ class History:
         """
         self._last_sections.clear()
         max_versions = sorted({max_version for max_version, _ in replicas})
-        collected = min((gc_version for _, gc_version in replicas), default=0)
+        collected_by_all = min((gc_version for _, gc_version in replicas), default=0)
         for key, numbers in list(self.keys.items()):
-            replicas_below = [bisect_left(max_versions, number) for number in numbers]
-            kept = [
-                number for number, (low, high) in zip(numbers, pairwise(replicas_below), strict=False) if low < high
-            ]
-            newest = self.versions[numbers[-1]]
-            is_collected = newest.version <= collected and DeletionStatus[newest.status].is_collectable
-            if kept or not is_collected or not max_versions or max_versions[0] < newest.version:
-                kept.append(newest.version)
+            kept = self._still_held(numbers, max_versions, collected_by_all)
             for number in set(numbers).difference(kept):
                 del self.versions[number]
             if kept:
@@ -295,4 +275,27 @@ class History:
             else:
                 del self.keys[key]
         self.order = sorted(self.versions)
-        self.size_when_tidied = max(64, len(self.order))
+        self.size_when_tidied = max(_MIN_TIDY_SIZE, len(self.order))
+
+    def _still_held(self, numbers: list[int], max_versions: list[int], collected_by_all: int) -> list[int]:
+        """Return those of one key's version ``numbers`` that replicas at the sorted ``max_versions`` may need."""
+        kept = []
+        for number, next_number in pairwise(numbers):
+            has_replica_between = bisect_left(max_versions, number) < bisect_left(max_versions, next_number)
+            if has_replica_between:
+                kept.append(number)
+        newest = self.versions[numbers[-1]]
+        is_collected = newest.version <= collected_by_all and DeletionStatus[newest.status].is_collectable
+        has_reached_all = bool(max_versions) and max_versions[0] >= newest.version
+        is_gone_everywhere = is_collected and has_reached_all
+        if kept or not is_gone_everywhere:
+            kept.append(newest.version)
+        return kept
+
+
+def _sender_version_of_cut(gaps: Gaps, version: int) -> int:
+    """Return the sender_version of the cut-short section that brought a replica this version, or 0 if none did."""
+    for after, sender_version in reversed(gaps.cuts):
+        if after < version:
+            return sender_version
+    return 0

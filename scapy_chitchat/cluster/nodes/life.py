@@ -49,6 +49,13 @@ class Absence(NamedTuple):
     """Whether the node started again with the same generation_id."""
 
 
+class _Statement(NamedTuple):
+    """The heartbeat that a generation reported for itself at some time."""
+
+    time: int
+    heartbeat: int
+
+
 class _Pause(NamedTuple):
     """A period in which a heartbeat didn't increase in any digest, and the value at which it was stuck."""
 
@@ -80,7 +87,9 @@ class StatedVersions:
     def other_claimed(self, version: int, frame: int | None, now: int) -> None:
         """Record that another node has stated this max_version for the generation."""
         if version > self.claimed:
-            self.claimed, self.claimed_frame, self.claimed_at = version, frame, now
+            self.claimed = version
+            self.claimed_frame = frame
+            self.claimed_at = now
             self._note_early(version, now)
 
     def _note_early(self, version: int, now: int) -> None:
@@ -99,8 +108,10 @@ class StatedVersions:
         if self.claimed <= own_version:
             self._is_claim_reported = False
             return None
-        if not is_conclusive or self._is_claim_reported or now - self.claimed_at <= LATEST:
+        if self._is_claim_reported or not is_conclusive:
             return None
+        if now - self.claimed_at <= LATEST:
+            return None  # the generation's digest may be older than the claim
         self._is_claim_reported = True
         claim = f"another node had its version {self.claimed} (frame {self.claimed_frame})"
         return f"{claim}, but it is only at {own_version}"
@@ -137,9 +148,9 @@ class Life:
     """The start and end of the last stall."""
     pause: _Pause | None = None
     """The last pause, kept until the generation's own next digest shows whether it was a stall."""
-    first_statement: tuple[int, int] | None = None
+    first_statement: _Statement | None = None
     """The generation's first digest since it last started."""
-    _low_statement: tuple[int, int] | None = None
+    _low_statement: _Statement | None = None
     """A digest whose heartbeat went backwards, kept until we know whether it was late or followed a restart."""
     starts: int = 1
     """How many times it has started. This is more than 1 if the node reuses its generation_id."""
@@ -158,6 +169,11 @@ class Life:
         return cls(first_seen=now, last_rise=now, active_since=now, versions=StatedVersions(now))
 
     @property
+    def is_running(self) -> bool:
+        """Whether it has shown a sign of life, and hasn't been replaced since."""
+        return bool(self.lives_since) and not self.replaced_at
+
+    @property
     def last_seen(self) -> int:
         """The time of the generation's last digest, or else the time at which it was first named."""
         return self.first_seen if self.last_spoke is None else self.last_spoke
@@ -166,7 +182,7 @@ class Life:
 
     def first_spoke(self, heartbeat: int, now: int) -> None:
         """Record the generation's first digest since its last start."""
-        self.first_statement = now, heartbeat
+        self.first_statement = _Statement(now, heartbeat)
 
     def spoke(self, now: int, frame: int | None) -> None:
         """Record that the generation itself has sent a digest, in the frame with the number ``frame``."""
@@ -181,7 +197,9 @@ class Life:
         self.inbox = inbox
         if heartbeat <= self.heartbeat:
             return True
-        if not self.lives_since or now - self.last_rise >= SECOND or self.replaced_at or self.rivals:
+        may_end_pause = now - self.last_rise >= SECOND
+        may_change_owner = not self.lives_since or self.replaced_at or self.rivals
+        if may_end_pause or may_change_owner:
             return False
         self.heartbeat, self.last_rise = heartbeat, now
         return True
@@ -196,16 +214,19 @@ class Life:
         heartbeat_before, gc_version_before, version_before = before or (0, 0, 0)
         if version > version_before:
             self.versions.owner_stated(version, now)
-        found = []
-        if heartbeat > heartbeat_before:  # the Syns of a round have the same heartbeat, and may be out of order
+        contradictions = []
+        # The Syns of one round share a heartbeat and may arrive out of order, so only compare across heartbeats.
+        if heartbeat > heartbeat_before:
+            frame = self.last_frame
             if gc_version < gc_version_before:
-                found.append(f"its last_gc_version was {gc_version_before} (frame {self.last_frame}), now {gc_version}")
+                contradictions.append(f"its last_gc_version was {gc_version_before} (frame {frame}), now {gc_version}")
             if version < version_before:
-                found.append(f"its max_version was {version_before} (frame {self.last_frame}), now {version}")
+                contradictions.append(f"its max_version was {version_before} (frame {frame}), now {version}")
         is_conclusive = self.starts == 1 and heartbeat == self.heartbeat
-        if contradiction := self.versions.check_claim(version, now, is_conclusive):
-            found.append(contradiction)
-        return found
+        false_claim = self.versions.check_claim(version, now, is_conclusive)
+        if false_claim:
+            contradictions.append(false_claim)
+        return contradictions
 
     # --- its heartbeat ---
 
@@ -215,22 +236,26 @@ class Life:
         heartbeat, _, version = stated
         self.versions.other_claimed(version, frame, now)
         if not self.heartbeat:
-            self.heartbeat = heartbeat  # the first one is no sign of life: the node may be long dead
+            self.heartbeat = heartbeat  # the first one isn't a sign of life, since the node may be long dead
         return heartbeat > self.heartbeat and heartbeat != self.stale_heartbeat
 
     def heartbeat_rose(self, heartbeat: int, now: int, interval: int, capture_resumed: int) -> None:
         """Record a new highest heartbeat. ``capture_resumed`` is the end of the cluster's last idle period."""
-        gap = now - self.last_rise
-        is_captured = capture_resumed <= self.last_rise  # it was not the capture that stopped
-        if (gap > longest_pause(interval) and is_captured) or not self.lives_since:
+        silence = now - self.last_rise
+        is_long = silence > longest_pause(interval)
+        capture_kept_running = capture_resumed <= self.last_rise
+        if not self.lives_since or (is_long and capture_kept_running):
             self.active_since = now
-        if self.lives_since and gap > ROUNDS_UNTIL_SILENT * interval > 0:
+
+        has_missed_rounds = interval > 0 and silence > ROUNDS_UNTIL_SILENT * interval
+        if self.lives_since and has_missed_rounds:
             self.pause = _Pause(self.last_rise, now, self.heartbeat)
-            if gap > longest_pause(interval):
+            if is_long:
                 self.silences.append((self.last_rise, now))
         elif not self.pause:
             self._is_doubted = False
-        if interval and gap >= longest_silence(interval):
+
+        if interval and silence >= longest_silence(interval):
             self.absences.append(Absence(self.last_rise, now))
         self.heartbeat, self.last_rise = heartbeat, now
 
@@ -239,25 +264,36 @@ class Life:
 
         Return True if the node has restarted. Return False if the message is late, or we can't tell yet.
         """
-        since, first = self.first_statement or (now, heartbeat_before)
-        rise = heartbeat_before - first
-        delay = now - since
-        if rise > 0:
-            uptime, silence = stated_at - since, now - stated_at
-            if heartbeat * uptime > _RESTART_SPEEDUP * rise * (silence + SECOND):
+        first = self.first_statement or _Statement(now, heartbeat_before)
+        delay = now - first.time  # how late the message would have to be, if there was no restart
+        increase = heartbeat_before - first.heartbeat
+        if increase > 0:
+            # So far, the heartbeat has grown at a rate of increase / uptime.
+            uptime = stated_at - first.time
+            silence = now - stated_at
+            is_too_high_for_restart = heartbeat * uptime > _RESTART_SPEEDUP * increase * (silence + SECOND)
+            if is_too_high_for_restart:
                 return False
-            delay = silence + (heartbeat_before - heartbeat) * uptime // rise
+            delay = silence + (heartbeat_before - heartbeat) * uptime // increase
+
         if delay <= LATEST:
-            low_since, low_heartbeat = self._low_statement or (now, heartbeat)
-            if heartbeat <= low_heartbeat or now - low_since < SECOND:
-                self._low_statement = low_since, low_heartbeat
+            # The message could be late. It's only a restart if the heartbeat keeps counting up from the low value.
+            low = self._low_statement or _Statement(now, heartbeat)
+            keeps_counting = heartbeat > low.heartbeat and now - low.time >= SECOND
+            if not keeps_counting:
+                self._low_statement = low
                 return False
+
+        self._record_restart(heartbeat, stated_at, now)
+        return True
+
+    def _record_restart(self, heartbeat: int, silent_since: int, now: int) -> None:
         self.starts += 1
         self.versions.restarted()
-        self._low_statement = self.pause = None
-        self.absences.append(Absence(stated_at, now, has_restarted=True))
+        self._low_statement = None
+        self.pause = None
+        self.absences.append(Absence(silent_since, now, has_restarted=True))
         self.heartbeat, self.last_rise = heartbeat, now
-        return True
 
     # --- its pauses ---
 
@@ -274,15 +310,18 @@ class Life:
         assert self.pause is not None
         since, until, heartbeat_before = self.pause
         was_doubted = self._is_doubted
-        self.pause, self._is_doubted = None, False
-        if _STALL_FACTOR * (self.heartbeat - heartbeat_before) * interval >= until - since:
+        self.pause = None
+        self._is_doubted = False
+        increase = self.heartbeat - heartbeat_before
+        kept_running = _STALL_FACTOR * increase * interval >= until - since
+        if kept_running:
             return None
         self.stalled = since, until
         self.active_since = until
         stall = Absence(since, until, has_stalled=True)
         if until - since >= _MIN_PAUSE:
             if self.absences and self.absences[-1].since == since:
-                self.absences.pop()
+                self.absences.pop()  # heartbeat_rose recorded the same period, before we knew its cause
             self.absences.append(stall)
         return stall if was_doubted else None
 

@@ -75,14 +75,15 @@ class Observer:
         """
         self.heartbeat = heartbeat
         self.model.take_own_entry((heartbeat, 0, 0))
-        rise = max(0, heartbeat - _INITIAL_HEARTBEAT)
+        increase = max(0, heartbeat - _INITIAL_HEARTBEAT)
         if answered is None:
-            self.started_in_capture = rise <= 1
+            # A node in its first round has read nothing, so whatever is waiting was sent before it started.
+            self.started_in_capture = increase <= 1
             self.inbox.flush(everything=self.started_in_capture)
             return []
-        self.started_in_capture = rise <= len(self.inbox.waiting)
+        self.started_in_capture = increase <= len(self.inbox.waiting)
         arrived = self.inbox.flush(everything=False)
-        return arrived[-rise:] if rise else []
+        return arrived[-increase:] if increase else []
 
     def stated_heartbeat(self, sent: Delivered, answered: Delivered | None, begins_round: bool) -> InboxResult:
         """Record the heartbeat in the observer's message ``sent``, and return what it has read since its last digest.
@@ -90,7 +91,9 @@ class Observer:
         The heartbeat rises by one for each message, and by one more if the new digest begins a round. ``answered`` is
         the Syn that a SynAck answers; None if that Syn was not captured.
         """
-        reads = sent.heartbeat - self.heartbeat - begins_round
+        reads = sent.heartbeat - self.heartbeat
+        if begins_round:
+            reads -= 1
         self.heartbeat = sent.heartbeat
         return self.inbox.settle(reads, sent.time, sent.kind == "SynAck", answered)
 
@@ -112,9 +115,11 @@ class Observer:
             self.model.keep_only(digest)
         self.model.take_own_entry(digest[self.generation])
         differing = self.replicas.differing_subjects(digest, self.generation)
+        # The detector goes first, because it compares the digest with the uncorrected replicas.
         self.detector.correct(digest, self.last_digest, differing, now, settings)
         wrong = self.model.correct(digest, differing, is_first=is_first)
         if self.replicas.order is not digest.places:
+            # Replicas and digests are compared much faster when they list their subjects in the same order.
             self.detector.flush()
             self.replicas.arrange(digest.places)
         if is_first and not self.started_in_capture:
@@ -138,7 +143,10 @@ class Observer:
 
     def own_version_before(self, age: int) -> OwnVersion | None:
         """Return the observer's max_version at least ``age`` nanoseconds before its last digest, or None."""
-        return next((each for each in reversed(self.own_versions) if each.time <= self.last_digest_at - age), None)
+        for sample in reversed(self.own_versions):
+            if sample.time <= self.last_digest_at - age:
+                return sample
+        return None
 
     # --- subjects that are gone ---
 

@@ -48,17 +48,23 @@ class Owners:
 
     def add_generations(self, named: Places, now: int) -> None:
         """Start tracking those of the ``named`` generations that we haven't seen before."""
-        if named is self._last_named or named.keys() <= self.lives.keys():
-            self._last_named = named
-            return
+        is_all_known = named is self._last_named or named.keys() <= self.lives.keys()
         self._last_named = named
-        for generation in [generation for generation in named if generation not in self.lives]:
-            self.lives[generation] = Life.first_named(now)
-            self._emit("joined", generation)
-            for name in self._names_of(generation):
-                self._owner_of.setdefault(name, generation)
-            if why := why_unreachable(self._ids[generation]):
-                self._emit("odd-address", generation, addresses=[self._ids[generation].gossip_advertise_addr], why=why)
+        if is_all_known:
+            return
+        for generation in named:
+            if generation not in self.lives:
+                self._add_generation(generation, now)
+
+    def _add_generation(self, generation: int, now: int) -> None:
+        self.lives[generation] = Life.first_named(now)
+        self._emit("joined", generation)
+        for name in self._names_of(generation):
+            self._owner_of.setdefault(name, generation)
+        identity = self._ids[generation]
+        why = why_unreachable(identity)
+        if why:
+            self._emit("odd-address", generation, addresses=[identity.gossip_advertise_addr], why=why)
 
     def _names_of(self, generation: int) -> tuple[str, str]:
         """Return the two names that only one living generation may have, such as ``("node-1", " 10.0.0.1:7280")``.
@@ -82,21 +88,26 @@ class Owners:
         "Recently" is relative to the latest increase in the cluster, so nodes don't die just because the capture stops.
         """
         lives = {generation: self.lives[generation] for generation in sorted(self._active) if generation in self.lives}
-        since = max((life.last_rise for life in lives.values()), default=0) - longest_silence(interval)
-        # the next heartbeat adds a generation again
-        self._active = {generation for generation, life in lives.items() if life.last_rise > since}
-        return {each: life for each, life in lives.items() if life.last_rise > since and not life.replaced_at}
+        latest_rise = max((life.last_rise for life in lives.values()), default=0)
+        cutoff = latest_rise - longest_silence(interval)
+        recent = {generation: life for generation, life in lives.items() if life.last_rise > cutoff}
+        self._active = set(recent)
+        return {generation: life for generation, life in recent.items() if not life.replaced_at}
 
     def current(self) -> set[int]:
         """Return the current generations of each node_id: those that are running, or else the newest one."""
-        by_name: defaultdict[str, list[int]] = defaultdict(list)
+        by_node_id: defaultdict[str, list[int]] = defaultdict(list)
         for generation in self.lives:
-            by_name[self._ids[generation].node_id].append(generation)
-        found: set[int] = set()
-        for generations in by_name.values():
-            living = [each for each in generations if self.lives[each].lives_since and not self.lives[each].replaced_at]
-            found.update(living or [max(reversed(generations), key=lambda each: self._ids[each].generation_id)])
-        return found
+            by_node_id[self._ids[generation].node_id].append(generation)
+        current: set[int] = set()
+        for generations in by_node_id.values():
+            running = [generation for generation in generations if self.lives[generation].is_running]
+            if running:
+                current.update(running)
+            else:
+                # Reversed, so that the one that appeared last wins a tie.
+                current.add(max(reversed(generations), key=lambda generation: self._ids[generation].generation_id))
+        return current
 
     # --- signs of life ---
 
@@ -106,8 +117,10 @@ class Owners:
         is_routine = life.stated_heartbeat(heartbeat, inbox, now)
         if not is_routine:
             self._raise_heartbeat(generation, life, heartbeat, now, interval, is_own=True)
-        if life.pause and (stall := life.spoke_after_pause(interval)):
-            self._emit_silence(generation, "subject", stall.since, stall.until)
+        if life.pause:
+            stall = life.spoke_after_pause(interval)
+            if stall:
+                self._emit_silence(generation, "subject", stall.since, stall.until)
 
     def take_claim(self, subject: int, stated: Numbers, frame: int | None, now: int, interval: int) -> None:
         """Record the digest entry that another node has ``stated`` for a subject."""
@@ -125,16 +138,20 @@ class Owners:
         self._active.add(generation)
         patience = longest_pause(interval)
         if life.replaced_at and not is_own and now - life.replaced_at < patience:
-            return
+            return  # the last heartbeats that it sent before it was replaced are still spreading
         if life.replaced_at or not life.lives_since:
             life.came_alive(now)
-            for name in self._names_of(generation):
-                other = self._owner_of.setdefault(name, generation)
-                if other != generation and other not in life.rivals:
-                    life.rival_appeared(other)
-                    self.lives[other].rival_appeared(generation)
+            self._claim_names(generation, life)
         if life.rivals:
             self._settle_rivalry(generation, life, now, patience, is_own=is_own)
+
+    def _claim_names(self, generation: int, life: Life) -> None:
+        """Give a generation its node_id and address. If either already has an owner, the two become rivals."""
+        for name in self._names_of(generation):
+            owner = self._owner_of.setdefault(name, generation)
+            if owner != generation and owner not in life.rivals:
+                life.rival_appeared(owner)
+                self.lives[owner].rival_appeared(generation)
 
     def report_silence(self, subject: int, silence: int, observer: int, pause: int, now: int) -> None:
         """Report a silence of the observer or the subject that explains why the observer considers the subject dead.
@@ -161,20 +178,26 @@ class Owners:
 
         ``patience`` is how long a rival's heartbeat must have stopped, or kept increasing, before we draw a conclusion.
         """
-        for other in list(life.rivals):
-            rival = self.lives.get(other)
-            if rival is not None:
-                has_its_name = self._ids[other].node_id == self._ids[generation].node_id
-                is_successor = is_own and has_its_name and rival.inbox is life.inbox
-                if is_successor or now - max(rival.last_rise, self.idle.resumed) > patience:
-                    self._replace(other, rival, generation, life, now)
-                elif min(life.last_rise, rival.last_rise) - max(life.lives_since, rival.lives_since) > patience:
-                    is_later = life.first_seen >= rival.first_seen
-                    self._report_both(*((generation, other) if is_later else (other, generation)))
-                else:
-                    continue
-                rival.rivalry_ended(generation)
-            life.rivalry_ended(other)
+        for rival in list(life.rivals):
+            rival_life = self.lives.get(rival)
+            if rival_life is None:  # it has been forgotten
+                life.rivalry_ended(rival)
+                continue
+
+            has_same_node_id = self._ids[rival].node_id == self._ids[generation].node_id
+            is_successor = is_own and has_same_node_id and rival_life.inbox is life.inbox
+            rival_silence = now - max(rival_life.last_rise, self.idle.resumed)
+            overlap = min(life.last_rise, rival_life.last_rise) - max(life.lives_since, rival_life.lives_since)
+            if is_successor or rival_silence > patience:
+                self._replace(rival, rival_life, generation, life, now)
+            elif overlap <= patience:
+                continue  # too early to tell
+            elif life.first_seen >= rival_life.first_seen:
+                self._report_both(generation, earlier=rival)
+            else:
+                self._report_both(rival, earlier=generation)
+            rival_life.rivalry_ended(generation)
+            life.rivalry_ended(rival)
 
     def _replace(self, gone: int, gone_life: Life, generation: int, life: Life, now: int) -> None:
         """Hand the node_id or address of a generation that is ``gone`` over to a running one."""

@@ -77,25 +77,26 @@ class Window(msgspec.Struct, gc=False):
         """Record that the subject's heartbeat increased at ``now``."""
         interval = now - self.last
         if self.last and interval <= settings.longest:
-            self._keep(array("I", [min(max(0, interval) // MICROSECOND, _MAX_MICROSECONDS)]), settings.window)
+            microseconds = min(max(0, interval) // MICROSECOND, _MAX_MICROSECONDS)
+            self._keep(array("I", [microseconds]), settings.window)
         self.last = now
 
     def report_all(self, times: list[int], settings: DetectorSettings) -> None:
         """Do the same as calling ``report`` for each of these times, but in one step if possible."""
-        last, kept, count, most = self.last, self.kept, len(times), settings.window
-        intervals = [interval // MICROSECOND for interval in map(sub, times, [last, *times])]
-        end = self.oldest + count
-        if (
-            not (last and kept)
-            or (end > most if self.count == most else self.count + count > most)
-            or min(intervals) < 0
-            or max(intervals) >= min(settings.longest // MICROSECOND, _MAX_MICROSECONDS)
-        ):
-            for now in times:
-                self.report(now, settings)
-            return
-        self._keep(array("I", intervals), most)
-        self.last = times[-1]
+        capacity = settings.window
+        previous_times = [self.last, *times]
+        intervals = [interval // MICROSECOND for interval in map(sub, times, previous_times)]
+        first_slot = self.oldest if self.count == capacity else self.count
+        has_room = first_slot + len(times) <= capacity
+        if self.last and self.kept and has_room:
+            limit = min(settings.longest // MICROSECOND, _MAX_MICROSECONDS)
+            are_all_in_range = min(intervals) >= 0 and max(intervals) < limit
+            if are_all_in_range:
+                self._keep(array("I", intervals), capacity)
+                self.last = times[-1]
+                return
+        for now in times:
+            self.report(now, settings)
 
     def _keep(self, intervals: array[int], capacity: int) -> None:
         """Add ``intervals``, in microseconds. In a full window, they overwrite the oldest ones.
@@ -131,14 +132,18 @@ class Window(msgspec.Struct, gc=False):
         count = self.count
         if not count:
             waited = now - (self.last or self.incomplete_since)
-            if self.incomplete_since and waited <= settings.threshold * settings.longest:
-                return None
-            return False
+            may_have_earlier_intervals = self.incomplete_since and waited <= settings.threshold * settings.longest
+            return None if may_have_earlier_intervals else False
+
+        # Both tests compare phi with the threshold, rearranged to avoid the division.
         elapsed = now - self.last
-        lives = elapsed * (count + PRIOR_WEIGHT) <= settings.threshold * (self.total + PRIOR_WEIGHT * settings.initial)
-        if self.incomplete_since and lives and elapsed * count > settings.threshold * self.total:
-            return None
-        return lives
+        total_with_prior = self.total + PRIOR_WEIGHT * settings.initial
+        is_alive = elapsed * (count + PRIOR_WEIGHT) <= settings.threshold * total_with_prior
+        if is_alive and self.incomplete_since:
+            is_dead_without_prior = elapsed * count > settings.threshold * self.total
+            if is_dead_without_prior:
+                return None
+        return is_alive
 
     def patience(self, settings: DetectorSettings, more: int) -> int:
         """Return how long after a heartbeat the subject certainly stays alive, so that there is no need to judge it.
@@ -146,16 +151,22 @@ class Window(msgspec.Struct, gc=False):
         The result remains valid for the next ``more`` heartbeats, however quickly they arrive. It is -1 if nothing is
         certain, in which case the subject has to be judged in every round.
         """
-        if not self.alive or (more and settings.window <= more):
+        if not self.alive:
             return -1
-        total, count = self.total, self.count + more
+        if more and settings.window <= more:
+            return -1  # the whole window could be replaced
+        # Assume the worst case: the new intervals are all 0, and push the oldest ones out of the window.
+        total = self.total
+        count = self.count + more
         if count > settings.window and self.kept:
             end = self.oldest + more
-            leaving = _sum(self.kept, self.oldest, end) + _sum(self.kept, 0, max(0, end - settings.window))
-            total -= leaving * MICROSECOND
+            wrapped_end = max(0, end - settings.window)
+            pushed_out = _sum(self.kept, self.oldest, end) + _sum(self.kept, 0, wrapped_end)
+            total -= pushed_out * MICROSECOND
         if not self.incomplete_since:
             total += PRIOR_WEIGHT * settings.initial
-        return int(min(settings.threshold * total / (count + PRIOR_WEIGHT), LONG)) - 1
+        time_to_threshold = settings.threshold * total / (count + PRIOR_WEIGHT)
+        return int(min(time_to_threshold, LONG)) - 1
 
     def live(self) -> None:
         """Record that the observer considers the subject alive."""

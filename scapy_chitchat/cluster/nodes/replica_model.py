@@ -16,12 +16,14 @@ We also count how many predictions were right, which measures the quality of bot
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 import msgspec
 
 from scapy_chitchat.cluster.base.settings import RulesName
 from scapy_chitchat.cluster.nodes.delta_rules import DEFAULT, RULES, Kind, Rules, outcome, versions_like
-from scapy_chitchat.cluster.nodes.key_history import NEVER, NO_GAPS, Gaps, add_range
+from scapy_chitchat.cluster.nodes.key_history import NEVER, NO_GAPS, Gaps
+from scapy_chitchat.cluster.nodes.version_ranges import add_range
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.cluster.traffic.digests import Digest, Numbers, Replicas
 from scapy_chitchat.cluster.traffic.inbox import Delivered
@@ -49,6 +51,14 @@ class Misprediction(msgspec.Struct, gc=False):
     stated: Numbers
 
 
+class _Alternative(NamedTuple):
+    """What a replica would look like if the observer followed other rules."""
+
+    rules: Rules
+    numbers: Numbers
+    gaps: Gaps
+
+
 @dataclass(slots=True, eq=False)
 class ReplicaModel:
     """The replicas that one generation has of all subjects, as far as the capture shows them."""
@@ -64,7 +74,7 @@ class ReplicaModel:
     """The last heartbeat of each subject that the observer has forgotten. Only a higher one brings the subject back."""
     blocked: set[int] = field(default_factory=set)
     """The subjects whose last section couldn't be applied to the replica."""
-    alternatives: dict[int, list[tuple[Rules, Numbers, Gaps]]] = field(default_factory=dict)
+    alternatives: dict[int, list[_Alternative]] = field(default_factory=dict)
     """By subject, what other rules would have done since the observer's last digest."""
     entries: int = 0
     """The number of entries in the observer's digests that were predicted."""
@@ -73,7 +83,9 @@ class ReplicaModel:
     @classmethod
     def empty(cls, generation: int, rules: RulesName | None) -> ReplicaModel:
         """Return a model without replicas. If ``rules`` is None, the observer's digests will show which it has."""
-        return cls(generation, RULES[rules or DEFAULT], {rules} if rules else set(RULES))
+        if rules:
+            return cls(generation, RULES[rules], possible_rules={rules})
+        return cls(generation, RULES[DEFAULT], possible_rules=set(RULES))
 
     def trial(self) -> ReplicaModel:
         """Return a copy that can read messages without affecting this model. It sticks to the current rules."""
@@ -107,37 +119,41 @@ class ReplicaModel:
 
         Return None if the section has nothing new, or is about the observer itself or an unknown subject.
         """
-        replicas = self.replicas
-        _, gc_version, start, key_values, reached, _ = section
-        place = replicas.places.get(subject)
-        if subject == self.generation or (place is None and not self.rules.creates):
+        if subject == self.generation:
             return None
-        if (
-            place is not None
-            and start <= (version := replicas.max_versions[place])
-            and gc_version <= replicas.gc_versions[place] < reached
-            and (sender_version <= reached or reached <= version)
-            and key_values
-            and subject not in self.gaps
-        ):
-            # nearly every section is as plain as this, and all rules treat it in the same way
-            if reached <= version:
+        replicas = self.replicas
+        place = replicas.places.get(subject)
+        if place is None:
+            return self._apply_rules(subject, section, sender_version) if self.rules.creates else None
+
+        # Nearly every section simply continues the replica. All rules agree about those, so take a shortcut.
+        _, gc_version, start, key_values, end, _ = section
+        version = replicas.max_versions[place]
+        continues_replica = start <= version and gc_version <= replicas.gc_versions[place] < end
+        if continues_replica and key_values and subject not in self.gaps:
+            if end <= version:
                 return None
-            replicas.max_versions[place] = reached
-            self.blocked.discard(subject)
-            return SectionEffect(subject, section, "apply", version, reached)
-        before = replicas.get(subject, (0, 0, 0))
+            is_cut_short = end < sender_version
+            if not is_cut_short:
+                replicas.max_versions[place] = end
+                self.blocked.discard(subject)
+                return SectionEffect(subject, section, "apply", version, end)
+        return self._apply_rules(subject, section, sender_version)
+
+    def _apply_rules(self, subject: int, section: ReadSection, sender_version: int) -> SectionEffect | None:
+        """Handle the general case of ``_read_section``, which includes resets and gaps."""
+        before = self.replicas.get(subject, (0, 0, 0))
         kind, after = outcome(self.rules, before, section)
         gaps = self.gaps.get(subject, NO_GAPS)
         self._try_other_rules(subject, before, gaps, section, sender_version, after)
+        if kind == "old":
+            return None
         _, _, version_before = before
         _, _, version_after = after
         if kind in ("apply", "reset"):
-            replicas[subject] = after
+            self.replicas[subject] = after
             self._set_gaps(subject, gaps_after(gaps, kind, section, sender_version, version_before))
             self.blocked.discard(subject)
-        elif kind == "old":
-            return None
         else:
             self.blocked.add(subject)
         return SectionEffect(subject, section, kind, version_before, version_after)
@@ -147,15 +163,17 @@ class ReplicaModel:
     ) -> None:
         """Record an alternative for each chitchat version that wouldn't turn the numbers ``before`` into ``after``."""
         _, gc_version, version_before = before
-        is_plain = section.key_values and section.last_gc_version <= gc_version < section.max_version
-        if is_plain or len(self.possible_rules) == 1:
+        all_rules_agree = section.key_values and section.last_gc_version <= gc_version < section.max_version
+        if all_rules_agree or len(self.possible_rules) == 1:
             return
         for name in self.possible_rules:
-            kind, other = outcome(RULES[name], before, section)
-            if other != after:
-                is_taken = kind in ("apply", "reset")
-                other_gaps = gaps_after(gaps, kind, section, sender_version, version_before) if is_taken else gaps
-                self.alternatives.setdefault(subject, []).append((RULES[name], other, other_gaps))
+            kind, other_numbers = outcome(RULES[name], before, section)
+            if other_numbers == after:
+                continue
+            other_gaps = gaps
+            if kind in ("apply", "reset"):
+                other_gaps = gaps_after(gaps, kind, section, sender_version, version_before)
+            self.alternatives.setdefault(subject, []).append(_Alternative(RULES[name], other_numbers, other_gaps))
 
     def _set_gaps(self, subject: int, gaps: Gaps) -> None:
         if gaps != NO_GAPS:
@@ -183,14 +201,19 @@ class ReplicaModel:
         replicas = self.replicas
         wrong = []
         for subject in differing:
-            stated, is_known = digest[subject], subject in replicas.places
+            stated = digest[subject]
+            is_known = subject in replicas.places
             heartbeat, _, version = stated
             predicted_heartbeat, _, predicted_version = replicas.get(subject, (0, 0, 0))
             if is_known and predicted_heartbeat == heartbeat and predicted_version == version:
+                # Only last_gc_version differs. Each node collects garbage in its own time, which we don't predict.
                 replicas[subject] = stated
                 continue
-            if is_known and subject in self.alternatives and self._switch_rules(subject, stated):
-                continue
+            if is_known and subject in self.alternatives:
+                alternative = self._matching_alternative(subject, stated)
+                if alternative is not None:
+                    self._switch_rules(subject, stated, alternative)
+                    continue
             self.correct_replica(subject, predicted_version, stated)
             wrong.append(Misprediction(subject, predicted_version, stated))
         if not is_first:
@@ -202,7 +225,9 @@ class ReplicaModel:
 
     def digest_repeated(self, digest: Digest) -> None:
         """Count the entries about others as correctly predicted when the observer sends a digest again."""
-        self.entries += len(digest.places) - (self.generation in digest.places)
+        self.entries += len(digest.places)
+        if self.generation in digest.places:
+            self.entries -= 1
 
     def correct_replica(self, subject: int, predicted_version: int, stated: Numbers) -> None:
         """Set a replica to the ``stated`` numbers, and record any versions that we didn't see it receive as unknown."""
@@ -210,32 +235,41 @@ class ReplicaModel:
         _, gc_version, version = stated
         gaps = self.gaps.get(subject, NO_GAPS)
         if version < predicted_version:
-            gaps, predicted_version = NO_GAPS, 0
+            # Treat this as a reset that we didn't see, after which the replica was refilled from scratch.
+            gaps = NO_GAPS
+            predicted_version = 0
         if version > predicted_version:
             gaps = gaps._replace(unknown=add_range(gaps.unknown, predicted_version, version))
         if gc_version > version:
+            # The replica is partway through being refilled, by a sender whose max_version we don't know.
             gaps = gaps._replace(cuts=((0, NEVER),))
         self._set_gaps(subject, gaps)
 
-    def _switch_rules(self, subject: int, stated: Numbers) -> bool:
-        """Give the observer the rules that predicted the stated numbers of a subject. Return False if none did."""
+    def _matching_alternative(self, subject: int, stated: Numbers) -> _Alternative | None:
+        """Return the first alternative that explains the ``stated`` numbers of a subject, if any does."""
         heartbeat, _, version = stated
-        for rules, (other_heartbeat, _, other_version), gaps in self.alternatives[subject]:
+        for alternative in self.alternatives[subject]:
+            other_heartbeat, _, other_version = alternative.numbers
             if other_version == version and other_heartbeat <= heartbeat:
-                self.possible_rules -= versions_like(self.rules.name)
-                self.rules = rules
-                self.replicas[subject] = stated
-                self._set_gaps(subject, gaps)
-                return True
-        return False
+                return alternative
+        return None
+
+    def _switch_rules(self, subject: int, stated: Numbers, alternative: _Alternative) -> None:
+        """Adopt the rules of an alternative that turned out to be right, and rule out the current ones."""
+        self.possible_rules -= versions_like(self.rules.name)
+        self.rules = alternative.rules
+        self.replicas[subject] = stated
+        self._set_gaps(subject, alternative.gaps)
 
     def _rule_out(self, digest: Digest) -> None:
         """Rule out the crate versions whose rules predict other numbers than the observer's digest states."""
         for subject, alternatives in self.alternatives.items():
-            if subject in digest and digest[subject] == self.replicas.get(subject):
-                for rules, (_, _, version), _ in alternatives:
-                    if rules is not self.rules and version != digest.max_version_of(subject):
-                        self.possible_rules -= versions_like(rules.name)
+            if subject not in digest or digest[subject] != self.replicas.get(subject):
+                continue
+            for alternative in alternatives:
+                _, _, version = alternative.numbers
+                if alternative.rules is not self.rules and version != digest.max_version_of(subject):
+                    self.possible_rules -= versions_like(alternative.rules.name)
         self.alternatives.clear()
 
     # --- subjects that are gone ---
@@ -262,11 +296,16 @@ class ReplicaModel:
 
 def gaps_after(gaps: Gaps, kind: Kind, section: ReadSection, sender_version: int, version_before: int) -> Gaps:
     """Return a replica's gaps after it has applied a section, or has been reset by it."""
-    start, reached = section.from_version_excluded, section.max_version
+    start, end = section.from_version_excluded, section.max_version
     if kind == "reset":
-        gaps, version_before = NO_GAPS._replace(lost_up_to=start), start
-    if not gaps.cuts and sender_version <= reached:
+        gaps = NO_GAPS._replace(lost_up_to=start)
+        version_before = start
+    is_cut_short = end < sender_version
+    if not gaps.cuts and not is_cut_short:
         return gaps
-    earlier_cuts = [(after, version) for after, version in gaps.cuts if after < version_before]
-    cuts = [*earlier_cuts, (version_before, sender_version)][-_MAX_CUTS:]
-    return gaps._replace(cuts=tuple(cuts) if any(version > reached for _, version in cuts) else ())
+    cuts = [(after, version) for after, version in gaps.cuts if after < version_before]
+    cuts.append((version_before, sender_version))
+    cuts = cuts[-_MAX_CUTS:]
+    # The cuts no longer matter once the replica has caught up with all of their senders.
+    has_caught_up = all(version <= end for _, version in cuts)
+    return gaps._replace(cuts=() if has_caught_up else tuple(cuts))

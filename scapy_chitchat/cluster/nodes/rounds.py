@@ -29,7 +29,8 @@ class Rounds:
     def began(self, heartbeat: int, to: str, now: int, last_stall: tuple[int, int]) -> None:
         """Record the first Syn of a new round. ``last_stall`` is the start and the end of the observer's last stall."""
         since, until = last_stall
-        self.pause_before = until - since if until > self.end else 0
+        stalled_since_last_round = until > self.end
+        self.pause_before = until - since if stalled_since_last_round else 0
         self.count += 1
         self.heartbeat = heartbeat
         self.start = self.end = now

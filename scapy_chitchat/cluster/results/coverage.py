@@ -99,12 +99,13 @@ def _coverage(tracker: Tracker, generation_pairs: Iterable[GenerationPair]) -> C
 
 def pair_coverage(ids: Sequence[ChitchatId], source: int, destination: int, pair: Pair) -> PairCoverage:
     """Return how many messages from one generation to another the capture has. ``ids`` has their ChitchatIds."""
+    response_time = pair.response_time
     return PairCoverage(
         source=ids[source].node_id,
         destination=ids[destination].node_id,
         messages=pair.messages,
         share=pair.messages / (pair.messages + pair.missing),
-        response_time=None if (nanoseconds := pair.response_time) is None else nanoseconds / SECOND,
+        response_time=None if response_time is None else response_time / SECOND,
         answers=len(pair.response_times),
         unanswered=0 if pair.answered_syns else pair.lost_syns,
     )
@@ -114,20 +115,26 @@ def _sentences(tracker: Tracker, nodes: list[str], captured: list[str], pairs: l
     """Yield sentences about what the capture is missing. ``captured`` are those ``nodes`` whose traffic it has."""
     if not tracker.clock.has_times and tracker.clock.messages > 1:
         yield "The frames have no timestamps, so there is no way to tell which nodes are alive."
-    captured_pairs = [pair for pair in pairs if pair.messages]
-    sources, destinations = {pair.source for pair in captured_pairs}, {pair.destination for pair in captured_pairs}
+
     inboxes = [observer.inbox for observer in tracker.observers.values()]
     read = sum(inbox.read_captured + inbox.read_uncaptured for inbox in inboxes)
     uncaptured = sum(inbox.read_uncaptured for inbox in inboxes)
     if len(nodes) < 2 or not read or uncaptured < MISSING_SHARE * read:
         return
-    if len(sources) == 1 and not sources & destinations:
+
+    captured_pairs = [pair for pair in pairs if pair.messages]
+    sources = {pair.source for pair in captured_pairs}
+    destinations = {pair.destination for pair in captured_pairs}
+    is_one_way = sources.isdisjoint(destinations)
+    captured_nodes = set(captured)
+    all_involve_captured_nodes = all({pair.source, pair.destination} & captured_nodes for pair in captured_pairs)
+    if is_one_way and len(sources) == 1:
         (only,) = sources
         yield f"This capture shows only what {printable(only)} sent, so there is no way to tell if it got answers."
-    elif len(destinations) == 1 and not sources & destinations:
+    elif is_one_way and len(destinations) == 1:
         (only,) = destinations
         yield f"This capture shows only what {printable(only)} received, so there is no way to tell if it answered."
-    elif len(captured) < len(nodes) and all({pair.source, pair.destination} & set(captured) for pair in captured_pairs):
+    elif len(captured) < len(nodes) and all_involve_captured_nodes:
         yield (
             f"This capture shows the traffic of {len(captured)} of {len(nodes)} nodes. "
             "Traffic between the other nodes can only be inferred from digests."

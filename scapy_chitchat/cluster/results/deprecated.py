@@ -4,14 +4,15 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from msgspec import structs
 
 from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
-from scapy_chitchat.cluster.results.coverage import pair_coverage
-from scapy_chitchat.cluster.results.member_history import Lifetime, has_start_as_id
+from scapy_chitchat.cluster.results.coverage import PairCoverage, pair_coverage
+from scapy_chitchat.cluster.results.member_history import Lifetime
+from scapy_chitchat.cluster.results.quickwit_keys import has_start_as_id
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.cluster.results.summaries import still_speaking
 from scapy_chitchat.cluster.traffic.peers import Peers
@@ -61,53 +62,67 @@ class MissingNode(NamedTuple):
 
 def with_former_fields(reach: Reach, tracker: Tracker, peers: Peers) -> Reach:
     """Return a copy of ``reach`` with the deprecated fields added. It must have been built with its past."""
-    members, live_ids = _members(reach, tracker), set(reach.living)
-    live = [each for each in members if (each.node_id, each.generation_id, each.address) in live_ids]
+    members = _members(reach, tracker)
+    live_ids = set(reach.living)
+    live = [member for member in members if (member.node_id, member.generation_id, member.address) in live_ids]
     live_generations = tracker.owners.live(tracker.interval)
-    observers = still_speaking(tracker, live_generations, tracker.time)
-    speaking = [observer.generation for observer in observers]
-    by_name = _grouped(members, lambda each: each.node_id)
-    by_address = _grouped(live, lambda each: each.address)
-    silent_before = max((each.last for each in members), default=0) - longest_pause(reach.interval)
+    speaking = [observer.generation for observer in still_speaking(tracker, live_generations, tracker.time)]
+    captured = [generation for generation in speaking if tracker.losses.has_traffic_of(generation)]
+    by_name = _grouped(members, lambda member: member.node_id)
+    by_address = _grouped(live, lambda member: member.address)
     dropped_at = _times_of_dropping(tracker)
+    missing: list[MissingNode] = []
+    for group in by_name.values():
+        missing.extend(_absences(group, reach, dropped_at))
+
     fields: dict[str, Any] = {
         "loners": reach.isolated,
         "strays": reach.misaddressed,
-        "speaking": [tracker.ids[each].node_id for each in speaking],
-        "captured": [tracker.ids[each].node_id for each in speaking if tracker.losses.has_traffic_of(each)],
-        "missing": [absence for group in by_name.values() for absence in _absences(group, reach, dropped_at)],
-        "started": {each.node_id: each.started for each in live},
-        "starts": sorted((each.started, each.node_id) for each in members if each.lived and each.started),
+        "speaking": [tracker.ids[generation].node_id for generation in speaking],
+        "captured": [tracker.ids[generation].node_id for generation in captured],
+        "missing": missing,
+        "started": {member.node_id: member.started for member in live},
+        "starts": sorted((member.started, member.node_id) for member in members if member.lived and member.started),
         "generations": {
-            name: sorted(each.started for each in group)
+            name: sorted(member.started for member in group)
             for name, group in by_name.items()
             if len(group) >= _MANY_GENERATIONS
         },
-        "shared": [sorted(each.node_id for each in group) for group in by_address.values() if len(group) > 1],
-        "silent": {
-            each.node_id: each.last
-            for each in members
-            if each.last < silent_before and not (each.is_gone or each.is_dropped)
-        },
-        "turned_ready": [(each.node_id, each.first, each.turned_ready) for each in members if each.turned_ready],
-        "metastores": frozenset(each.node_id for each in live if _is_metastore(each)),
-        "response_times": [
-            pair_coverage(tracker.ids, source, destination, pair)
-            for source, destination, pair in peers.pairs()
-            if source != destination and source in live_generations and destination in live_generations
-            if len(pair.response_times) >= _MIN_ANSWERS
+        "shared": [sorted(member.node_id for member in group) for group in by_address.values() if len(group) > 1],
+        "silent": _silent(members, reach.interval),
+        "turned_ready": [
+            (member.node_id, member.first, member.turned_ready) for member in members if member.turned_ready
         ],
+        "metastores": frozenset(member.node_id for member in live if _is_metastore(member)),
+        "response_times": list(_response_times(tracker, peers, live_generations)),
     }
     result = ReachWithFormerFields(*reach)
     result._former_fields = fields
     return result
 
 
+def _silent(members: list[Lifetime], interval: int) -> dict[str, int]:
+    """Return the last sign of life of each member that has paused, but isn't gone yet."""
+    cutoff = max((member.last for member in members), default=0) - longest_pause(interval)
+    present = (member for member in members if not (member.is_gone or member.is_dropped))
+    return {member.node_id: member.last for member in present if member.last < cutoff}
+
+
+def _response_times(tracker: Tracker, peers: Peers, living: Collection[int]) -> Iterator[PairCoverage]:
+    for source, destination, pair in peers.pairs():
+        if destination is None or source == destination:
+            continue
+        if source in living and destination in living and len(pair.response_times) >= _MIN_ANSWERS:
+            yield pair_coverage(tracker.ids, source, destination, pair)
+
+
 def _members(reach: Reach, tracker: Tracker) -> list[Lifetime]:
     """Return the members. If a generation_id is a time, these fields take it as the member's start."""
-    times = {tracker.ids[member].generation_id for member in tracker.lives if has_start_as_id(tracker, member)}
+    start_times = {
+        tracker.ids[generation].generation_id for generation in tracker.lives if has_start_as_id(tracker, generation)
+    }
     return [
-        structs.replace(member, started=member.generation_id) if member.generation_id in times else member
+        structs.replace(member, started=member.generation_id) if member.generation_id in start_times else member
         for member in reach.past.members
     ]
 

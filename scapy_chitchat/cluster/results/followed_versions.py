@@ -12,33 +12,37 @@ from scapy_chitchat.cluster.nodes.liveness_rules import counts_in_state
 
 def followed_versions(tracker: Tracker) -> list[Step]:
     """Return when each observer received each followed version, or why it hasn't."""
+    unread = _unread_sections(tracker)
     steps = []
-    unread = {
-        (generation, subject)
-        for generation, observer in tracker.observers.items()
-        for message in observer.inbox.waiting
-        for subject, _ in message.sections
-    }
     for subject, step, awaited in tracker.propagation.steps:
-        lacking = _lacking(tracker, subject, step, awaited)
-        rungs = step.rungs + [Rung(tracker.ids[each], None, _why(tracker, each, subject, unread)) for each in lacking]
+        rungs = list(step.rungs)
+        for observer in sorted(awaited | _newcomers_without(tracker, subject, step)):
+            rungs.append(Rung(tracker.ids[observer], None, _why(tracker, observer, subject, unread)))
         steps.append(msgspec.structs.replace(step, rungs=rungs, decimals=tracker.clock.decimals))
     return steps
 
 
-def _lacking(tracker: Tracker, subject: int, step: Step, awaited: set[int]) -> list[int]:
-    """Return the observers that lack a followed version: those in ``awaited``, and live ones that joined later."""
-    joined = {
-        generation
-        for generation, observer in tracker.observers.items()
-        if generation != subject
-        and subject in tracker.lives
-        and tracker.lives[generation].first_seen > step.first_time
-        and counts_in_state(observer.last_digest_at, tracker.time, tracker.interval)
-        and not tracker.lives[subject].replaced_at
-        and observer.replicas.max_version_of(subject) < step.version
-    }
-    return sorted(awaited | joined)
+def _unread_sections(tracker: Tracker) -> set[tuple[int, int]]:
+    """Return the observer and the subject of each section that is waiting in an inbox."""
+    unread: set[tuple[int, int]] = set()
+    for generation, observer in tracker.observers.items():
+        for message in observer.inbox.waiting:
+            unread.update((generation, subject) for subject, _ in message.sections)
+    return unread
+
+
+def _newcomers_without(tracker: Tracker, subject: int, step: Step) -> set[int]:
+    """Return the live observers that joined after a followed version was first sent, and still don't have it."""
+    if subject not in tracker.lives or tracker.lives[subject].replaced_at:
+        return set()
+    newcomers = set()
+    for generation, observer in tracker.observers.items():
+        if generation == subject or tracker.lives[generation].first_seen <= step.first_time:
+            continue
+        is_live = counts_in_state(observer.last_digest_at, tracker.time, tracker.interval)
+        if is_live and observer.replicas.max_version_of(subject) < step.version:
+            newcomers.add(generation)
+    return newcomers
 
 
 def _why(tracker: Tracker, generation: int, subject: int, unread: set[tuple[int, int]]) -> Why:
@@ -52,5 +56,5 @@ def _why(tracker: Tracker, generation: int, subject: int, unread: set[tuple[int,
     if tracker.anomalies.is_stuck(subject):
         return "stuck"
     if (generation, subject) in unread:
-        return "not-read"  # not yet; the event of this name means never
+        return "not-read"  # here this means "not yet", unlike in the event of the same name
     return "gap" if subject in observer.model.blocked else "no-round"

@@ -5,15 +5,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from copy import copy
-from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.ignored_nodes import IgnoredRun
-from scapy_chitchat.cluster.nodes.life import Absence
+from scapy_chitchat.cluster.nodes.life import Absence, Life
 from scapy_chitchat.cluster.nodes.liveness_rules import Votes, is_dead_in_diagnosis, longest_pause, longest_silence
+from scapy_chitchat.cluster.results.quickwit_keys import YEAR, newest_value
 from scapy_chitchat.cluster.results.summaries import generations_named_by, node_figures
 from scapy_chitchat.cluster.traffic.peers import Peers
 from scapy_chitchat.net.addresses import as_in_packets
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 _LEAVING = frozenset(("retiring", "decommissioning", "decommissioned"))
 """The values of Quickwit's key ``ingester.status`` after SIGTERM."""
-_YEAR = 365 * 86400 * SECOND
+
 _ID_UNITS = (1, 10**3, 10**6, SECOND)
 """The units, in nanoseconds, in which a generation_id may count the time since 1970."""
 
@@ -93,53 +93,87 @@ def past(tracker: Tracker, peers: Peers, observers: list[Observer], latest: int)
     ``observers`` are those that are still sending digests, and ``latest`` is the last time that any heartbeat
     increased.
     """
-    ids, named = tracker.ids, generations_named_by(observers)
-    silence, pause = longest_silence(tracker.interval), longest_pause(tracker.interval)
-    members, watched = [], tracker.owners.idle.watched
+    listed = generations_named_by(observers)
     ignored = dict(tracker.ignored_nodes.current(tracker.time, tracker.interval))
+    members = []
     for generation, life in tracker.lives.items():
-        # A starting node of Quickwit fetches the states of long gone nodes, and gossips them with heartbeat 0.
+        # A starting Quickwit node fetches the states of nodes that are long gone, and gossips them with heartbeat 0.
         if not life.heartbeat:
             continue
-        node_id, generation_id, address = ids[generation]
-        # after a restart with the same generation_id, its heartbeat stays below what others know
-        last = max(life.last_rise, life.last_spoke or 0) if life.starts > 1 else life.last_rise
-        silent = watched(last, latest) if tracker.interval and observers else 0
-        count_votes = partial(_count_votes, tracker, generation, observers)
-        is_gone = is_dead_in_diagnosis(
-            count_votes, silent, tracker.interval, is_replaced=life.replaced_at > 0, has_lived=bool(life.lives_since)
-        )
-        status, announced = key_of(tracker, generation, "ingester.status")
-        got_at, fatal = tracker.anomalies.fatal.get(address, (0, ""))
-        member = Lifetime(
-            node_id=node_id,
-            generation_id=generation_id,
-            address=address,
-            started=_start(tracker, generation),
-            first=life.first_seen,
-            last=last,
-            lived=life.lives_since > 0,
-            is_gone=is_gone and generation not in ignored,
-            is_dropped=generation not in named,
-            is_captured=tracker.losses.has_traffic_of(generation),
-            absences=[
-                each
-                for each in life.absences
-                if each.has_stalled or each.has_restarted or watched(each.since, each.until) >= silence
-            ],
-            services=key_of(tracker, generation, "enabled_services")[0],
-            announced=announced if status.lower() in _LEAVING else 0,
-            turned_ready=tracker.key_values.turned_ready.get(generation, 0),
-            fatal=fatal if abs(last - got_at) <= pause else "",
-            silences=[each for each in life.silences if watched(*each) > pause],
-        )
-        members.append(member)
+        is_gone = _seems_gone(tracker, generation, observers, latest) and generation not in ignored
+        members.append(_lifetime(tracker, generation, is_gone=is_gone, is_dropped=generation not in listed))
     losses = [
-        (time, ids[one].node_id, ids[other].node_id)
-        for time, one, other in tracker.losses.lost_requests
-        if one is not None
+        (time, tracker.ids[sender].node_id, tracker.ids[receiver].node_id)
+        for time, sender, receiver in tracker.losses.lost_requests
+        if sender is not None
     ]
-    return Past(members, watched, losses, ignored_nodes(tracker), _unadvertised_sources(tracker, peers))
+    return Past(
+        members=members,
+        watched=tracker.owners.idle.watched,
+        losses=losses,
+        ignored=ignored_nodes(tracker),
+        sends_from=_unadvertised_sources(tracker, peers),
+    )
+
+
+def _lifetime(tracker: Tracker, generation: int, *, is_gone: bool, is_dropped: bool) -> Lifetime:
+    life = tracker.lives[generation]
+    node_id, generation_id, address = tracker.ids[generation]
+    last = _last_sign_of_life(life)
+    watched = tracker.owners.idle.watched
+    pause = longest_pause(tracker.interval)
+
+    status = newest_value(tracker, generation, "ingester.status")
+    is_leaving = status.value.lower() in _LEAVING
+    fatal_sent_at, fatal = tracker.anomalies.fatal.get(address, (0, ""))
+    stopped_at_fatal_message = abs(last - fatal_sent_at) <= pause
+    return Lifetime(
+        node_id=node_id,
+        generation_id=generation_id,
+        address=address,
+        started=_start(tracker, generation),
+        first=life.first_seen,
+        last=last,
+        lived=life.lives_since > 0,
+        is_gone=is_gone,
+        is_dropped=is_dropped,
+        is_captured=tracker.losses.has_traffic_of(generation),
+        absences=[absence for absence in life.absences if _is_real(tracker, absence)],
+        services=newest_value(tracker, generation, "enabled_services").value,
+        announced=status.since if is_leaving else 0,
+        turned_ready=tracker.key_values.turned_ready.get(generation, 0),
+        fatal=fatal if stopped_at_fatal_message else "",
+        silences=[(since, until) for since, until in life.silences if watched(since, until) > pause],
+    )
+
+
+def _last_sign_of_life(life: Life) -> int:
+    if life.starts > 1:
+        # After a restart with the same generation_id, its heartbeat may stay below the one that others remember.
+        return max(life.last_rise, life.last_spoke or 0)
+    return life.last_rise
+
+
+def _is_real(tracker: Tracker, absence: Absence) -> bool:
+    """Return whether an absence is more than just a gap in the capture."""
+    if absence.has_stalled or absence.has_restarted:
+        return True
+    return tracker.owners.idle.watched(absence.since, absence.until) >= longest_silence(tracker.interval)
+
+
+def _seems_gone(tracker: Tracker, generation: int, observers: list[Observer], latest: int) -> bool:
+    """Apply the diagnosis rule for dead nodes, measuring the generation's silence up to ``latest``."""
+    life = tracker.lives[generation]
+    silence = 0
+    if tracker.interval and observers:
+        silence = tracker.owners.idle.watched(_last_sign_of_life(life), latest)
+    return is_dead_in_diagnosis(
+        lambda: _count_votes(tracker, generation, observers),
+        silence,
+        tracker.interval,
+        is_replaced=life.replaced_at > 0,
+        has_lived=bool(life.lives_since),
+    )
 
 
 def ignored_nodes(tracker: Tracker) -> tuple[IgnoredNode, ...]:
@@ -165,23 +199,15 @@ def _count_votes(tracker: Tracker, generation: int, observers: list[Observer]) -
     return Votes(figures.alive, figures.dead)
 
 
-def key_of(tracker: Tracker, generation: int, key: str) -> tuple[str, int]:
-    """Return the newest value of a generation's key, and when the capture first showed it; "" and 0 without one."""
-    history = tracker.key_values.histories.get(generation)
-    version = history.newest(key) if history else None
-    return (version.value, version.since) if version else ("", 0)
-
-
-def has_start_as_id(tracker: Tracker, generation: int) -> bool:
-    """Return whether a generation_id is a time in nanoseconds since 1970. That of Quickwit is the time of the start."""
-    return abs(tracker.lives[generation].first_seen - tracker.ids[generation].generation_id) < _YEAR
-
-
 def _start(tracker: Tracker, generation: int) -> int:
     """Return when a generation started; 0 if it is unknown. The capture's clock is preferred to that of the node."""
     life = tracker.lives[generation]
-    appeared = life.first_seen if life.first_seen > tracker.clock.began + SECOND else 0
-    if appeared and life.lives_since:
-        return appeared
-    times = (tracker.ids[generation].generation_id * unit for unit in _ID_UNITS)
-    return next((min(life.first_seen, time) for time in times if abs(life.first_seen - time) < _YEAR), appeared)
+    appeared_during_capture = life.first_seen > tracker.clock.began + SECOND
+    if appeared_during_capture and life.lives_since:
+        return life.first_seen
+    # Many applications use their start time as the generation_id.
+    for unit in _ID_UNITS:
+        time = tracker.ids[generation].generation_id * unit
+        if abs(life.first_seen - time) < YEAR:
+            return min(life.first_seen, time)
+    return life.first_seen if appeared_during_capture else 0

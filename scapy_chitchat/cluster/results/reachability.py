@@ -23,10 +23,10 @@ import msgspec
 
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.partitions import Split
-from scapy_chitchat.cluster.nodes.key_history import History
-from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause, longest_silence
+from scapy_chitchat.cluster.nodes.liveness_rules import longest_silence
+from scapy_chitchat.cluster.results import quickwit_keys, replication
 from scapy_chitchat.cluster.results.coverage import GenerationPair
-from scapy_chitchat.cluster.results.member_history import Past, has_start_as_id, ignored_nodes, key_of, past
+from scapy_chitchat.cluster.results.member_history import Past, ignored_nodes, past
 from scapy_chitchat.cluster.results.summaries import generations_named_by, node_figures, still_speaking
 from scapy_chitchat.cluster.traffic.peers import Peers
 from scapy_chitchat.cluster.traffic.requests import RECENT, Outcome
@@ -42,8 +42,6 @@ like a bad link. If it is too long, a link that really is bad takes longer to sh
 _ENOUGH_MESSAGES = 10
 """How many requests we need before drawing a conclusion from who answers them. Fewer could be a coincidence, and more
 would take a longer capture."""
-_RATE_SECONDS = 10
-"""The shortest time over which a rate of changes is calculated."""
 
 
 class Link(msgspec.Struct, frozen=True, eq=False, gc=False):
@@ -138,15 +136,19 @@ class Reach(NamedTuple):
 
 def reach(tracker: Tracker, peers: Peers, with_past: bool) -> Reach:
     """Return the facts about a cluster. Without ``with_past``, its history and its old splits are left out."""
-    ids, lives, silence = tracker.ids, tracker.lives, longest_silence(tracker.interval)
     living = tracker.owners.live(tracker.interval)
-    latest = max((life.last_rise for life in living.values()), default=0)
     observers = still_speaking(tracker, living, tracker.time)
-    speaking = [(ids[observer.generation].node_id, observer) for observer in observers]
     pairs = tracker.recent_pairs.at(tracker.time)
+    silence = longest_silence(tracker.interval)
     links = _links(tracker, pairs, living)
-    asking = {link.source for link in links if link.is_troubled}
-    not_ready = _since(tracker, living, "readiness", "not_ready")
+    not_ready = quickwit_keys.nodes_with_value(tracker, living, "readiness", "not_ready")
+    if with_past:
+        splits = tracker.splits.since(0)
+        latest_heartbeat = max((life.last_rise for life in living.values()), default=0)
+        history = past(tracker, peers, observers, latest_heartbeat)
+    else:
+        splits = tracker.splits.since(tracker.time)
+        history = Past(ignored=ignored_nodes(tracker))
     return Reach(
         cluster_id=tracker.cluster_id,
         interval=tracker.interval,
@@ -154,143 +156,200 @@ def reach(tracker: Tracker, peers: Peers, with_past: bool) -> Reach:
         began=tracker.clock.began,
         ended=tracker.time,
         silence=silence,
-        splits=list(tracker.splits.since(0 if with_past else tracker.time)),
-        past=past(tracker, peers, observers, latest) if with_past else Past(ignored=ignored_nodes(tracker)),
+        splits=list(splits),
+        past=history,
         links=links,
-        isolated=list(_isolated(tracker, peers, pairs, speaking, living)),
-        misaddressed=[
-            Misaddressed(name, lives[observer.generation].first_seen, address, advertised)
-            for name, observer in speaking
-            if (address := peers.address_of(observer.generation))
-            != (advertised := ids[observer.generation].gossip_advertise_addr)
-            and _is_unreached(pairs, observer.generation)
-        ],
-        starved=frozenset(
-            name for name, observer in speaking if name in asking and _is_starved(observer, observers, silence)
-        ),
-        lags={name: lag for name, observer in speaking if (lag := _lag(observer, observers, silence // 2))},
-        changes={name: _changes(observer) for name, observer in speaking},
-        living=[ids[generation] for generation in living],
+        isolated=list(_isolated(tracker, peers, pairs, observers, living)),
+        misaddressed=list(_misaddressed(tracker, peers, pairs, observers)),
+        starved=frozenset(_starved(tracker, links, observers, silence)),
+        lags=_lags(tracker, observers, silence // 2),
+        changes={_node_id(tracker, observer): replication.write_rate(observer) for observer in observers},
+        living=[tracker.ids[generation] for generation in living],
         not_ready=not_ready,
-        failed=_since(tracker, living, "ingester.status", "failed"),
-        unknown_readiness=sorted(ids[each].node_id for each in living if not _is_known(tracker, each, "readiness")),
-        knows_nobody=frozenset(name for name, observer in speaking if len(observer.last_digest) == 1),
+        failed=quickwit_keys.nodes_with_value(tracker, living, "ingester.status", "failed"),
+        unknown_readiness=quickwit_keys.unknown_readiness(tracker, living),
+        knows_nobody=frozenset(_node_id(tracker, observer) for observer in observers if _knows_nobody(observer)),
         is_probed=tracker.is_probed,
-        stuck={
-            ids[generation].node_id: node_figures(tracker, generation, observers, tracker.time).behind
-            for generation in tracker.anomalies.stuck()
-            if not lives[generation].replaced_at
-        },
+        stuck=_stuck(tracker, observers),
         is_near_limit=not tracker.anomalies.near_limit.isdisjoint(living),
-        members=frozenset(
-            ids[each][:2] for each in generations_named_by(observers) if each in lives and not lives[each].replaced_at
-        ),
-        starting=frozenset(
-            ids[each].node_id for each in living if ids[each].node_id in not_ready and _is_starting(tracker, each)
-        ),
-        is_quickwit=_is_quickwit(tracker, living),
-        gaps=[
-            (period.since, period.until)
-            for period in tracker.owners.idle.all
-            if period.is_gap and period.until - period.since >= silence
-        ],
+        members=frozenset(_members(tracker, observers)),
+        starting=quickwit_keys.starting_nodes(tracker, living, not_ready),
+        is_quickwit=quickwit_keys.is_quickwit(tracker, living),
+        gaps=_capture_gaps(tracker, silence),
     )
+
+
+def _node_id(tracker: Tracker, observer: Observer) -> str:
+    return tracker.ids[observer.generation].node_id
+
+
+def _knows_nobody(observer: Observer) -> bool:
+    return len(observer.last_digest) == 1
+
+
+def _members(tracker: Tracker, observers: list[Observer]) -> Iterator[tuple[str, int]]:
+    for generation in generations_named_by(observers):
+        life = tracker.lives.get(generation)
+        if life is not None and not life.replaced_at:
+            node_id, generation_id, _ = tracker.ids[generation]
+            yield node_id, generation_id
+
+
+def _capture_gaps(tracker: Tracker, min_length: int) -> list[tuple[int, int]]:
+    gaps = (period for period in tracker.owners.idle.all if period.is_gap)
+    return [(gap.since, gap.until) for gap in gaps if gap.until - gap.since >= min_length]
+
+
+# --- changes that don't get through ---
+
+
+def _starved(tracker: Tracker, links: list[Link], observers: list[Observer], age: int) -> Iterator[str]:
+    troubled_sources = {link.source for link in links if link.is_troubled}
+    for observer in observers:
+        node_id = _node_id(tracker, observer)
+        if node_id in troubled_sources and replication.is_starved(observer, observers, age):
+            yield node_id
+
+
+def _lags(tracker: Tracker, observers: list[Observer], age: int) -> dict[str, int]:
+    lags = {}
+    for owner in observers:
+        lag = replication.lag(owner, observers, age)
+        if lag:
+            lags[_node_id(tracker, owner)] = lag
+    return lags
+
+
+def _stuck(tracker: Tracker, observers: list[Observer]) -> dict[str, int]:
+    return {
+        tracker.ids[generation].node_id: node_figures(tracker, generation, observers, tracker.time).behind
+        for generation in tracker.anomalies.stuck()
+        if not tracker.lives[generation].replaced_at
+    }
+
+
+# --- links ---
 
 
 def _links(tracker: Tracker, pairs: list[GenerationPair], living: Collection[int]) -> list[Link]:
     """Return the links between live generations, where the capture has the traffic of at least one end."""
-    ids, lives, earliest = tracker.ids, tracker.lives, tracker.time - RECENT
-    if not any(pair.troubled_at > earliest and destination in living for _, destination, pair in pairs):
+    earliest = tracker.time - RECENT
+    has_trouble = any(pair.troubled_at > earliest and destination in living for _, destination, pair in pairs)
+    if not has_trouble:
         return []
     captured = {generation for generation in living if tracker.losses.has_traffic_of(generation)}
     splits = list(tracker.splits.since(earliest))
     links = []
     for source, destination, pair in pairs:
-        are_live = source != destination and source in living and destination in living
-        if destination is not None and are_live and (source in captured or destination in captured):
-            ends = lives[source], lives[destination]
-            breaks = [absence.until for life in ends for absence in life.absences[-1:]]
-            breaks += (each.until or tracker.time for each in splits if len(each.sides_of((source, destination))) > 1)
-            since = max(earliest, *(life.lives_since for life in ends), max(breaks, default=0) + _SLACK)
-            outcomes = pair.outcomes[bisect_left(pair.outcomes, since, key=attrgetter("time")) :]
-            names = ids[source].node_id, ids[destination].node_id
-            links.append(Link(*names, outcomes, pair.troubled_at >= since, pair.response_time))
-    if {link.source for link in links}.isdisjoint(link.destination for link in links):
-        return []  # only one direction was captured, so that no answer can be there
+        if destination is None or source == destination:
+            continue
+        are_both_live = source in living and destination in living
+        is_captured = source in captured or destination in captured
+        if not (are_both_live and is_captured):
+            continue
+        since = max(earliest, _expected_to_work_since(tracker, source, destination, splits))
+        first = bisect_left(pair.outcomes, since, key=attrgetter("time"))
+        link = Link(
+            source=tracker.ids[source].node_id,
+            destination=tracker.ids[destination].node_id,
+            outcomes=pair.outcomes[first:],
+            is_troubled=pair.troubled_at >= since,
+            response_time=pair.response_time,
+        )
+        links.append(link)
+    sources = {link.source for link in links}
+    if sources.isdisjoint(link.destination for link in links):
+        return []  # only one direction was captured, so we couldn't have seen any answers
     return links
 
 
-def _is_starting(tracker: Tracker, generation: int) -> bool:
-    """Return whether the capture proves that a generation's key ``readiness`` still has its first value."""
-    history = tracker.key_values.histories[generation]
-    version = history.newest("readiness")
-    return version is not None and not history.before(version) and history.is_current(None, version.version)
+def _expected_to_work_since(tracker: Tracker, source: int, destination: int, splits: list[Split]) -> int:
+    """Return since when a lost request is the link's own fault, and not that of an absent node or a split."""
+    ends = tracker.lives[source], tracker.lives[destination]
+    both_running_since = max(life.lives_since for life in ends)
+    recoveries = [life.absences[-1].until for life in ends if life.absences]
+    for split in splits:
+        are_on_different_sides = len(split.sides_of((source, destination))) > 1
+        if are_on_different_sides:
+            recoveries.append(split.until or tracker.time)
+    return max(both_running_since, max(recoveries, default=0) + _SLACK)
 
 
-def _is_quickwit(tracker: Tracker, living: Collection[int]) -> bool | None:
-    """Return whether the live generations are Quickwit's; None if that is unknown.
-
-    Each node of Quickwit starts with the key ``readiness``, and its generation_id is the time of its start.
-    """
-    lives = tracker.lives
-    if any(key_of(tracker, each, "readiness")[0] for each in living):
-        return True
-    if any(lives[each].versions.claimed and _is_known(tracker, each, "readiness") for each in living):
-        return False
-    return None if any(has_start_as_id(tracker, each) for each in living) else False
+# --- nodes that can't join ---
 
 
-def _is_known(tracker: Tracker, generation: int, key: str) -> bool:
-    """Return whether the capture has the present value of a generation's key, or proves that there is no such key."""
-    history, life = tracker.key_values.histories.get(generation) or History(), tracker.lives[generation]
-    is_on_its_way = history.order and tracker.time - life.versions.claimed_at < longest_pause(tracker.interval)
-    return history.is_current(history.newest(key), history.order[-1] if is_on_its_way else life.versions.claimed)
+class _Contacts:
+    """Whom each generation has been sending to, and whether anything came back."""
 
-
-def _since(tracker: Tracker, among: Collection[int], key: str, value: str) -> dict[str, int]:
-    """Return the nodes whose key is known to have this value, and when the capture first showed that."""
-    keys = ((each, *key_of(tracker, each, key)) for each in among)
-    return {
-        tracker.ids[each].node_id: since
-        for each, has, since in keys
-        if has.lower() == value and _is_known(tracker, each, key)
-    }
+    def __init__(self, pairs: list[GenerationPair]) -> None:
+        self.answered: set[int] = set()
+        """The generations that have had a message back from another node."""
+        self.sends_to_itself: set[int] = set()
+        self.unanswered: defaultdict[int, Counter[str]] = defaultdict(Counter)
+        """By generation, the number of messages to each address that has never sent it anything."""
+        for source, destination, pair in pairs:
+            if source == destination:
+                self.sends_to_itself.add(source)
+            elif pair.back.messages:
+                self.answered.add(source)
+            else:
+                self.unanswered[source][pair.destination.address] += pair.messages
 
 
 def _isolated(
     tracker: Tracker,
     peers: Peers,
     pairs: list[GenerationPair],
-    speaking: list[tuple[str, Observer]],
+    observers: list[Observer],
     living: Collection[int],
 ) -> Iterator[Isolated]:
     """Yield the nodes that know no other node. In a small cluster where many seeds never answer, yield every node."""
-    ids, lives = tracker.ids, tracker.lives
-    silent: defaultdict[int | None, Counter[str]] = defaultdict(Counter)
-    answered, reaches_itself = set(), set()
-    for source, destination, pair in pairs:
-        if source == destination:
-            reaches_itself.add(source)
-        elif pair.back.messages:
-            answered.add(source)
-        else:
-            silent[source][pair.destination.address] += pair.messages
+    contacts = _Contacts(pairs)
+    for observer in observers:
+        if _is_alone(observer, contacts):
+            generation = observer.generation
+            seeds = dict(contacts.unanswered[generation])
+            yield Isolated(tracker.ids[generation].node_id, tracker.lives[generation].first_seen, seeds)
+
+    silent_seeds = _silent_seeds(peers, observers, contacts)
+    # One stale seed does a large cluster no harm, so require at least half as many of them as there are nodes.
+    if silent_seeds.total() >= _ENOUGH_MESSAGES and 2 * len(silent_seeds) >= len(living):
+        for generation in living:
+            since = tracker.lives[generation].first_seen
+            yield Isolated(tracker.ids[generation].node_id, since, dict(silent_seeds), knows_others=True)
+
+
+def _is_alone(observer: Observer, contacts: _Contacts) -> bool:
+    """Return whether a node knows nobody, and its attempts to join have certainly gone unanswered."""
+    generation = observer.generation
+    may_have_had_answer = generation in contacts.answered or observer.inbox.read_uncaptured > 0
+    has_tried = bool(contacts.unanswered[generation]) or generation in contacts.sends_to_itself
+    return _knows_nobody(observer) and has_tried and not may_have_had_answer
+
+
+def _silent_seeds(peers: Peers, observers: list[Observer], contacts: _Contacts) -> Counter[str]:
+    """Count the messages that nodes which do have peers have sent to each seed that never answers."""
     seeds: Counter[str] = Counter()
-    for name, observer in speaking:
+    for observer in observers:
+        has_peers = observer.generation in contacts.answered and len(observer.last_digest) > 1
+        if not has_peers:
+            continue
+        for address, count in contacts.unanswered[observer.generation].items():
+            # If no member advertises the address, it must have come from the list of seeds.
+            if not peers.advertising(address):
+                seeds[address] += count
+    return seeds
+
+
+def _misaddressed(
+    tracker: Tracker, peers: Peers, pairs: list[GenerationPair], observers: list[Observer]
+) -> Iterator[Misaddressed]:
+    for observer in observers:
         generation = observer.generation
-        if generation in answered and len(observer.last_digest) > 1:
-            seeds.update(
-                {address: count for address, count in silent[generation].items() if not peers.advertising(address)}
-            )
-        is_alone = len(observer.last_digest) == 1 and generation not in answered and not observer.inbox.read_uncaptured
-        if is_alone and (silent[generation] or generation in reaches_itself):
-            yield Isolated(name, lives[generation].first_seen, dict(silent[generation]))
-    if seeds.total() >= _ENOUGH_MESSAGES and 2 * len(seeds) >= len(
-        living
-    ):  # one stale seed does a larger cluster no harm
-        yield from (
-            Isolated(ids[each].node_id, lives[each].first_seen, dict(seeds), knows_others=True) for each in living
-        )
+        node_id, _, advertised = tracker.ids[generation]
+        address = peers.address_of(generation)
+        if address != advertised and _is_unreached(pairs, generation):
+            yield Misaddressed(node_id, tracker.lives[generation].first_seen, address, advertised)
 
 
 def _is_unreached(pairs: list[GenerationPair], generation: int) -> bool:
@@ -298,40 +357,3 @@ def _is_unreached(pairs: list[GenerationPair], generation: int) -> bool:
     answers = sum(pair.answered_syns for source, _, pair in pairs if source == generation)
     asked = [pair for _, destination, pair in pairs if destination == generation]
     return answers >= _ENOUGH_MESSAGES and bool(asked) and not any(pair.answered_syns for pair in asked)
-
-
-def _is_starved(observer: Observer, observers: list[Observer], silence: int) -> bool:
-    """Return whether an observer lacks a version that is ``silence`` nanoseconds old, and that a third node has."""
-    return any(
-        any(
-            other.last_digest.max_version_of(owner.generation) >= earlier.version
-            for other in observers
-            if other is not owner
-        )
-        for owner in observers
-        if (earlier := owner.own_version_before(silence)) and earlier.time + silence // 2 < observer.last_digest_at
-        if owner.generation in observer.last_digest
-        and observer.last_digest.max_version_of(owner.generation) < earlier.version
-    )
-
-
-def _lag(owner: Observer, observers: list[Observer], silence: int) -> int:
-    """Return by how many versions even the best informed other node is behind the node ``owner``; 0 if that is normal.
-
-    It is normal if only the versions of the last ``silence`` nanoseconds are missing: they may be on their way.
-    """
-    generation, earlier = owner.generation, owner.own_version_before(silence)
-    earlier_version, version = earlier.version if earlier else 0, owner.last_digest.max_version_of(owner.generation)
-    others = [each.last_digest for each in observers if each is not owner and generation in each.last_digest]
-    newest = max((digest.max_version_of(generation) for digest in others), default=version)
-    return version - newest if newest < earlier_version < version else 0
-
-
-def _changes(owner: Observer) -> int:
-    """Return how many versions the node ``owner`` writes per second; 0 if its digests cover less than ten seconds."""
-    if not owner.own_versions:
-        return 0
-    earliest = owner.own_versions[0]
-    seconds = (owner.last_digest_at - earliest.time) // SECOND
-    written = owner.last_digest.max_version_of(owner.generation) - earliest.version
-    return written // seconds if seconds >= _RATE_SECONDS else 0

@@ -13,6 +13,7 @@ Times are in nanoseconds since 1970 here, and in seconds in JSON.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
 import msgspec
@@ -20,9 +21,12 @@ import msgspec
 from scapy_chitchat.cluster.base.events import Result
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.delta_rules import identify_version
-from scapy_chitchat.cluster.nodes.key_history import NO_GAPS, Gaps, History, Ranges
+from scapy_chitchat.cluster.nodes.key_history import NO_GAPS, Gaps, History
+from scapy_chitchat.cluster.nodes.life import Life
 from scapy_chitchat.cluster.nodes.liveness_rules import counts_in_state
 from scapy_chitchat.cluster.nodes.observer import Observer
+from scapy_chitchat.cluster.nodes.phi_window import Window
+from scapy_chitchat.cluster.nodes.version_ranges import Ranges
 from scapy_chitchat.cluster.traffic.digests import Numbers, Replicas
 
 if TYPE_CHECKING:
@@ -140,42 +144,35 @@ def view(tracker: Tracker, time: int) -> ClusterState:
     for observer in tracker.observers.values():
         if observer.rounds.end < time:
             tracker.verdicts.round_ended(observer)
-    speaking = [observer for observer in tracker.observers.values() if observer.has_stated]
-    presumed = {observer.generation: _presume(tracker, observer) for observer in speaking}
-    best: dict[int, PresumedReplicas] = {}
-    """The first observer with the highest max_version of a generation, or the generation itself."""
-    last_rise: dict[int, int] = {}
-    """The time at which an observer last read a higher heartbeat of a generation."""
-    for known in presumed.values():
-        for each, place in known.replicas.places.items():
-            if each not in best or known.replicas.max_versions[place] > best[each].replicas.max_version_of(each):
-                best[each] = known
-        for generation, window in known.observer.detector.windows.items():
-            last_rise[generation] = max(window.last, last_rise.get(generation, 0))
-    best.update(presumed)
-    current = tracker.owners.current()
+    presumed = {
+        generation: _presume(tracker, observer)
+        for generation, observer in tracker.observers.items()
+        if observer.has_stated
+    }
     return ClusterState(
         cluster_id=tracker.cluster_id,
         time=time,
         decimals=tracker.clock.decimals,
         messages=tracker.clock.messages,
         predicted=tracker.predicted,
-        nodes=[
-            _node(tracker, each, best.get(each), last_rise.get(each, 0), is_current=each in current)
-            for each in sorted(tracker.lives, key=lambda each: tracker.ids[each])
-        ],
+        nodes=_nodes(tracker, presumed),
         observers=[
             ObserverState(*tracker.ids[generation], _replicas(tracker, presumed[generation], time))
-            for generation in sorted(presumed, key=lambda each: tracker.ids[each][:2])
+            for generation in _sorted_by_name(tracker, presumed)
         ],
     )
 
 
+def _sorted_by_name(tracker: Tracker, generations: Iterable[int]) -> list[int]:
+    """Sort generations by node_id and generation_id."""
+    return sorted(generations, key=lambda generation: tracker.ids[generation][:2])
+
+
 def _presume(tracker: Tracker, observer: Observer) -> PresumedReplicas:
     """Return the replicas that an observer has if it has read the messages in its inbox. Do not change the observer."""
-    last = observer.last_digest_at
-    latest = last + _ROUNDS_PRESUMED_READ * tracker.interval if tracker.interval else tracker.time
-    waiting = [message for message in observer.inbox.waiting if message.read_at or last <= message.time <= latest]
+    since = observer.last_digest_at
+    until = since + _ROUNDS_PRESUMED_READ * tracker.interval if tracker.interval else tracker.time
+    waiting = [message for message in observer.inbox.waiting if message.read_at or since <= message.time <= until]
     if not waiting:
         return PresumedReplicas(observer, observer.replicas, observer.model.gaps, set())
     trial = observer.model.trial()
@@ -197,20 +194,14 @@ def _presume(tracker: Tracker, observer: Observer) -> PresumedReplicas:
 def _replicas(tracker: Tracker, presumed: PresumedReplicas, time: int) -> list[ReplicaState]:
     """Return the states of an observer's replicas. They only include verdicts if it is still sending at ``time``."""
     observer, replicas, gaps, unproven = presumed
-    windows = observer.detector.windows if counts_in_state(observer.last_digest_at, time, tracker.interval) else {}
-    found = []
-    for subject in sorted(replicas, key=lambda each: tracker.ids[each][:2]):
-        window, is_dropped = windows.get(subject), subject in observer.dropped
-        alive = phi = None
-        if subject == observer.generation:
-            alive = True
-        elif window is not None and window.alive is not None:
-            phi = window.phi(time, tracker.timing.detector)
-            # a dropped subject is dead until the observer forgets it, and that time must be known
-            if not is_dropped or (tracker.timing.dead_grace and window.judged_dead):
-                alive = window.alive
+    is_sending = counts_in_state(observer.last_digest_at, time, tracker.interval)
+    windows = observer.detector.windows if is_sending else {}
+    states = []
+    for subject in _sorted_by_name(tracker, replicas):
+        is_dropped = subject in observer.dropped
+        alive, phi = _verdict(tracker, observer, subject, windows.get(subject), time)
         key_values, unknown = _contents(tracker, subject, replicas[subject], gaps.get(subject, NO_GAPS))
-        found.append(
+        states.append(
             ReplicaState(
                 *tracker.ids[subject],
                 *replicas[subject],
@@ -222,7 +213,24 @@ def _replicas(tracker: Tracker, presumed: PresumedReplicas, time: int) -> list[R
                 presumed=is_dropped or subject in unproven,
             )
         )
-    return found
+    return states
+
+
+def _verdict(
+    tracker: Tracker, observer: Observer, subject: int, window: Window | None, time: int
+) -> tuple[bool | None, float | None]:
+    """Return whether an observer considers a subject alive, and its phi. Each is None if it is unknown."""
+    if subject == observer.generation:
+        return True, None
+    if window is None or window.alive is None:
+        return None, None
+    phi = window.phi(time, tracker.timing.detector)
+    if subject in observer.dropped:
+        # A dropped subject is dead until the observer forgets it, so we need to know when that happens.
+        knows_when_forgotten = tracker.timing.dead_grace and window.judged_dead
+        if not knows_when_forgotten:
+            return None, phi
+    return window.alive, phi
 
 
 def _contents(tracker: Tracker, subject: int, numbers: Numbers, gaps: Gaps) -> tuple[dict[str, KeyValueState], Ranges]:
@@ -237,6 +245,32 @@ def _contents(tracker: Tracker, subject: int, numbers: Numbers, gaps: Gaps) -> t
     return key_values, gaps.unknown
 
 
+def _nodes(tracker: Tracker, presumed: dict[int, PresumedReplicas]) -> list[NodeState]:
+    """Return the state of every generation, given the ``presumed`` replicas of each observer."""
+    best = _best_informed(presumed)
+    last_rise: dict[int, int] = {}
+    for known in presumed.values():
+        for subject, window in known.observer.detector.windows.items():
+            last_rise[subject] = max(window.last, last_rise.get(subject, 0))
+    current = tracker.owners.current()
+    return [
+        _node(tracker, generation, best.get(generation), last_rise.get(generation, 0), is_current=generation in current)
+        for generation in sorted(tracker.lives, key=lambda generation: tracker.ids[generation])
+    ]
+
+
+def _best_informed(presumed: dict[int, PresumedReplicas]) -> dict[int, PresumedReplicas]:
+    """Return the best source for each subject: itself, or else the first observer that has its highest max_version."""
+    best: dict[int, PresumedReplicas] = {}
+    for known in presumed.values():
+        for subject, place in known.replicas.places.items():
+            version = known.replicas.max_versions[place]
+            if subject not in best or version > best[subject].replicas.max_version_of(subject):
+                best[subject] = known
+    best.update(presumed)
+    return best
+
+
 def _node(
     tracker: Tracker, generation: int, best: PresumedReplicas | None, last_rise: int, *, is_current: bool
 ) -> NodeState:
@@ -244,23 +278,34 @@ def _node(
 
     ``last_rise`` is when any observer last read a higher heartbeat for it.
     """
-    life, observer = tracker.lives[generation], tracker.observers.get(generation)
-    numbers, gaps = (best.replicas[generation], best.gaps.get(generation, NO_GAPS)) if best else ((0, 0, 0), NO_GAPS)
+    life = tracker.lives[generation]
+    observer = tracker.observers.get(generation)
+    numbers: Numbers = (0, 0, 0)
+    gaps = NO_GAPS
+    if best is not None:
+        numbers = best.replicas[generation]
+        gaps = best.gaps.get(generation, NO_GAPS)
     key_values, unknown = _contents(tracker, generation, numbers, gaps)
-    rate = None
-    first_time, first_heartbeat = life.first_statement or (0, 0)
-    if life.first_statement and observer and observer.last_digest_at > first_time:
-        rate = (observer.heartbeat - first_heartbeat) * SECOND / (observer.last_digest_at - first_time)
+    run: Literal["current", "earlier"] = "current" if is_current else "earlier"
+    rules = identify_version(observer.model.possible_rules) if observer else None
     return NodeState(
         *tracker.ids[generation],
-        "current" if is_current else "earlier",
+        run,
         *numbers,
         complete=best is not None and not unknown,
         key_values=key_values,
         first_seen=life.first_seen,
         last_seen=max(life.last_seen, last_rise),
         last_spoke=life.last_spoke,
-        heartbeat_rate=rate,
+        heartbeat_rate=_heartbeat_rate(life, observer),
         stuck=tracker.anomalies.is_stuck(generation),
-        rules=identify_version(observer.model.possible_rules) if observer else None,
+        rules=rules,
     )
+
+
+def _heartbeat_rate(life: Life, observer: Observer | None) -> float | None:
+    """Return how much a generation's heartbeat increased per second, between its first and its last digest."""
+    first = life.first_statement
+    if first is None or observer is None or observer.last_digest_at <= first.time:
+        return None
+    return (observer.heartbeat - first.heartbeat) * SECOND / (observer.last_digest_at - first.time)

@@ -76,19 +76,22 @@ def speaking_observers(tracker: Tracker, time: int) -> list[Observer]:
 
 def still_speaking(tracker: Tracker, generations: Iterable[int], time: int) -> list[Observer]:
     """Return the observers of those ``generations`` that sent a digest shortly before ``time``, in nanoseconds."""
-    observers = (tracker.observers[each] for each in generations if each in tracker.observers)
-    return [
-        each
-        for each in observers
-        if each.has_stated and counts_in_summaries(each.last_digest_at, time, tracker.interval)
-    ]
+    speaking = []
+    for generation in generations:
+        observer = tracker.observers.get(generation)
+        if observer is None or not observer.has_stated:
+            continue
+        if counts_in_summaries(observer.last_digest_at, time, tracker.interval):
+            speaking.append(observer)
+    return speaking
 
 
 def generations_named_by(observers: Iterable[Observer]) -> set[int]:
     """Return the generations that appear in the last digest of any of these observers."""
     digests = [observer.last_digest for observer in observers]
-    places = {id(digest.places): digest.places for digest in digests}  # mostly one object
-    return set().union(*places.values())
+    # Most digests share one ``places`` object, so only go through each object once.
+    distinct_places = {id(digest.places): digest.places for digest in digests}
+    return set().union(*distinct_places.values())
 
 
 def node_figures(tracker: Tracker, generation: int, speaking: Collection[Observer], time: int) -> NodeFigures:
@@ -98,14 +101,15 @@ def node_figures(tracker: Tracker, generation: int, speaking: Collection[Observe
     windows = [observer.detector.windows.get(generation) for observer in speaking if observer.generation != generation]
     judged = [window for window in windows if window is not None and window.alive is not None]
     alive = sum(window.alive is True for window in judged)
-    phis = [phi for window in judged if (phi := window.phi(time, tracker.timing.detector)) is not None]
+    phis = [window.phi(time, tracker.timing.detector) for window in judged]
+    known_phis = [phi for phi in phis if phi is not None]
     return NodeFigures(
         node_id=tracker.ids[generation].node_id,
         alive=alive,
         dead=len(judged) - alive,
         behind=newest - min(versions, default=newest),
         behind_in_all=sum(newest - version for version in versions),
-        phi=max(phis, default=None),
+        phi=max(known_phis, default=None),
         heard=tracker.lives[generation].last_rise,
     )
 
@@ -129,15 +133,14 @@ class Glance(NamedTuple):
 
 def glances(tracker: Tracker, time: int) -> list[Glance]:
     """Return the verdicts of all observers that still send digests at ``time``, in nanoseconds since 1970."""
-    ids, detector = tracker.ids, tracker.timing.detector
-    return [
-        Glance(
-            ids[observer.generation],
-            [
-                Judged(ids[subject], window.alive, None if window.alive is None else window.phi(time, detector))
-                for subject, window in observer.detector.windows.items()
-                if subject != observer.generation and subject not in observer.dropped
-            ],
-        )
-        for observer in speaking_observers(tracker, time)
-    ]
+    return [_glance(tracker, observer, time) for observer in speaking_observers(tracker, time)]
+
+
+def _glance(tracker: Tracker, observer: Observer, time: int) -> Glance:
+    judged = []
+    for subject, window in observer.detector.windows.items():
+        if subject == observer.generation or subject in observer.dropped:
+            continue
+        phi = None if window.alive is None else window.phi(time, tracker.timing.detector)
+        judged.append(Judged(tracker.ids[subject], window.alive, phi))
+    return Glance(tracker.ids[observer.generation], judged)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from scapy_chitchat.cluster.nodes.key_history import MAX_RANGES, NEVER, Gaps, History, add_range, subtract_range
+from scapy_chitchat.cluster.nodes.key_history import NEVER, Gaps, History
+from scapy_chitchat.cluster.nodes.version_ranges import MAX_RANGES, add_range, subtract_range
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId

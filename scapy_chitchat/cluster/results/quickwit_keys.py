@@ -1,0 +1,99 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Reads the keys through which Quickwit's nodes announce their status, such as ``readiness``.
+
+A key is only sent when it changes, so the capture may have an outdated value for it, or none at all. ``is_known`` says
+whether the value that we have can be trusted.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import TYPE_CHECKING, NamedTuple
+
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.nodes.key_history import History
+from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
+
+if TYPE_CHECKING:
+    from scapy_chitchat.cluster.inference.tracker import Tracker
+
+YEAR = 365 * 86400 * SECOND
+"""A generation_id is taken to be a timestamp if it is this close to the time at which the generation appeared."""
+
+
+class CapturedValue(NamedTuple):
+    """The value of a key, and when the capture first showed it."""
+
+    value: str
+    since: int
+
+
+def newest_value(tracker: Tracker, generation: int, key: str) -> CapturedValue:
+    """Return the newest captured value of a generation's key. If there is none, the value is empty and the time 0."""
+    history = tracker.key_values.histories.get(generation)
+    version = history.newest(key) if history else None
+    if version is None:
+        return CapturedValue("", 0)
+    return CapturedValue(version.value, version.since)
+
+
+def is_known(tracker: Tracker, generation: int, key: str) -> bool:
+    """Return whether the capture has the current value of a generation's key, or proves that there is no such key."""
+    history = tracker.key_values.histories.get(generation) or History()
+    versions = tracker.lives[generation].versions
+    max_version = versions.claimed
+    is_still_spreading = tracker.time - versions.claimed_at < longest_pause(tracker.interval)
+    if is_still_spreading and history.order:
+        max_version = history.order[-1]  # we can't expect to have captured the very latest versions yet
+    return history.is_current(history.newest(key), max_version)
+
+
+def nodes_with_value(tracker: Tracker, generations: Collection[int], key: str, value: str) -> dict[str, int]:
+    """Return the node_ids whose key is known to have this (lowercase) value, and when the capture first showed it."""
+    nodes = {}
+    for generation in generations:
+        newest = newest_value(tracker, generation, key)
+        if newest.value.lower() == value and is_known(tracker, generation, key):
+            nodes[tracker.ids[generation].node_id] = newest.since
+    return nodes
+
+
+def unknown_readiness(tracker: Tracker, generations: Collection[int]) -> list[str]:
+    """Return the sorted node_ids of the generations whose ``readiness`` key we can't be sure about."""
+    unknown = (generation for generation in generations if not is_known(tracker, generation, "readiness"))
+    return sorted(tracker.ids[generation].node_id for generation in unknown)
+
+
+def starting_nodes(tracker: Tracker, generations: Collection[int], not_ready: Collection[str]) -> frozenset[str]:
+    """Return those ``not_ready`` node_ids whose ``readiness`` key certainly still has its first value."""
+    starting = []
+    for generation in generations:
+        node_id = tracker.ids[generation].node_id
+        if node_id not in not_ready:
+            continue
+        history = tracker.key_values.histories[generation]
+        version = history.newest("readiness")
+        if version is not None and not history.before(version) and history.is_current(None, version.version):
+            starting.append(node_id)
+    return frozenset(starting)
+
+
+def is_quickwit(tracker: Tracker, generations: Collection[int]) -> bool | None:
+    """Return whether these generations run Quickwit, or None if we can't tell.
+
+    Every Quickwit node has a ``readiness`` key from the start, and uses its start time as its generation_id.
+    """
+    if any(newest_value(tracker, generation, "readiness").value for generation in generations):
+        return True
+    for generation in generations:
+        has_keys = tracker.lives[generation].versions.claimed > 0
+        if has_keys and is_known(tracker, generation, "readiness"):
+            return False  # it certainly has no such key
+    if any(has_start_as_id(tracker, generation) for generation in generations):
+        return None
+    return False
+
+
+def has_start_as_id(tracker: Tracker, generation: int) -> bool:
+    """Return whether a generation_id looks like a start time in nanoseconds since 1970, as Quickwit's do."""
+    return abs(tracker.lives[generation].first_seen - tracker.ids[generation].generation_id) < YEAR
