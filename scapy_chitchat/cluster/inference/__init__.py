@@ -15,7 +15,7 @@ For example, suppose that alice's heartbeat goes from 100 to 104 over one round,
    considers carol ``dead``.
 4. If carol's heartbeat keeps increasing in other digests but never reaches alice, partitions.py reports a ``split``.
 
-Start with tracker.py, which creates the other parts and calls them for each message. Besides those above, they are:
+Read tracker.py first. It creates the other parts, and calls them for each message. Besides those above, they are:
 
 - hearing.py, which works out who hears whom, for partitions.py.
 - key_values.py, which reports changes to keys.

@@ -12,7 +12,7 @@ For example, suppose that alice's last digest listed bob at heartbeat 40 and max
    We correct the replica, and note that the contents of version 8 are unknown.
 3. That digest is also the first to show heartbeat 47 anywhere, which is a sign of life from bob.
 
-Start with observer.py. The modules answer three questions:
+Read observer.py first. The modules answer three questions:
 
 - What does a node know? An ``Observer`` has replicas (replica_model.py), which apply deltas the way its chitchat
   version does (delta_rules.py). It also has rounds (rounds.py) and a failure detector (failure_detector.py and

@@ -8,7 +8,7 @@ For example, a tracker might hold ``(44, 0, 7)`` as observer 0's replica of gene
 a ``ReplicaState`` saying that alice has bob at heartbeat 44 and version 7, with the keys that this version selects from
 his history. ``Cluster.figures`` skips the keys, and only reports that she is two versions behind bob's 9.
 
-Start with state.py, which builds the full state for ``Cluster.at``.
+Read state.py first. It builds the full state for ``Cluster.at``.
 
 - summaries.py builds the cheaper ``figures`` and ``glance``, for metrics and live views.
 - reachability.py builds ``reach``, the facts that a diagnosis is based on. It draws on member_history.py,
