@@ -29,7 +29,7 @@ class _EmptySections(NamedTuple):
 
 
 class Anomalies:
-    """Reports anomalies of one cluster: too large key-values, digests near the size limit, wrong addresses."""
+    """Reports one cluster's oversized key-values, digests near the size limit, and wrong addresses."""
 
     def __init__(self, ids: list[ChitchatId], emit: Emit) -> None:
         self._ids = ids
@@ -44,7 +44,7 @@ class Anomalies:
         self.loopback: set[int] = set()
         """The generations on other hosts that advertise a loopback address."""
         self._from_elsewhere: dict[int, int] = {}
-        """How many successive digests a generation has sent from another address than the one that it advertises."""
+        """How many digests in a row each generation has sent from an address other than its advertised one."""
 
     def check_section(self, subject: int, section: ReadSection, sender_version: int, *, is_first: bool) -> None:
         """Report a subject whose next key-value is too large to fit in a datagram.

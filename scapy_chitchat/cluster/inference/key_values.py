@@ -17,14 +17,14 @@ from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.wire.protocol import DeletionStatus
 
 _ENTRY_BYTES = 50
-"""The bytes of a digest entry without its node_id, for IPv4, and about those of a section's Node operation."""
+"""The size of a digest entry with an IPv4 address, not counting its node_id."""
 _TIDY_GROWTH = 2
 """The factor by which a history may grow before we remove the versions that no replica holds. A lower one saves memory,
 and a higher one saves CPU time."""
 
 
 class KeyValues:
-    """The histories of all subjects of one cluster. It only reads ``observers``."""
+    """The histories of all the subjects in one cluster. It doesn't modify ``observers``."""
 
     def __init__(
         self, observers: Mapping[int, Observer], ids: list[ChitchatId], propagation: Propagation, emit: Emit
@@ -35,7 +35,7 @@ class KeyValues:
         self._emit = emit
         self.histories: defaultdict[int, History] = defaultdict(History)
         self.turned_ready: dict[int, int] = {}
-        """By subject: when its key ``readiness`` changed to READY from a value that was set before the capture."""
+        """When each subject's ``readiness`` key changed to READY, if its previous value predates the capture."""
 
     def section_sent(self, subject: int, life: Life, section: ReadSection, sender_version: int, now: int) -> None:
         """Add the key-values of a section to the history of its subject, and report those that are new."""
@@ -97,7 +97,7 @@ class KeyValues:
         self.histories[subject].restart()
 
     def answer_size(self, observer: Observer, digest: Digest | None) -> int:
-        """Estimate how many bytes an observer's answer to a Syn with this digest has, without compression."""
+        """Estimate the uncompressed size of an observer's answer to a Syn with this digest."""
         size = sum(_ENTRY_BYTES + len(self._ids[generation].node_id) for generation in observer.replicas)
         for subject, (_, _, version) in observer.replicas.items():
             known_version = digest.max_version_of(subject) if digest else 0

@@ -257,7 +257,7 @@ class LossAccounting:
         return observer is not None and observer.last_digest_at > time
 
     def _was_alive(self, generation: int, time: int, interval: int) -> bool:
-        """Return whether a generation's heartbeat rose by this time, and again over a round later (rule 8)."""
+        """Return whether a generation was running by this time, and still was over a round later (rule 8)."""
         life = self._lives.get(generation)
         if life is None or life.lives_since <= 0:
             return False
@@ -276,5 +276,5 @@ class LossAccounting:
 
 
 def _knows_another(observer: Observer, generations: Iterable[int]) -> bool:
-    """Return whether an observer's last digest names one of these generations, other than itself."""
+    """Return whether an observer's last digest lists any of these generations, other than itself."""
     return any(generation != observer.generation and generation in observer.last_digest for generation in generations)

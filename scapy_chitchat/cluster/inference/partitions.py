@@ -5,14 +5,11 @@ About once a second, ``Splits.update`` divides the nodes into *groups* that hear
 If there is more than one, a *split* begins, and those groups become its *sides*. Later updates compare the current
 groups with the sides. For example, with one round per second:
 
-=====  =========================================================================================================== Time
-What happens =====
-=========================================================================================================== 60 s   A
-firewall cuts c off from a and b. 71 s   The heartbeats that a and b have for c are over ten seconds old, and vice
-versa. The groups are {a, b} and        {c}, so a split begins. It is dated back to 60 s, when they were last up to
-date. 90 s   The firewall is removed, and requests between the sides are answered again. 92 s   The heartbeats have
-caught up, so one group has nodes from both sides. The split has healed, as of 90 s. =====
-===========================================================================================================
+- At 60 s, a firewall cuts c off from a and b.
+- At 71 s, the heartbeats that a and b have for c are over ten seconds old, and vice versa. The groups are {a, b} and
+  {c}, so a split begins. We date it back to 60 s, when they were last up to date.
+- At 90 s, the firewall is removed, and requests between the sides are answered again.
+- At 92 s, the heartbeats have caught up, so one group has nodes from both sides. The split has healed, as of 90 s.
 
 Only *active* nodes are considered, meaning those that have been running without a pause for some time. A node that has
 just started or woken up has old heartbeats for everyone, and would look like a side of its own.
@@ -302,7 +299,7 @@ class Splits:
         return min(times, default=0)
 
     def _last_answer_between(self, groups: Iterable[Iterable[int]]) -> int:
-        """Return when two generations of different groups last answered each other; 0 if they never did."""
+        """Return when two nodes from different groups last answered each other, or 0 if none have."""
         side_of = _index_by_generation(groups)
         latest = 0
         for source, destination, pair in self._recent_pairs.at(self._clock.time):

@@ -155,7 +155,7 @@ class Propagation:
         """When each observer was last declared dead. We don't wait for it until it sends another digest."""
 
     def watch_version(self, subject: int, version: int, time: int, observers: Iterable[Observer]) -> None:
-        """Watch a new version of a subject until all ``observers`` have it. The subject stated it at ``time``."""
+        """Watch a version that a subject reported at ``time``, until all ``observers`` have it."""
         awaited = set()
         for observer in observers:
             is_dead = observer.last_digest_at < self._dead_since.get(observer.generation, 0)
@@ -167,7 +167,7 @@ class Propagation:
             spreading.append(SpreadingVersion(version, time, awaited, last_time=time))
 
     def replica_advanced(self, subject: int, observer: int, version: int, time: int) -> None:
-        """Record that an observer has a higher version of a subject. Report those that all observers have now."""
+        """Record that an observer's replica has reached ``version``, and report the versions that everyone now has."""
         if subject in self._spreading or subject in self._followed:
             for spreading in self.note_replica(subject, observer, version, time):
                 self._emit("propagated", subject, **spreading.event_fields(self._ids))
@@ -194,7 +194,7 @@ class Propagation:
         return complete
 
     def _remove(self, subject: int, complete: list[SpreadingVersion]) -> None:
-        """Stop watching those versions of a subject that all observers have (``complete``)."""
+        """Stop watching a subject's ``complete`` versions."""
         watched = self._spreading[subject]
         for spreading in complete:
             watched.remove(spreading)
@@ -246,10 +246,10 @@ class Propagation:
     def follow_version(
         self, subject: int, version: Version, owner_time: int, time: int, observers: Iterable[Observer]
     ) -> None:
-        """Follow a new version of a key until all ``observers`` have it, if the settings select the key.
+        """Start following a new version of a key, if the settings select that key.
 
-        ``time`` is when its content was first sent. ``owner_time`` is when its owner first stated this version or a
-        later one; 0 if the owner has not done so.
+        ``time`` is when its value was first sent. ``owner_time`` is when its owner first reported this version or a
+        later one in a digest, or 0 if it hasn't yet.
         """
         if self._follow is None:
             return

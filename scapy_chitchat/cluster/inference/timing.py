@@ -54,7 +54,7 @@ class Timing:
         self.dead_graces = Samples()
         self.initial = InitialInterval()
         self._most_rounds = 0
-        """The largest number of captured rounds of one observer."""
+        """The highest number of rounds captured for any one observer."""
 
     @property
     def dead_grace(self) -> int:
@@ -113,7 +113,7 @@ class Samples:
 
 
 _PEERS_PER_ROUND = 3
-"""The number of living nodes with which a node gossips in a round (GOSSIP_COUNT of the crate)."""
+"""How many live peers a node gossips with in each round (chitchat's GOSSIP_COUNT)."""
 
 _STEPS = tuple(step * MILLISECOND for step in (10000, 5000, 2000, 1000, 500, 200, 100, 50, 20, 10, 5, 2, 1))
 """The multiples that count as round, roundest first."""
@@ -165,7 +165,8 @@ class InitialInterval:
 
     @property
     def guess(self) -> int | None:
-        """The roundest ``initial_interval`` in nanoseconds that fits all verdicts; None if the capture shows none."""
+        """The roundest ``initial_interval`` in nanoseconds that fits the verdicts, or None if there haven't been
+        any."""
         if not self.samples:
             return None
         high = min(high for _, high in self.samples)
@@ -174,7 +175,7 @@ class InitialInterval:
 
 
 def roundest(low: int, high: int) -> int:
-    """Return the roundest time in (low, high] in nanoseconds, such as a whole second; the middle if there is none."""
+    """Return the roundest duration in (low, high], such as a whole second, or the midpoint if none is round."""
     for step in _STEPS:
         value = (low // step + 1) * step
         if value <= high:

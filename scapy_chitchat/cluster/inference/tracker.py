@@ -214,7 +214,7 @@ class Tracker:
             message.settle_as_skipped()
 
     def _apply_messages(self, observer: Observer, messages: list[Delivered]) -> None:
-        """Predict the replicas of an observer after it has read these messages. Report sections that do not fit."""
+        """Update an observer's replicas with the messages that it has read, and report the consequences."""
         generation, now = observer.generation, self.clock.time
         for message in messages:
             if message.cluster_id != self.cluster_id:
@@ -253,7 +253,7 @@ class Tracker:
         self._take_own_entry(observer, own_before, digest[generation])
 
     def _take_own_entry(self, observer: Observer, before: Numbers | None, stated: Numbers) -> None:
-        """Report what has changed in an observer's own numbers, from ``before`` (None: first digest) to ``stated``."""
+        """Handle the changes in an observer's entry for itself. ``before`` is None for its first digest."""
         generation, now = observer.generation, self.clock.time
         self.owners.take_own_numbers(generation, before, stated, now)
         _, gc_version_before, version_before = before or (0, 0, 0)
@@ -273,9 +273,9 @@ class Tracker:
     def add_delta(
         self, sender: int | None, sections: tuple[tuple[int, ReadSection], ...], digest: Digest | None
     ) -> tuple[int, ...]:
-        """Add the sections of a delta to the histories of their subjects. Return the sender_version of each section.
+        """Add a delta's sections to the histories of their subjects, and return the sender_version of each.
 
-        The ``digest`` of a SynAck has these versions. An Ack has no digest: they come from the replicas of ``sender``.
+        A SynAck's ``digest`` lists these versions. An Ack has no digest, so we take them from the sender's replicas.
         """
         senders_view: Digest | Replicas = EMPTY_DIGEST
         if digest is not None:

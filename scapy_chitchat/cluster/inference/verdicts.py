@@ -93,7 +93,7 @@ class Verdicts:
         window.die(now)
 
     def _proven_silence(self, generation: int, now: int) -> int:
-        """Return for how many nanoseconds a generation has given no sign of life; 0 if its silence is not proved."""
+        """Return how long a generation has shown no sign of life, or 0 if the capture doesn't prove it silent."""
         silence = now - self._owners.lives[generation].last_rise
         interval = self._timing.interval
         is_long = interval > 0 and silence > ROUNDS_UNTIL_SILENT * interval

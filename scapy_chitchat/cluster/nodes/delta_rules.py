@@ -36,7 +36,7 @@ class Rules(NamedTuple):
     equal_resets: bool = False
     """Whether a last_gc_version equal to the replica's max_version is enough for a reset."""
     lossy_resets: bool = False
-    """Whether a section that starts above 0 may reset, too. The key-values up to its start are lost then."""
+    """Whether even a section that starts above 0 can cause a reset, which loses the key-values up to its start."""
     set_max_version: bool = True
     """Whether SetMaxVersion counts without a reset, and a skipped deletion raises the replica's max_version."""
     remembers: int = 5000

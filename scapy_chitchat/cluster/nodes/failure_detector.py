@@ -49,13 +49,13 @@ class FailureDetector:
 
     @property
     def windows(self) -> dict[int, Window]:
-        """The intervals between the heartbeats of each subject, as the observer's failure detector has them."""
+        """The window of each subject. Reading this property brings the windows up to date first."""
         if self._risen:
             self._fill_windows()
         return self._windows
 
     def window_of(self, subject: int) -> Window:
-        """Return the window of a subject. One whose heartbeat never rose gets an empty window."""
+        """Return a subject's window, creating an empty one if its heartbeat has never increased."""
         return self.windows.setdefault(subject, Window())
 
     def expect_unknown_intervals(self, digest: Digest, now: int) -> None:
@@ -114,7 +114,7 @@ class FailureDetector:
             self._fill_windows()
 
     def _fill_windows(self) -> None:
-        """Add the risen heartbeats of several messages to the windows of their subjects: faster than one by one."""
+        """Empty the queue into the windows. Handling all of a subject's heartbeats at once is what saves the time."""
         settings = self._settings
         begin = 0
         times_of: defaultdict[int, list[int]] = defaultdict(list)

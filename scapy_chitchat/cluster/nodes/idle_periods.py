@@ -24,16 +24,16 @@ is too high, a gap passes for an outage. If it is too low, timer jitter makes an
 
 @dataclass(slots=True)
 class IdlePeriod:
-    """A time of several rounds in which the capture has no digest."""
+    """A period of several rounds in which no digest was captured."""
 
     since: int
     until: int
     ends_with_start: bool
     """Whether it ends with a new node's first Syn, which would be quite a coincidence for a gap."""
     was_deaf: bool = False
-    """Whether a node whose traffic is captured had rounds in this time, and read nothing."""
+    """Whether a node whose traffic is captured kept running its rounds, but read nothing."""
     was_busy: bool = False
-    """Whether such a node read messages in this time."""
+    """Whether a node whose traffic is captured kept reading messages."""
 
     @property
     def is_gap(self) -> bool:
@@ -41,7 +41,7 @@ class IdlePeriod:
         return self.was_busy or not self.was_deaf
 
     def explain(self, rise: int, rounds: int) -> None:
-        """Learn from a captured node whose heartbeat rose by ``rise`` in ``rounds`` rounds around this period."""
+        """Record that a captured node's heartbeat increased by ``rise`` over the ``rounds`` spanning this period."""
         if rise > _TOLERANCE * rounds:
             self.was_busy = True
         elif _TOLERANCE * rise >= rounds:
@@ -66,7 +66,7 @@ class IdlePeriods:
             self.resumed = now
 
     def explain(self, rise: int, rounds: int) -> None:
-        """Learn from a captured node whose heartbeat rose by ``rise`` in ``rounds`` rounds around the last period."""
+        """Call ``IdlePeriod.explain`` for the latest period."""
         self.all[-1].explain(rise, rounds)
 
     def watched(self, since: int, until: int, *, of_restart: bool = False) -> int:

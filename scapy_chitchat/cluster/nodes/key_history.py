@@ -56,7 +56,7 @@ class Version(msgspec.Struct, gc=False):
     gone_at: int = NEVER
     """The lowest sender_version of a section that skipped this version, because it had been replaced or collected."""
     contested: bool = False
-    """Whether the version was also sent with another content."""
+    """Whether this version number has also been sent with different contents."""
 
 
 class Gaps(NamedTuple):
@@ -99,9 +99,9 @@ class History:
         return last is section and sender_version <= last_sender_version
 
     def add(self, section: ReadSection, sender_version: int, time: int) -> tuple[list[Version], list[Version]]:
-        """Add the versions of a section that was sent at ``time``, in nanoseconds since 1970.
+        """Add the versions in a section that was sent at ``time``.
 
-        Return the new versions, and the known versions for which the section has another content.
+        Return the versions that are new, and the known ones that this section is the first to contradict.
         """
         _, gc_version, start, key_values, end, _ = section
         new: list[Version] = []
@@ -137,11 +137,11 @@ class History:
         return new, contested
 
     def _numbers(self, after: int, up_to: int) -> list[int]:
-        """Return the known version numbers of the history above ``after``, up to and including ``up_to``."""
+        """Return the known version numbers in (after, up_to]."""
         return self.order[bisect_right(self.order, after) : bisect_right(self.order, up_to)]
 
     def has_all(self, after: int, up_to: int) -> bool:
-        """Return whether there are versions above ``after``, up to and including ``up_to``, and all are known."""
+        """Return whether we have every version in (after, up_to]. An empty range doesn't count."""
         count = len(self._numbers(after, up_to))
         return count > 0 and count == up_to - after
 
@@ -185,7 +185,7 @@ class History:
         return tuple(remaining)
 
     def _between_known(self, after: int, up_to: int) -> Iterator[tuple[int, int]]:
-        """Yield the ranges that are left of (after, up_to] without the known versions."""
+        """Yield what remains of the range (after, up_to] when the known versions are cut out."""
         for low, high in pairwise([after, *self._numbers(after, up_to), up_to + 1]):
             if low < high - 1:
                 yield low, high - 1
@@ -221,7 +221,7 @@ class History:
             yield held, is_proven and not is_contested
 
     def restart(self) -> None:
-        """Record that the subject restarted with the same generation_id. The same versions get new contents."""
+        """Record that the subject restarted with the same generation_id, so it will reuse its version numbers."""
         self.contested_up_to = self.order[-1] if self.order else 0
         self.covered = []
         self._last_sections.clear()
@@ -232,7 +232,7 @@ class History:
         return sum(len(version.key) + len(version.value) + _KEY_VALUE_OVERHEAD for version in above)
 
     def newest(self, key: str) -> Version | None:
-        """Return the newest version of a key; None if there is none."""
+        """Return the newest version of a key, or None if we haven't seen the key."""
         numbers = self.keys.get(key)
         return self.versions[numbers[-1]] if numbers else None
 
@@ -247,21 +247,21 @@ class History:
         return not unknown
 
     def before(self, version: Version) -> Version | None:
-        """Return the previous version of the same key; None if ``version`` is the first."""
+        """Return the previous version of the same key, or None if we have no earlier one."""
         numbers = self.keys[version.key]
         place = bisect_left(numbers, version.version)
         return self.versions[numbers[place - 1]] if place else None
 
     def tombstones(self, after: int, up_to: int) -> list[Version]:
-        """Return the versions in (after, up_to] that delete their key, at once or after a time."""
+        """Return the versions in (after, up_to] that delete their key, either immediately or after a TTL."""
         versions = [self.versions[number] for number in self._numbers(after, up_to)]
         return [version for version in versions if DeletionStatus[version.status].is_collectable]
 
     def tidy(self, replicas: Sequence[tuple[int, int]]) -> None:
-        """Forget the versions that no replica can hold. ``replicas`` has pairs of max_version and last_gc_version.
+        """Discard the versions that no replica can hold, given each replica's max_version and last_gc_version.
 
-        A version stays if a replica is between it and the next one of its key. The newest version of a key stays, too,
-        unless it is a deletion that all replicas have collected.
+        A version is kept while some replica has reached it, but not yet the key's next version. A key's newest version
+        is also kept, unless it is a deletion that every replica has collected.
         """
         self._last_sections.clear()
         max_versions = sorted({max_version for max_version, _ in replicas})

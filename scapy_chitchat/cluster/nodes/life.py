@@ -44,7 +44,7 @@ class Absence(NamedTuple):
     since: int
     until: int
     has_stalled: bool = False
-    """Whether the next heartbeat proves that the node did nothing in this time. Otherwise it may have been cut off."""
+    """Whether the next heartbeat proves that the node did nothing meanwhile. If not, it may have been cut off."""
     has_restarted: bool = False
     """Whether the node started again with the same generation_id."""
 
@@ -70,9 +70,9 @@ class StatedVersions:
 
     first_seen: int
     own_since: int = 0
-    """The time at which the generation first stated its present max_version."""
+    """When the generation first reported its current max_version."""
     early: int = 0
-    """The highest max_version that any node stated for the generation in its first ten seconds in the capture."""
+    """The highest max_version seen in its first ten seconds in the capture. Higher ones were written since then."""
     claimed: int = 0
     """The highest max_version that other nodes have stated for the generation."""
     claimed_frame: int | None = None
@@ -125,7 +125,7 @@ class Life:
     last_rise: int
     """When the heartbeat last increased in any digest."""
     active_since: int
-    """The time since which the heartbeat has risen without a pause of several rounds."""
+    """Since when the heartbeat has been increasing without a pause of several rounds."""
     versions: StatedVersions
     last_spoke: int | None = None
     """When the generation itself last sent a digest."""
@@ -134,11 +134,11 @@ class Life:
     inbox: Inbox | None = None
     """The inbox of the address from which it last sent a digest."""
     heartbeat: int = 0
-    """The highest heartbeat that any node has stated."""
+    """The highest heartbeat seen in any digest."""
     stale_heartbeat: int = 0
-    """A heartbeat from an earlier run with the same generation_id, which other nodes still repeat; 0 if none."""
+    """A heartbeat from an earlier run with the same generation_id that other nodes still repeat, or 0."""
     lives_since: int = 0
-    """The time of the first sign of life; 0 if there was none."""
+    """When it first showed a sign of life, or 0 if it never has."""
     absences: list[Absence] = field(default_factory=list)
     """The long outages, stalls and restarts, which a diagnosis reports."""
     silences: list[tuple[int, int]] = field(default_factory=list)
@@ -156,12 +156,12 @@ class Life:
     """How many times it has started. This is more than 1 if the node reuses its generation_id."""
 
     replaced_at: int = 0
-    """The time at which another generation had taken its node_id; 0 if none has."""
+    """When another generation took over its node_id, or 0 if none has."""
     rivals: dict[int, None] = field(default_factory=dict)
     """The generations that compete with it for its node_id or address (see owners.py). Used as an ordered set."""
 
     _is_doubted: bool = False
-    """Whether others consider the generation dead, and only its next heartbeat can prove that it was silent."""
+    """Whether an observer has declared it dead, and we are waiting for its next heartbeat to show if it stalled."""
 
     @classmethod
     def first_named(cls, now: int) -> Life:
@@ -175,7 +175,7 @@ class Life:
 
     @property
     def last_seen(self) -> int:
-        """The time of the generation's last digest, or else the time at which it was first named."""
+        """When it last sent a digest or, if it never has, when it first appeared."""
         return self.first_seen if self.last_spoke is None else self.last_spoke
 
     # --- its own digests ---
@@ -185,7 +185,7 @@ class Life:
         self.first_statement = _Statement(now, heartbeat)
 
     def spoke(self, now: int, frame: int | None) -> None:
-        """Record that the generation itself has sent a digest, in the frame with the number ``frame``."""
+        """Record that the generation itself has sent a digest."""
         self.last_spoke, self.last_frame = now, frame
 
     def stated_heartbeat(self, heartbeat: int, inbox: Inbox, now: int) -> bool:
@@ -345,5 +345,5 @@ class Life:
         self.rivals[rival] = None
 
     def rivalry_ended(self, rival: int) -> None:
-        """Record that it is decided which of the two generations has the node_id or address."""
+        """Record that it no longer competes with ``rival``."""
         self.rivals.pop(rival, None)

@@ -88,8 +88,8 @@ class Observer:
     def stated_heartbeat(self, sent: Delivered, answered: Delivered | None, begins_round: bool) -> InboxResult:
         """Record the heartbeat in the observer's message ``sent``, and return what it has read since its last digest.
 
-        The heartbeat rises by one for each message, and by one more if the new digest begins a round. ``answered`` is
-        the Syn that a SynAck answers; None if that Syn was not captured.
+        The heartbeat increases by one for each message read, and by one more if the new digest begins a round. For a
+        SynAck, ``answered`` is the Syn that it answers, or None if that wasn't captured.
         """
         reads = sent.heartbeat - self.heartbeat
         if begins_round:
@@ -108,7 +108,7 @@ class Observer:
     # --- digests that the observer sends ---
 
     def sent_digest(self, digest: Digest, now: int, settings: DetectorSettings) -> list[Misprediction]:
-        """Correct the observer by its own digest. Return the entries about others that were predicted wrongly."""
+        """Correct the model from the observer's own digest, and return the entries that we mispredicted."""
         is_first = not self.has_stated
         if is_first:
             self.detector.flush()
@@ -135,7 +135,7 @@ class Observer:
         self.last_digest_at = now
 
     def began_round(self, to: str, now: int, last_stall: tuple[int, int], interval: int) -> None:
-        """Record that the last digest began a round. Sample the own max_version, which shows how fast keys change."""
+        """Record that the last digest began a round, and sample the observer's max_version to track its write rate."""
         self.rounds.began(self.heartbeat, to, now, last_stall)
         spacing = longest_silence(interval) // _VERSIONS_PER_SILENCE
         if not self.own_versions or now - self.own_versions[-1].time >= spacing:

@@ -154,10 +154,10 @@ class Owners:
                 self.lives[owner].rival_appeared(generation)
 
     def report_silence(self, subject: int, silence: int, observer: int, pause: int, now: int) -> None:
-        """Report a silence of the observer or the subject that explains why the observer considers the subject dead.
+        """Report whose silence caused a "dead" verdict: the subject's, or the observer's own.
 
-        ``pause`` is how long the observer stalled before its verdict, and ``silence`` how long the subject has
-        given no sign of life. Each is 0 if nothing proves it. If both are proven, only the pause is reported.
+        A node that wakes up from a pause declares everyone else dead, so the observer's ``pause`` takes precedence over
+        the subject's ``silence``. Each is a duration, or 0 if it isn't proven.
         """
         if pause:
             self._emit_silence(observer, "observer", now - pause, now)

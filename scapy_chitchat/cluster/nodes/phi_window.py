@@ -71,7 +71,7 @@ class Window(msgspec.Struct, gc=False):
     alive: bool | None = None
     """Whether the observer last considered the subject alive, or None if that is unknown."""
     judged_dead: int = 0
-    """The time at which the subject was first considered dead; 0 if it is not."""
+    """When the subject was declared dead, or 0 if it isn't dead."""
 
     def report(self, now: int, settings: DetectorSettings) -> None:
         """Record that the subject's heartbeat increased at ``now``."""
@@ -116,7 +116,7 @@ class Window(msgspec.Struct, gc=False):
         self.total += sum(intervals) * MICROSECOND
 
     def phi(self, now: int, settings: DetectorSettings) -> float | None:
-        """Return phi: the time since the last heartbeat, divided by the mean interval; None without an interval."""
+        """Return the time since the last heartbeat divided by the mean interval, or None if there are no intervals."""
         count = self.count
         if not count:
             return None
@@ -124,10 +124,10 @@ class Window(msgspec.Struct, gc=False):
         return (now - self.last) * (count + PRIOR_WEIGHT) / total_with_prior if total_with_prior else None
 
     def verdict(self, now: int, settings: DetectorSettings) -> bool | None:
-        """Return whether the observer considers the subject alive; None if that is unknown.
+        """Return whether the observer considers the subject alive, or None if we can't tell.
 
-        The observer may have intervals from before the capture. Then the verdict is only known if it is the same for
-        the mean interval with and without ``initial_interval``.
+        The observer may have many intervals from before the capture, which would drown out the prior. In that case, we
+        only call the subject alive if it is alive both with and without the prior.
         """
         count = self.count
         if not count:

@@ -34,7 +34,7 @@ once one is discarded, we no longer know which keys it left out."""
 
 
 class SectionEffect(msgspec.Struct, gc=False):
-    """What an observer does with a section that has something new, and the replica's max_version before and after."""
+    """What an observer did with a section, and the replica's max_version before and after."""
 
     subject: int
     section: ReadSection
@@ -82,7 +82,7 @@ class ReplicaModel:
 
     @classmethod
     def empty(cls, generation: int, rules: RulesName | None) -> ReplicaModel:
-        """Return a model without replicas. If ``rules`` is None, the observer's digests will show which it has."""
+        """Return a model without replicas. If ``rules`` is None, we work them out from the observer's digests."""
         if rules:
             return cls(generation, RULES[rules], possible_rules={rules})
         return cls(generation, RULES[DEFAULT], possible_rules=set(RULES))
@@ -184,7 +184,7 @@ class ReplicaModel:
     # --- digests that the observer sends ---
 
     def keep_only(self, digest: Digest) -> None:
-        """Remove the predicted replicas that the observer's first digest does not name."""
+        """Remove the predicted replicas that aren't in the observer's first digest."""
         for subject in self.replicas.keys() - digest.keys():
             del self.replicas[subject]
 
@@ -262,7 +262,7 @@ class ReplicaModel:
         self._set_gaps(subject, alternative.gaps)
 
     def _rule_out(self, digest: Digest) -> None:
-        """Rule out the crate versions whose rules predict other numbers than the observer's digest states."""
+        """Rule out the chitchat versions whose alternatives the observer's digest contradicts."""
         for subject, alternatives in self.alternatives.items():
             if subject not in digest or digest[subject] != self.replicas.get(subject):
                 continue
