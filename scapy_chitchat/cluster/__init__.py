@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The cluster engine: messages in, events and states out. It does no I/O and has no clock but that of the messages.
+"""The cluster engine: works out from captured messages what each node knows, and who considers whom alive.
 
     cluster = Cluster()
     for message in read_messages("capture.pcap"):
@@ -8,75 +8,98 @@
     for state in cluster.at():
         print(state.as_json().decode())
 
-Read engine.py first, and then inference/tracker.py. Each folder imports only those above it in this list:
+The problem
+-----------
 
-- base/ has the settings, the clock and the events.
-- traffic/ knows messages and addresses: who sent what, what waits to be read, and what was answered.
-- nodes/ models each node: its life, its replicas and its failure detector.
-- inference/ draws conclusions about a cluster, such as losses, verdicts and partitions.
-- results/ answers queries, such as the state at some time.
+A capture shows what was sent, but not what was received, and it rarely has all the traffic. We want to know what is
+going on inside the nodes, without blaming a healthy node for a gap in the capture.
 
-The words of the engine, in the order in which they build on each other:
+The approach
+------------
 
-- *tracker*: follows one cluster. The class ``Cluster`` has all clusters of a capture.
-- *generation*: a node from its start to its end, named by one ChitchatId. In the code, it is a small number. A
-  *life* (nodes/life.py) is what is known about it. ``Cluster.runs`` and ``NodeState.run`` call it a "run".
-- *subject*: a generation that others keep a copy of; *replica*: the copy; *observer*: the generation that keeps it.
-- *digest*: the part of a Syn or SynAck that states the numbers of all replicas of its sender: heartbeat,
-  last_gc_version and max_version.
-- *section*: the part of a delta, in a SynAck or Ack, that has the key-values of one subject above a version.
-- *sender_version*: the max_version at which the sender of a section has the subject. The section may end below it.
-- *history*: all versions of a subject's key-values that were sent. A replica's numbers select its key-values there.
-- *gaps*: the versions of a replica whose key-values are unknown, mostly because the capture lacks a message.
-- *rules*: what a node does with a section. They differ between the versions of the crate.
-- *dropped*: a subject that an observer considers dead and no longer names in its digests. Later it is *forgotten*.
-- *inbox*: the messages to a node that it has not read yet, as far as is known.
-- *round*: a node sends Syns to a few others, and then judges who is alive, usually once per second.
-- *request*: a Syn or SynAck, which wants an answer.
-- *peer*: an address that messages come from or go to. A *pair* has the messages from one peer to another.
+**Predict, then correct.** We keep a model of each node, and apply to it the messages that the node has read. The node's
+next Syn or SynAck then shows how far it has really got, and we correct the model.
 
-Unless a text says otherwise, times are in nanoseconds since 1970, and lengths of time in nanoseconds, too. The
-parameter ``interval`` is the gossip interval of the cluster.
+We can tell what a node has read because **it adds one to its own heartbeat for each message that it reads, and for each
+gossip round.** The increase between two of its messages, minus the rounds, is the number of messages that it has read.
 
-Theory of operation:
+Terms
+-----
 
-1. **Who sends** (traffic/peers.py): the entry of the digest that has the packet's source address.
-2. **What the sender has read** (traffic/inbox.py). A node's heartbeat rises by one for each message that it reads and
-   for each round. So the difference between two of its digests counts the messages that it has read in between. An
-   answer also names its request (traffic/requests.py). These messages change the sender's replicas
-   (nodes/replica_model.py, nodes/delta_rules.py).
-3. **What the sender has** (nodes/replica_model.py). Its digest corrects these predictions, and shows how good they
-   were. The sections add to the histories (nodes/key_history.py).
-4. **Who considers whom alive** (inference/verdicts.py): each observer's failure detector is calculated from the
-   heartbeats that the observer has read. An observer that sends nothing any more judges nobody.
-5. **Who is alive** (nodes/life.py). Every digest repeats the heartbeats of all nodes. A generation is alive if its
-   heartbeat rises in any digest. If two claim the same node_id or address, it belongs to the live one
-   (nodes/owners.py). When an output calls a node dead is in nodes/liveness_rules.py.
-6. **Who reaches whom** (inference/partitions.py, traffic/requests.py, results/reachability.py). A node does not hear
-   another one if the other's heartbeat stops in its digests and rises elsewhere. And each request was answered, was
-   lost, or that is unknown.
+These come from the protocol:
 
-An event that something did not happen needs a proof, because a capture rarely has all messages:
+- A *generation* is one run of a node, from start to exit, identified by a ChitchatId. In the code, it is a small
+  integer. (``Cluster.runs`` and ``NodeState.run`` call it a run.)
+- Every generation keeps a *replica* of every other's key-values. The one that keeps it is the *observer*, and the one
+  that it describes is the *subject*.
+- In each *round*, usually once per second, a node sends Syns to a few others and then decides who is alive. Syn, SynAck
+  and Ack form a *handshake*. The first two are *requests*, because they expect an answer.
+- The *digest* in a Syn or SynAck gives three numbers for each of the sender's replicas: heartbeat, last_gc_version and
+  max_version.
+- The delta in a SynAck or Ack consists of *sections*. Each has one subject's key-values above a certain version.
 
-- ``unanswered``: the capture has all that the sender has read, also after the request, and no answer fits.
-- ``not-read``: the capture has all that the receiver reads, and its heartbeat rose by less than what reached it.
-- ``silent``: the capture has the node's traffic, and no node knows a higher heartbeat. Or the next heartbeat is too low
-  for the time that has passed.
-- ``restarted``: the new generation speaks from the address of the earlier one, or that one's heartbeat has stopped.
-- ``same-name``: the heartbeats of both generations rise for several rounds.
-- ``contradiction``: no order of delayed datagrams explains it.
+These are our own:
 
-Point 2 shows whether the capture has all that a node reads: inference/loss_accounting.py has the rules.
-results/coverage.py says in one sentence what is missing.
+- A *peer* is a network address, and a *pair* is the traffic from one peer to another.
+- A peer's *inbox* has the messages that were sent to it and that, as far as we know, it hasn't read yet.
+- A *tracker* follows one cluster. Despite its name, ``Cluster`` covers all the clusters in a capture.
 
-Limits:
+An example
+----------
 
-- Which of several waiting messages was read is a guess until an answer proves it. If the capture lacks messages, one
-  that it has may count as read instead.
-- If the capture lacks a node's traffic, a node that stalls looks like one that is cut off.
-- A node that restarts with the same generation_id within ten seconds looks like late datagrams for a second.
-- No message has the settings of the failure detector. They are estimated (inference/timing.py), or those of the crate.
-- Two nodes with the same ChitchatId, including generation_id and address, are one generation here.
+Node A has set one key, so its max_version is 1. It meets node B::
+
+    1  A > B  Syn     A: heartbeat 2, max_version 1
+    2  B > A  SynAck  A: heartbeat 2, max_version 0    B: heartbeat 3
+    3  A > B  Ack     a section for A, with k="v" at version 1
+    4  B > A  Syn     A: heartbeat 2, max_version 1    B: heartbeat 5
+
+Message 2 repeats A's heartbeat from message 1, which proves that B has read the Syn. Nothing answers an Ack, so message
+3 waits in B's inbox. In message 4, B's heartbeat has gone from 3 to 5. One step is the new round, so B has read one
+message, which must be the Ack. We apply it to B's replica of A and predict max_version 1, which the digest confirms.
+
+If B's heartbeat had been 4, it wouldn't have read the Ack yet. If it had been 8, B would have read three more messages
+than we saw, and we would report a ``not-captured`` event.
+
+Where to look
+-------------
+
+Read engine.py first, and then inference/tracker.py. Each folder only imports the ones above it in this list:
+
+- base/ has the settings, the events and the clock. The engine does no I/O, and only knows the time from the messages.
+- traffic/ works out who sent each message, whether it was read (traffic/inbox.py), and whether it was answered.
+- nodes/ models one node: its replicas (nodes/replica_model.py), its failure detector, and its *life*, which is what the
+  digests reveal about its restarts and pauses. The key-values themselves are stored once per subject, in a *history* of
+  all the versions that we have seen. A replica's numbers select its key-values from there.
+- inference/ draws conclusions about the whole cluster: who considers whom alive (inference/verdicts.py), what was lost
+  (inference/loss_accounting.py), and who can't hear whom (inference/partitions.py).
+- results/ answers queries, such as ``Cluster.at``.
+
+Unless stated otherwise, times are nanoseconds since 1970 and durations are nanoseconds. A parameter called ``interval``
+is the cluster's gossip interval.
+
+When we report that something didn't happen
+-------------------------------------------
+
+A missing message may only be missing from the capture, so these events need proof:
+
+- ``unanswered``: we have captured everything that the sender read, even after the request, and none of it answers it.
+- ``not-read``: we have captured everything that the receiver read, and more was sent to it than its heartbeat counts.
+- ``silent``: we capture the node's traffic, and no other node knows a higher heartbeat for it. Or its next heartbeat is
+  too low for the time that has passed.
+- ``restarted``: the new generation sends from the old one's address, or the old one's heartbeat has stopped.
+- ``same-name``: the heartbeats of both generations keep increasing for several rounds.
+- ``contradiction``: delayed datagrams can't explain it, in any order.
+
+Limits
+------
+
+- Until an answer proves it, we have to guess which of several waiting messages was read. If the capture is missing
+  messages, we may count a captured one as read in their place.
+- Without a node's own traffic, we can't tell whether it has stalled or is cut off.
+- If a node restarts with the same generation_id within ten seconds, its first second looks like delayed datagrams.
+- Messages don't reveal the failure detector's settings. We estimate them (inference/timing.py) or use the defaults.
+- Two nodes with the same node_id, generation_id and address count as one generation.
 """
 
 from scapy_chitchat.cluster.base.events import Event

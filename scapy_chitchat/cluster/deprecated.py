@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The former meaning of the name ``Cluster``, which still works."""
+"""Keeps old code working: ``Cluster`` used to be the name of ``Membership``."""
 
 from __future__ import annotations
 

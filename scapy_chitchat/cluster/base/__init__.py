@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What all parts of the engine use: settings, units of time, the clock of a cluster, and events.
+"""The basics that the whole engine uses: settings, units of time, each cluster's clock, and events.
 
-Read events.py first: it defines what the engine reports. emitter.py gives each event its time from clock.py.
+Read events.py first, which defines what the engine reports. emitter.py stamps each event with the time from clock.py.
 """

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Keep the time of one cluster. The engine has no other clock than the time stamps of the messages."""
+"""The current time of one cluster. The engine only knows the time from the messages' timestamps."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 
 class ClusterClock:
-    """The position in the capture that one cluster has reached. Its events get this time and frame."""
+    """How far one cluster has got in the capture. Its events are stamped with this time and frame."""
 
     def __init__(self) -> None:
         self.time = 0
@@ -22,7 +22,7 @@ class ClusterClock:
 
     @property
     def has_times(self) -> bool:
-        """Whether the messages have different times. In a capture without time stamps, all times are equal."""
+        """Whether any time has passed. In a capture without timestamps, it never does."""
         return self.time != self.began
 
     def message_captured(self, time: int, frame: int, decimals: int) -> None:
@@ -33,11 +33,11 @@ class ClusterClock:
         self.time, self.frame, self.decimals = time, frame, decimals
 
     def move_to(self, time: int, frame: int, decimals: int) -> None:
-        """Go to a message without counting it: one that was held back, or one at which a request timed out."""
+        """Move to a message without counting it: one that was held back, or one at which a request timed out."""
         self.time, self.frame, self.decimals = time, frame, decimals
 
     def capture_ended(self) -> None:
-        """Record that later events belong to no frame."""
+        """Record that the events from now on don't belong to any frame."""
         self.frame = None
 
     @contextmanager

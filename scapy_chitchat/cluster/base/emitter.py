@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Turn what the parts of the engine report into events, with the cluster's time and the names of the generations."""
+"""Creates events, filling in the cluster's current time and the IDs of the generations involved."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from scapy_chitchat.cluster.base.events import Event, Kind
 from scapy_chitchat.records.identity import ChitchatId
 
 Emit = Callable[..., None]
-"""The method ``EventEmitter.emit``. The parts of the engine take only this function, so a test can pass its own."""
+"""The type of ``EventEmitter.emit``. The parts of the engine only get this function, so a test can pass its own."""
 
 
 class EventEmitter:
-    """Makes the events of one cluster, and appends them to the queue ``events``, which all clusters share."""
+    """Appends one cluster's events to the ``events`` queue, which all clusters share."""
 
     def __init__(self, cluster_id: str, ids: list[ChitchatId], clock: ClusterClock, events: list[Event]) -> None:
         self._cluster_id = cluster_id

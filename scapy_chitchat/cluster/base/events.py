@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Define the events of a cluster: one event is one line of ``timeline --json``.
+"""The events that the engine reports. Each is one line of ``timeline --json``.
 
-All events have a time, a frame, a kind, a cluster, an observer and the generation that they are about. Each kind adds
-its own fields, which have the names and meanings of the JSON. Other fields are UNSET, and not in the JSON.
+Every event has a time, a frame, a kind, a cluster, an observer and the generation that it is about. Each kind adds its
+own fields, which are named as in the JSON. The remaining fields are UNSET, and are left out of the JSON.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.util.text import harmless_json
 
 Json = str | int | float | bool | Decimal | None | list["Json"] | dict[str, "Json"]
-"""A value of JSON. Times are decimals, so that they keep all digits of the capture."""
+"""A JSON value. Times are decimals, so that they keep all the digits of the capture's timestamps."""
 Kind = Literal[
     "joined",
     "restarted",

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The settings of an engine: those of the nodes that no message shows, and which versions to follow."""
+"""The engine's settings: node configuration that can't be seen in the messages, and which keys to follow."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from typing import Literal
 import msgspec
 
 RulesName = Literal["0.9", "0.10.0", "0.10.1", "0.11.2"]
-"""The versions of the crate from which on nodes treat sections differently. ``0.10.1`` means 0.10.1 to 0.11.1, and
-``0.11.2`` means 0.11.2 to 0.13."""
+"""The chitchat versions that changed how a node applies a section. ``0.10.1`` covers 0.10.1 to 0.11.1, and ``0.11.2``
+covers 0.11.2 to 0.13."""
 
 
 class Settings(msgspec.Struct, frozen=True, kw_only=True):

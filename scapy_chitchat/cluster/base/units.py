@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Define the units of time. The engine counts in nanoseconds."""
+"""Units of time. The engine counts in nanoseconds."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Recognize advertised addresses that other hosts cannot reach."""
+"""Recognizes advertised addresses that other hosts cannot reach."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from scapy_chitchat.records.identity import ChitchatId
 
 
 def why_unreachable(identity: ChitchatId) -> str | None:
-    """Return why no node can reach the address in a ChitchatId (``identity``); None if it may be reached."""
+    """Return the reason why a generation's advertised address can't be reached, or None if it looks fine."""
     address = identity.gossip_advertise_addr
     if address.endswith(":0"):
         return "port 0"

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Find the cluster_id of each message without running the engine, for filters and exports."""
+"""Finds the cluster_id of each message without running the engine, for filters and exports."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from scapy_chitchat.capture import CapturedMessage
 
 MAX_ADDRESSES = 100_000
-"""The number of addresses that ``Exchanges`` remembers. When there are more, all are forgotten."""
+"""Limits memory use: at this many addresses, ``Exchanges`` forgets them all and starts over."""
 
 
 class Exchanges:
@@ -44,7 +44,7 @@ class Exchanges:
 
 
 def _cluster_id_in(syn: CapturedMessage) -> str | None:
-    """Return the cluster_id in a Syn, even if a node refuses the Syn for another reason."""
+    """Return the cluster_id in a Syn, even if the rest of the Syn is invalid."""
     try:
         return (syn.outline or outline(syn.datagram.data, syn.limit)).cluster_id
     except ValueError:

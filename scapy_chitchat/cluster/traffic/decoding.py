@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Read messages into what the engine works with: generations as small numbers, digests as columns, deltas as sections.
+"""Decodes messages into the engine's types: generations become small integers, and digests become columns.
 
-Nodes repeat themselves: the same generations are in every digest, and the same sections go round the whole cluster.
-Each is read once, and found again by its bytes.
+Gossip is very repetitive. The same generations appear in every digest, and the same sections travel around the whole
+cluster. So we decode each of them once, and cache the result.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 class ReadSection(NamedTuple):
-    """A section of a delta, as its reader understands it: all changes of one subject above a version."""
+    """A decoded section of a delta: one subject's changes above a certain version."""
 
     subject: tuple[str, int, str]
     """The ChitchatId of the subject."""
@@ -35,13 +35,13 @@ class ReadSection(NamedTuple):
     from_version_excluded: int
     key_values: Sequence[KeyValueOp]
     max_version: int
-    """The max_version of a replica that has taken the section; 0 for a section without an operation."""
+    """A replica's max_version after applying the section, or 0 if the section is empty."""
     fatal: str = ""
-    """The code of a finding for which nodes panic when they take the section."""
+    """If the section makes nodes panic, the code of the check that it fails."""
 
 
 class MessageContents(NamedTuple):
-    """The contents of a message as the engine uses them: type, cluster_id, digest and sections."""
+    """The parts of a message that the engine uses."""
 
     type: str
     """``Syn``, ``SynAck``, ``Ack`` or ``BadCluster``; empty for a type that only later versions of chitchat know."""
@@ -49,7 +49,7 @@ class MessageContents(NamedTuple):
     """The cluster_id of a Syn; empty for other types."""
     digest: Digest | None
     sections: tuple[tuple[int, ReadSection], ...]
-    """The sections of the delta, each after the number of its subject."""
+    """The sections of the delta, as (subject, section) pairs."""
 
 
 _LARGE = 1 << 15
@@ -67,11 +67,11 @@ def digest_size(syn_ack: CapturedMessage) -> int:
 
 
 _MAX_LAYOUTS = 1024
-"""The number of digest layouts that are remembered."""
+"""The size of the cache of digest layouts. It is emptied when it is full."""
 
 
 class Roster(dict[tuple[str, int, str], int]):
-    """The number of each generation in a capture, by its ChitchatId. All its clusters use the same numbers."""
+    """Maps each ChitchatId to a small integer, which is assigned on first lookup. All clusters share one roster."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -92,7 +92,7 @@ class Roster(dict[tuple[str, int, str], int]):
         return generation
 
     def read(self, message: CapturedMessage) -> MessageContents | None:
-        """Return the contents of a message; None if no node can read the message."""
+        """Return the contents of a message, or None if it is invalid or truncated."""
         outlined, message.outline = message.outline, None
         try:
             return self._contents(outlined or outline(message.datagram.data, message.limit))
@@ -104,16 +104,13 @@ class Roster(dict[tuple[str, int, str], int]):
             return MessageContents("", "", None, ()) if has_unknown_type(data) else None
 
     def _contents(self, outlined: Outline) -> MessageContents:
-        """Return the contents of a message, given the result of ``outline``. Raises ValueError if a node refuses it."""
+        """Convert the result of ``outline``. Raise ValueError if a node would drop the message."""
         digest = None if outlined.digest is None else self.digest(outlined.digest)
         sections = self._sections.of_delta(outlined.delta, outlined.version) if outlined.delta else ()
         return MessageContents(outlined.type, outlined.cluster_id or "", digest, sections)
 
     def digest(self, outlined: DigestOutline) -> Digest:
-        """Return a digest as columns of numbers. If a generation has several entries, the last one counts.
-
-        ``outlined``: the digest as ``outline`` has read it.
-        """
+        """Convert a digest from ``outline`` into columns. If a generation has several entries, the last one wins."""
         layout, values = outlined
         places, counting = self._layouts.get(layout) or self._add_layout(outlined)
         columns = [array("Q", values[column]) for column in layout.slices]
@@ -132,21 +129,21 @@ class Roster(dict[tuple[str, int, str], int]):
         return entry
 
     def forget_layouts(self) -> None:
-        """Empty the cache of digest layouts (generations and their order). Call this after some were forgotten."""
+        """Empty the cache of digest layouts. Call this after forgetting generations."""
         self._layouts.clear()
         self._places.clear()
 
 
 _MAX_SECTIONS = 20_000
-"""The number of sections that are remembered."""
+"""The size of the cache of sections. It is emptied when it is full."""
 _MAX_BYTES = 1 << 21
-"""The bytes of the sections that are remembered. Their records take ten times as much."""
+"""The same limit in encoded bytes. The decoded sections take about ten times as much memory."""
 
 
 class Sections(dict[tuple[bytes, int], tuple[int, ReadSection]]):
-    """A cache of sections. It finds the subject and the contents of a section by the section's bytes.
+    """A cache that maps a section's bytes and protocol version to its subject and its decoded form.
 
-    Equal sections are mostly one object, so that the engine recognizes a section that it has taken before.
+    Identical sections normally share one object, which lets the engine recognize a section that it has already stored.
     """
 
     def __init__(self, roster: Roster) -> None:
@@ -170,7 +167,7 @@ class Sections(dict[tuple[bytes, int], tuple[int, ReadSection]]):
         return entry
 
     def of_delta(self, delta: Iterable[bytes], protocol: int) -> tuple[tuple[int, ReadSection], ...]:
-        """Return pairs of subject and section for the sections of a delta. Raises ValueError if a node refuses it."""
+        """Return a delta's (subject, section) pairs. Raise ValueError if a node would drop the message."""
         found = tuple(map(self.__getitem__, zip(delta, repeat(protocol))))
         if len(found) > 1 and len(dict(found)) < len(found):
             raise ValueError("a generation has two sections")

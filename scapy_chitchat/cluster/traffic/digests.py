@@ -1,9 +1,18 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Hold digests, and the replicas of an observer, as columns of numbers.
+"""Stores digests, and an observer's replicas, as columns of numbers.
 
-In a large cluster a digest has hundreds of entries, each observer has as many replicas, and both are compared at every
-message. Columns in the same order are compared without a step of Python for each entry. So an observer keeps its
-replicas in the order of its last digest, which is mostly the order of all digests.
+In a large cluster, a digest has hundreds of entries, an observer has as many replicas, and we compare the two for every
+message. A Python loop would be too slow for that, so each of the three numbers gets its own array. A generation's
+*place* is its index in those arrays::
+
+    places        {7: 0, 2: 1}    generation 7 has heartbeat 41 and max_version 5
+    heartbeats    [41, 96]
+    gc_versions   [ 0,  0]
+    max_versions  [ 5, 12]
+
+Arrays in the same order can be compared in C. So an observer keeps its replicas in the order of its last digest, which
+is usually the order of everyone's digests. Digests in the same order share one ``places`` object, which makes
+``digest.places is self.order`` the test for this fast path. The slow paths give the same results.
 """
 
 from __future__ import annotations
@@ -17,11 +26,11 @@ from typing import Any
 Numbers = tuple[int, int, int]
 """The heartbeat, last_gc_version and max_version of a generation."""
 FOREVER = 2**63 - 1
-"""A time that is later than any other."""
+"""A time that is later than any other, and the largest that fits in a column."""
 LONG = 10**18
-"""The longest patience of a failure detector, in nanoseconds. A real time and LONG together are below FOREVER."""
+"""The upper limit for ``Replicas.patience``. Adding it to any real time gives less than FOREVER."""
 Places = dict[int, int]
-"""The place of each generation in the columns."""
+"""Maps each generation to its index in the columns."""
 
 
 class NumberColumns(Mapping[int, Numbers]):
@@ -55,7 +64,7 @@ class NumberColumns(Mapping[int, Numbers]):
         return self[generation] if generation in self.places else default
 
     def keys(self) -> KeysView[int]:
-        """Return the generations whose heartbeat, last_gc_version and max_version are in the columns."""
+        """Return the generations. This is the dict's own view, which is faster than the one that Mapping provides."""
         return self.places.keys()
 
     def heartbeat_of(self, generation: int) -> int:
@@ -70,11 +79,7 @@ class NumberColumns(Mapping[int, Numbers]):
 
 
 class Digest(NumberColumns):
-    """The immutable digest of a message: the heartbeat, last_gc_version and max_version of each generation.
-
-    Digests of the same generations in the same order share the dict ``places``, which has the place of each in the
-    columns.
-    """
+    """The digest of a message. It must not be modified, because messages and observers share it."""
 
     __slots__ = ()
 
@@ -92,18 +97,23 @@ EMPTY_DIGEST = Digest({}, array("Q"), array("Q"), array("Q"))
 
 
 class Replicas(NumberColumns):
-    """The numbers of an observer's replicas by subject, and when the observer has to judge each subject again."""
+    """The numbers of an observer's replicas, by subject.
+
+    Running the failure detector for every subject in every round would be slow, so two more columns record when it can
+    be skipped. If a subject is sure to stay alive for 8 s after a heartbeat, its ``patience`` is 8 s. Each new
+    heartbeat then just moves ``judge_after`` to 8 s later, and the detector only runs once that time has passed.
+    """
 
     __slots__ = ("judge_after", "order", "patience")
 
     def __init__(self) -> None:
         super().__init__({}, array("Q"), array("Q"), array("Q"))
         self.patience = array("q")
-        """The time after a heartbeat in which the subject is certainly alive; -1 if it has to be judged."""
+        """How long after a heartbeat the subject is sure to be considered alive, or -1 if that is unknown."""
         self.judge_after = array("q")
-        """The time until which the verdict about a subject cannot change."""
+        """The verdict on the subject can't change until after this time."""
         self.order: Places | None = None
-        """The ``places`` of the digest whose order the columns have; None after one of its subjects was removed."""
+        """The ``places`` of the digest that the columns are arranged by, or None if there is no such digest."""
 
     def __setitem__(self, subject: int, numbers: Numbers) -> None:
         place = self.places.get(subject)
@@ -122,7 +132,7 @@ class Replicas(NumberColumns):
             self.order = None
 
     def copy(self) -> Replicas:
-        """Return a copy of the replicas that can be changed without the original."""
+        """Return an independent copy."""
         copied = Replicas()
         copied.places, copied.order = dict(self.places), self.order
         for name in ("heartbeats", "gc_versions", "max_versions", "patience", "judge_after"):
@@ -130,10 +140,9 @@ class Replicas(NumberColumns):
         return copied
 
     def take_heartbeats(self, digest: Digest, own: int, now: int) -> list[int]:
-        """Raise the heartbeats of known subjects to those of a digest that the observer reads, except its own.
+        """Adopt the higher heartbeats from a digest that the observer reads. ``own`` is the observer, and is skipped.
 
-        Return the place of each raised heartbeat in its column, unless the heartbeat was 0 before: the failure detector
-        does not count a first heartbeat.
+        Return the places of the heartbeats that the failure detector must record. It ignores a subject's first one.
         """
         heartbeats, judge_after, patience = self.heartbeats, self.judge_after, self.patience
         risen: Iterable[tuple[int, int]]
@@ -180,7 +189,7 @@ class Replicas(NumberColumns):
         return [subjects[place] for place in sorted(found)]
 
     def postpone_verdict(self, subject: int, now: int) -> int:
-        """Postpone the verdict about a subject whose heartbeat has risen ``now``. Return its place in the columns."""
+        """Postpone the verdict on a subject whose heartbeat has just increased, and return its place."""
         place = self.places[subject]
         self.judge_after[place] = min(now + self.patience[place], FOREVER)
         return place
@@ -191,10 +200,7 @@ class Replicas(NumberColumns):
         self.patience[place], self.judge_after[place] = -1, 0
 
     def judge_later(self, place: int, patience: int, judge_after: int) -> None:
-        """Postpone the next verdict about the subject at a place of the columns until the time ``judge_after``.
-
-        Each new heartbeat will postpone the verdict until ``patience`` nanoseconds later.
-        """
+        """Postpone the verdict on the subject at ``place``, and set how far each new heartbeat will postpone it."""
         self.patience[place], self.judge_after[place] = patience, min(judge_after, FOREVER)
 
     def subjects_to_judge(self, now: int) -> list[int]:

@@ -1,5 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Recognize the messages that a capture has twice."""
+"""Recognizes captures that have every message twice, with a delay in between.
+
+That happens when one file has the traffic from both ends of a slow link. The filter in sightings/copies.py only drops
+repeats within a millisecond, because a later one could be real: if the network duplicates a datagram, the receiver
+reads it twice, and we have to count it twice. (That module also explains the third filter, capture/duplicates.py.)
+
+Statistics tell the two cases apart. A node never sends the same SynAck twice. A network duplicates a few of them, but a
+capture at both ends has nearly all of them twice. So if at least half of the SynAcks between two nodes are repeated,
+we treat repeated messages between those nodes as copies, whatever their type.
+"""
 
 from __future__ import annotations
 
@@ -13,20 +22,14 @@ _MAX_COPIED = 100_000
 
 
 class CopyFilter:
-    """Finds messages that the capture has twice, because it was made in two places, such as both ends of a slow link.
-
-    ``sightings`` has removed copies that are a moment apart, if the program uses it. A SynAck never repeats, because
-    each states another heartbeat. So an equal one is a copy, or the network doubled it, and the receiver reads it
-    twice. A capture in two places has nearly every SynAck twice, a network doubles a few. Equal Syns and Acks are
-    copies where SynAcks are.
-    """
+    """Remembers the last second of messages, and decides which repeats are copies."""
 
     def __init__(self) -> None:
         self._recent: deque[tuple[int, tuple[Pair, bytes]]] = deque()
         self._waiting: dict[tuple[Pair, bytes], tuple[int, bool]] = {}
         """The messages of which a copy may come, each with its time and whether it is a SynAck without a copy."""
         self.count = 0
-        """The number of copies."""
+        """The number of copies detected."""
 
     def has(self, pair: Pair, data: bytes, kind: str, now: int) -> bool:
         """Return whether the capture already has this message between the same addresses. If not, remember it."""
@@ -60,7 +63,7 @@ class CopyFilter:
         return True
 
     def _expects_copies(self, pair: Pair) -> bool:
-        """Return whether the capture has most SynAcks between the two nodes of a pair twice."""
+        """Return whether the traffic between the two nodes of a pair seems to be captured twice."""
         repeated = pair.repeated_syn_acks + pair.back.repeated_syn_acks
         single = pair.single_syn_acks + pair.back.single_syn_acks
         return repeated >= single if repeated or single else self.count > 0

@@ -1,10 +1,20 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Find out which of the messages to a node the node has read.
+"""Works out which of the messages sent to a node it has read.
 
-A node reads its socket in order. Its own heartbeat rises by one for each message that it reads and for each round. So
-the difference between two of its statements, without the rounds, is the number of messages that it has read in between.
-An answer proves that the answered message was read (requests.py). A message that later ones have overtaken may still
-be on its way. If it is not read within a second, it is lost.
+Each captured message waits in its receiver's inbox. When the receiver next sends a digest, we *settle* the inbox, which
+means deciding what became of the waiting messages. There are two kinds of evidence:
+
+- An answer proves that its request was read (requests.py).
+- The increase in the node's heartbeat, minus its rounds, is the number of messages that it has read in total.
+
+For example, suppose that a node's inbox has these messages when it answers the second Syn::
+
+    Syn from C    Ack from A    Syn from A (answered)
+
+If its heartbeat has increased by 2, it has read A's Syn and one other message. We choose the Ack, because C's Syn would
+have been answered. A node reads its socket in order, so C's Syn has been *overtaken*. It may only be delayed, so it
+stays in the inbox for a second before we count it as lost. If the heartbeat has increased by 5, the node has read all
+three messages, and two more that the capture is missing.
 """
 
 from __future__ import annotations
@@ -18,9 +28,9 @@ from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.cluster.traffic.digests import Digest
 
 MAX_MESSAGES = 1024
-"""The number of messages that can wait at one node. The buffer of a socket holds fewer."""
+"""The most messages that can wait at one node. This is more than a real socket buffer holds."""
 MAX_BYTES = 1 << 20
-"""The bytes of messages from which on a node's socket drops new ones."""
+"""The same limit for the total size of the waiting messages."""
 _SEVERAL = 4
 """How many times the least delay a message from far may take."""
 _OVERTAKEN = 1_000_000_000
@@ -28,7 +38,7 @@ _OVERTAKEN = 1_000_000_000
 
 
 class Delivered(msgspec.Struct, gc=False, eq=False):
-    """A captured message that waits until its receiver reads it."""
+    """A captured message on its way to its receiver. Despite the name, it may turn out never to have arrived."""
 
     time: int
     frame: int
@@ -37,34 +47,35 @@ class Delivered(msgspec.Struct, gc=False, eq=False):
     to: str
     """The address of the receiver."""
     sender: int | None
-    """The generation that has sent the message, if it is known."""
+    """The generation that sent the message, if we know it."""
     length: int
     cluster_id: str | None = None
     digest: Digest | None = None
     heartbeat: int = 0
     """The sender's own heartbeat in the digest."""
     sections: tuple[tuple[int, ReadSection], ...] = ()
-    """The sections of the delta, each after the number of its subject."""
+    """The sections of the delta, as (subject, section) pairs."""
     sender_versions: tuple[int, ...] = ()
-    """For each section, the max_version of the subject that the sender had."""
+    """For each section, the sender's own max_version for that subject. The section may stop short of it."""
     read_at: int = 0
-    """The time at which the message was read, as an answer proves; 0 if nothing proves it."""
+    """The time of the answer, which proves that the message was read. It is 0 if we haven't seen one."""
     arrives: int = 0
-    """The earliest time at which a digest of the receiver can know the message."""
+    """The earliest time at which we could capture a digest that the receiver sent after reading the message."""
     settled: bool = False
-    """Whether it is decided if the message was read."""
+    """Whether we have decided if the message was read."""
     overtaken: bool = False
-    """Whether later messages were read first, and also a message from far would have arrived: it is probably lost."""
+    """Whether the message is probably lost: a later one was read, and this one has had time to arrive."""
     uncaptured_at_sender: int = 0
-    """``Inbox.read_uncaptured_or_rounds`` of the sender when the message was sent."""
+    """The sender's ``Inbox.read_uncaptured_or_rounds`` when the message was sent. If that has increased since, the
+    capture may have missed the answer."""
     uncaptured_at_receiver: int = 0
-    """The same of the receiver."""
+    """The same count for the receiver."""
     version: int = 0
-    """The version of the protocol."""
+    """The protocol version."""
     is_timed: bool = False
-    """Whether ``read_at`` is certainly the time of the answer to this very message."""
+    """Whether the answer certainly belongs to this message, so that ``read_at`` gives a reliable response time."""
     may_be_ignored: bool = False
-    """Whether the message has a type that not every node knows. Then nothing is wrong if it was not read."""
+    """Whether its type is one that not every node knows, so that it isn't an error if it was never read."""
 
     @property
     def wants_answer(self) -> bool:
@@ -72,13 +83,13 @@ class Delivered(msgspec.Struct, gc=False, eq=False):
         return self.kind in ("Syn", "SynAck")
 
     def sender_identified(self, generation: int | None) -> None:
-        """Record which generation in the message's digest has sent it; None if the digest does not show that."""
+        """Record which generation sent the message, or None if its digest doesn't show that."""
         self.sender = generation
         if generation is not None and self.digest is not None:
             self.heartbeat = self.digest.heartbeat_of(generation)
 
     def departed(self, sender: Inbox, receiver: Inbox, delay: int) -> None:
-        """Record that the message is on its way between the nodes with these inboxes, and takes ``delay`` or longer."""
+        """Record that the message is on its way between these two inboxes, and will take at least ``delay``."""
         self.arrives = self.time + delay
         self.uncaptured_at_sender = sender.read_uncaptured_or_rounds
         self.uncaptured_at_receiver = receiver.read_uncaptured_or_rounds
@@ -100,7 +111,7 @@ class Delivered(msgspec.Struct, gc=False, eq=False):
         self.digest, self.sections = None, ()
 
     def forget_generations(self, generations: set[int]) -> None:
-        """Remove these generations from the sections and from the digest, which is shared and therefore copied."""
+        """Remove these generations from the message's digest and sections."""
         if self.digest is not None and not generations.isdisjoint(self.digest):
             self.digest = self.digest.without(generations)
         kept = [place for place, (subject, _) in enumerate(self.sections) if subject not in generations]
@@ -110,21 +121,21 @@ class Delivered(msgspec.Struct, gc=False, eq=False):
 
 
 class InboxResult(NamedTuple):
-    """The fate of the messages to a node between two of its digests: read, skipped, or read but not captured."""
+    """What became of the messages to a node between two of its digests."""
 
     read: list[Delivered]
     """The messages that it has read, in this order."""
     skipped: list[Delivered]
     """The messages that it will never read."""
     read_uncaptured: int
-    """The number of other messages that it has read, which the capture lacks."""
+    """The number of messages that it has read but that are missing from the capture."""
 
 
 class Inbox:
-    """The messages that wait at one address until its node reads them, and how many were read there.
+    """The unread messages at one address, and counts of the messages that have been read there.
 
-    The counts describe how well the address is captured, so they go on when a node restarts there. What belongs to one
-    generation is in its ``Observer``.
+    The counts describe how well the address is captured, so they carry on when a node restarts. Anything that belongs
+    to a single generation is in its ``Observer``.
     """
 
     def __init__(self) -> None:
@@ -135,15 +146,15 @@ class Inbox:
         self.read_uncaptured = 0
         """The number of messages that were read, but not captured."""
         self.read_uncaptured_or_rounds = 0
-        """The same, including what may have been rounds without a Syn."""
+        """The same, but including heartbeat increases that could also be rounds in which the node sent no Syn."""
         self._read_before_captured = 0
         """How many of these may still turn out to be captured messages, for example if frames are out of order."""
         self.captured_in_a_row = 0
-        """The number of captured messages that were read since the last one that the capture lacks."""
+        """The number of captured messages that were read since the last uncaptured one."""
 
     @property
     def share(self) -> float:
-        """The captured share of the messages that the node has read, from 0 to 1."""
+        """The fraction of the messages read by the node that were captured."""
         read = self.read_captured + self.read_uncaptured
         return self.read_captured / read if self.read_captured else 0.0
 
@@ -158,19 +169,19 @@ class Inbox:
         self.captured_in_a_row = 0
 
     def heartbeat_rose_unexplained(self, rise: int) -> None:
-        """Record that the node's heartbeat rose by so much more than captured messages and rounds explain."""
+        """Record that the node's heartbeat increased by ``rise`` more than captured messages and rounds explain."""
         self.read_uncaptured_or_rounds += rise
         self._read_before_captured += rise
 
     def take_unexplained_read(self) -> bool:
-        """Attribute one step of the unexplained rise to a message that seems unread. Return False if none is left."""
+        """Use one step of that increase to explain a message that seems unread. Return False if none is left."""
         if not self._read_before_captured:
             return False
         self._read_before_captured -= 1
         return True
 
     def put(self, message: Delivered) -> bool:
-        """Add a message. Return False if the inbox is full: the socket of a paused node drops messages then, too."""
+        """Add a message. Return False if the inbox is full, as the socket buffer of a paused node would be."""
         if len(self.waiting) >= MAX_MESSAGES or self._bytes >= MAX_BYTES:
             return False
         self.waiting.append(message)
@@ -183,10 +194,10 @@ class Inbox:
             self._bytes -= self.waiting.popleft().length
 
     def settle(self, reads: int, now: int, is_answer: bool, answered: Delivered | None) -> InboxResult:
-        """Decide which messages the node has read since its last digest. Their number is ``reads``.
+        """Decide which messages the node has read, given that it has read ``reads`` in all since its last digest.
 
-        ``now`` is the time of the node's new digest. ``is_answer``: a SynAck has this digest. Then the node has just
-        read the Syn ``answered``, which is None if it was not captured.
+        ``now`` is the time of its new digest. ``is_answer`` says whether that digest is in a SynAck, and if so,
+        ``answered`` is the Syn that it answers, or None if that wasn't captured.
         """
         # the node has read all messages that an answer proves, and of the others the likeliest, ``reads`` in total
         read_uncaptured = 0
@@ -222,7 +233,7 @@ class Inbox:
         return InboxResult(read, skipped, read_uncaptured + max(0, others_read - len(chosen)))
 
     def flush(self, everything: bool) -> list[Delivered]:
-        """Remove and return the messages up to the last that was certainly read, or all if ``everything`` is true."""
+        """Remove and return the messages up to the last answered one, or all of them if ``everything`` is true."""
         messages = list(self.waiting)
         if not everything:
             messages = messages[: _end_of_proven(messages)]
@@ -233,7 +244,7 @@ class Inbox:
 
 
 def _end_of_proven(messages: list[Delivered]) -> int:
-    """Return the index after the last message that was read, as an answer proves; 0 if there is none."""
+    """Return the index just past the last answered message, or 0 if there is none."""
     end = len(messages)
     while end and not messages[end - 1].read_at:
         end -= 1
@@ -241,10 +252,10 @@ def _end_of_proven(messages: list[Delivered]) -> int:
 
 
 def _likeliest(messages: list[Delivered], count: int) -> list[Delivered]:
-    """Return up to ``count`` messages that were most probably read, although no answer proves it.
+    """Return up to ``count`` of these unanswered messages, choosing those most likely to have been read.
 
-    Requests come after other messages, because a request that was read would probably have an answer. Messages that
-    later ones have overtaken come last: they are probably lost. Requests among these are left out.
+    Two things count against a message: having been overtaken, and being a request, since a request that was read would
+    probably have an answer. We never choose a message to which both apply.
     """
     possible = [message for message in messages if not (message.overtaken and message.wants_answer)]
     if count < len(possible):

@@ -1,12 +1,17 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Identify the senders of messages: from a packet's address to the generation that sends there, and its cluster.
+"""Keeps track of addresses, and works out which generation is sending from each.
 
-The sender of a digest is the entry with the packet's source address. If several entries have the address, it is the one
-whose heartbeat rises: a restarted node has the address of its earlier generation, and gossips with itself. Behind
-address translation, no entry has the address. Then it is the only entry whose heartbeat rises with each digest from
-there, and that speaks nowhere else. A digest with one entry is the first one of a node.
+A message doesn't say who sent it. But its digest always includes the sender, along with the address that each
+generation advertises. So we look for the entries that advertise the packet's source address:
 
-A dual-stack node also sends from an address of the other IP version. That address becomes a second name of its peer.
+- **One entry.** That is the sender. This is the normal case.
+- **Several entries.** The node has restarted, and its old generation is still in the digest. The sender is the one
+  whose heartbeat is higher than any that we have seen for it, since only the sender can know that.
+- **No entry.** The address is translated (NAT). If the digest has just one entry, the node hasn't met anyone yet and
+  that entry is its own. Otherwise we use elimination. If A and B have new heartbeats in one digest from this address,
+  and B and C have new heartbeats in the next, the sender is B.
+
+A dual-stack node sends from both an IPv4 and an IPv6 address. Once we notice, we merge the two into one peer.
 """
 
 from __future__ import annotations
@@ -23,30 +28,30 @@ from scapy_chitchat.cluster.traffic.requests import RECENT, Pair
 from scapy_chitchat.net.addresses import join_address
 
 _MAX_PAIRS = 100_000
-"""The number of address pairs that are remembered. When there are more, all are forgotten."""
+"""Limits memory use: at this many pairs, we forget them all and start over."""
 
 
 @dataclass(slots=True, eq=False)
 class Peer:
-    """An address that messages come from or go to, with the generation that speaks there."""
+    """An address that messages come from or go to."""
 
     address: str
     network: str
     generation: int | None = None
-    """The generation that speaks here now; None if it is unknown."""
+    """The generation that is currently sending from here, or None if it is unknown."""
     cluster_id: str | None = None
     inbox: Inbox = field(default_factory=Inbox)
-    """The messages to this address. They may have come before the generation that reads them was known."""
+    """The inbox belongs to the address, because messages can arrive before we know who will read them."""
     candidates: dict[int, int] | None = None
-    """The generations that may speak here, each with its last heartbeat, if none advertises the address."""
+    """For a translated address, the generations that could be the sender, with their last heartbeats."""
     last_data: bytes = b""
     """The bytes of the last Syn from here."""
     last_syn: MessageContents | None = None
-    """The contents of the last Syn from here. Nodes send each Syn to several peers."""
+    """The decoded form of ``last_syn_data``."""
     refused_at: int = 0
-    """The time of the last BadCluster to here that answers no message to its sender."""
+    """The time of the last BadCluster to here that we couldn't match with a Syn."""
     cut_at: int = 0
-    """The time of the last message from here that the capture has cut short."""
+    """The time of the last message from here that was truncated in the capture."""
 
     def sent_syn(self, data: bytes, contents: MessageContents | None = None) -> None:
         """Remember a new Syn from here, so that its repeats to other peers need not be decoded."""
@@ -57,7 +62,7 @@ class Peer:
         self.cluster_id = cluster_id
 
     def sent_truncated(self, now: int) -> None:
-        """Record that the capture has cut a message from here short."""
+        """Record that a message from here was truncated in the capture."""
         self.cut_at = now
 
     def got_unmatched_refusal(self, now: int) -> None:
@@ -65,11 +70,11 @@ class Peer:
         self.refused_at = now
 
     def identified_as(self, generation: int) -> None:
-        """Record that this generation speaks here, which ends the search among candidates."""
+        """Record that this generation is the sender, which ends the search among candidates."""
         self.generation, self.candidates = generation, None
 
     def narrow_candidates(self, heartbeats: dict[int, int]) -> int | None:
-        """Keep the candidates whose heartbeats rose since the last digest from here. If one is left, return it."""
+        """Keep only the candidates with a higher heartbeat in ``heartbeats``. If exactly one is left, return it."""
         before = self.candidates
         if before is None:
             self.candidates = heartbeats or None
@@ -91,7 +96,7 @@ def _is_ipv6(peer: Peer) -> bool:
 
 
 class Peers:
-    """All addresses of a capture, with the generations that speak there and the messages between them."""
+    """All the addresses in a capture, the generations that send from them, and the pairs between them."""
 
     def __init__(self, roster: Roster) -> None:
         self._ids = roster.ids
@@ -100,14 +105,14 @@ class Peers:
         self._advertised: dict[tuple[str, str], int] = {}
         """The last generation that spoke, by the address that it advertises and its network."""
         self._peer_of: dict[int, Peer] = {}
-        """The address from which a generation speaks."""
+        """The address that each generation actually sends from."""
         self._pairs: dict[tuple[Peer, Peer], Pair] = {}
 
     def __len__(self) -> int:
         return len(self._by_address)
 
     def waiting(self) -> int:
-        """Return how many captured messages wait in the inboxes of all addresses until they are read."""
+        """Return the total number of messages in all inboxes."""
         return sum(len(peer.inbox.waiting) for peer in self._by_address.values())
 
     def at(self, ip: str, port: int, network: str = "") -> Peer:
@@ -118,10 +123,10 @@ class Peers:
         return peer
 
     def pair(self, source: Peer, destination: Peer) -> Pair:
-        """Return what is known about the messages from one address to another.
+        """Return the pair for the traffic from one peer to another, creating it if necessary.
 
-        A node behind address translation gets messages at one address, and sends from another. ``destination`` may be
-        either. The pair has the address from which the node sends.
+        A node behind NAT receives at its advertised address, but sends from another. The pair always uses the sending
+        address, so that requests and their answers end up in opposite directions of the same pair.
         """
         if destination.generation is None:
             generation = self._advertised.get((destination.address, destination.network))
@@ -136,19 +141,19 @@ class Peers:
         return pair
 
     def pairs(self) -> Iterator[tuple[int, int, Pair]]:
-        """Yield the sending and the receiving generation with their ``Pair``, unless both are the same."""
+        """Yield (sender, receiver, pair) for each pair with traffic between two different, known generations."""
         for (source, destination), pair in self._pairs.items():
             sender, receiver = self.generation_at(source), self.generation_at(destination)
             if (pair.messages or pair.missing) and sender is not None and receiver is not None and sender != receiver:
                 yield sender, receiver, pair
 
     def reaches_itself(self, generation: int) -> bool:
-        """Return whether the capture has messages of a generation to itself."""
+        """Return whether the capture has messages from a generation to itself."""
         peer = self._peer_of.get(generation)
         return peer is not None and (peer, peer) in self._pairs
 
     def advertising(self, address: str) -> Sequence[int]:
-        """Return the generations that advertise an address, in the order in which they were first named."""
+        """Return the generations that advertise an address, in order of first appearance."""
         return self._advertising.get(address, ())
 
     def sharing_address(self, generation: int) -> Sequence[int]:
@@ -161,7 +166,7 @@ class Peers:
         return peer.address if peer else self._ids[generation].gossip_advertise_addr
 
     def generation_at(self, peer: Peer) -> int | None:
-        """Return the generation that speaks at an address, or else the youngest one that advertises it."""
+        """Return the generation that sends from an address, or else the newest one that advertises it."""
         if peer.generation is not None:
             return peer.generation
         advertising = self._advertising.get(peer.address, ())
@@ -170,7 +175,7 @@ class Peers:
     # --- the sender of a digest ---
 
     def identify(self, pair: Pair, digest: Digest, lives: Mapping[int, SignsOfLife]) -> int | None:
-        """Return the generation that sends this digest in a pair; None if unknown, or a probe with heartbeat 0."""
+        """Work out which generation sent a digest, and remember it for the source address. Return None if unknown."""
         peer, known = pair.source, pair.source.generation
         if pair.back is pair and is_loopback(peer.address):
             others = (self._ids[generation].gossip_advertise_addr for generation in digest.places)
@@ -204,7 +209,7 @@ class Peers:
         return sender
 
     def _merge(self, one: Peer, other: Peer, generation: int) -> Peer:
-        """Make the IPv4 and the IPv6 address of a generation one peer, and return it. It has the advertised address."""
+        """Merge a generation's IPv4 and IPv6 peers, preferring the advertised address. Return the one that is kept."""
         kept, second = (one, other) if one.address == self._ids[generation].gossip_advertise_addr else (other, one)
         self._by_address = {key: kept if peer is second else peer for key, peer in self._by_address.items()}
         self._pairs = {ends: pair for ends, pair in self._pairs.items() if second not in ends}
@@ -227,11 +232,7 @@ class Peers:
         return max(risen or generations, key=lambda each: (ids[each].node_id == name, ids[each].generation_id))
 
     def _find_translated(self, peer: Peer, digest: Digest, lives: Mapping[int, SignsOfLife]) -> int | None:
-        """Return the generation that speaks from an address that nobody advertises, as behind address translation.
-
-        It is the only one whose heartbeat is higher than ever in each digest from there, or None. Generations with a
-        known address of this IP version are left out.
-        """
+        """Take one step of the elimination for a translated address. Return the sender once only one is left."""
         found = {
             generation: heartbeat
             for generation, (heartbeat, _, _) in digest.items()
@@ -247,21 +248,21 @@ class Peers:
     # --- memory ---
 
     def remove_from_waiting(self, gone: Mapping[str, set[int]]) -> None:
-        """Remove forgotten generations from the messages that wait in inboxes. ``gone`` has them by cluster_id."""
+        """Remove the generations in ``gone``, which is keyed by cluster_id, from the messages in all inboxes."""
         for peer in self._by_address.values():
             for message in peer.inbox.waiting:
                 if message.cluster_id is not None and gone[message.cluster_id]:
                     message.forget_generations(gone[message.cluster_id])
 
     def drop_waiting(self, before: int) -> None:
-        """Forget the messages from before this time that still wait to be read or answered."""
+        """Forget the messages sent before this time that are still waiting to be read or answered."""
         for peer in self._by_address.values():
             peer.inbox.drop(before)
         for pair in self._pairs.values():
             pair.drop_requests(before)
 
     def forget(self, gone: set[int], before: int) -> None:
-        """Forget the generations in ``gone`` with their addresses, and unknown peers silent since ``before``."""
+        """Forget the generations in ``gone`` and their peers, and unidentified peers with only older messages."""
         for address, peer in list(self._by_address.items()):
             waiting = peer.inbox.waiting
             if peer.generation in gone or (peer.generation is None and waiting and waiting[-1].time < before):
@@ -281,11 +282,11 @@ class RecentPairs:
         self._asked_at: dict[Pair, int] = {}
 
     def request_settled(self, pair: Pair, now: int) -> None:
-        """Record that a request of this pair has got its outcome."""
+        """Record that the outcome of a request in this pair has been decided."""
         self._asked_at[pair] = now
 
     def at(self, now: int) -> list[tuple[int, int | None, Pair]]:
-        """Return the sender, the receiver (None: unknown) and the ``Pair`` of each. Older pairs are forgotten."""
+        """Forget the pairs that are no longer recent, and return (sender, receiver or None, pair) for the rest."""
         self._asked_at = {pair: time for pair, time in self._asked_at.items() if time > now - RECENT}
         receiver_of = self._peers.generation_at
         return [

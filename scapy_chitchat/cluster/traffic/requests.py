@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from scapy_chitchat.cluster.traffic.peers import Peer
 
 LATEST = 10 * SECOND
-"""The largest delay of a datagram."""
+"""The longest that we assume a datagram can be delayed."""
 _MAX_UNMATCHED = 64
 """The number of answers without a known request that are remembered."""
 _FAR = 5 * MILLISECOND
@@ -46,11 +46,11 @@ _MAX_OUTCOMES = 128
 FITS_ALWAYS = 1200
 """The bytes up to which no network drops a message for its size. IPv6 demands 1,280 with the headers."""
 RECENT = 120 * SECOND
-"""The time after which a loss or a late answer belongs to an earlier incident."""
+"""Losses and late answers older than this belong to an earlier incident."""
 SLOW = 50 * MILLISECOND
-"""The shortest response time of a slow link. A gossip round takes a second."""
+"""A link with at least this response time is slow. For comparison, a gossip round usually takes a second."""
 LATE_AFTER = 100 * MILLISECOND
-"""The delay above which a single answer is late, in addition to four times the usual response time."""
+"""A single answer is late if it takes this much longer than four times the usual response time."""
 
 
 class Outcome(msgspec.Struct, gc=False):
@@ -65,9 +65,9 @@ class Outcome(msgspec.Struct, gc=False):
     """Whether some networks would split or drop the request for its size."""
     is_v1_syn: bool
     returned: int
-    """The number of messages in the other direction that the capture had by then."""
+    """How many messages had been captured in the opposite direction when the request was settled."""
     is_lost: bool = False
-    """Whether it is proven that a live node has not read the request, or that its answer was lost."""
+    """Whether we can prove that a live node didn't read the request, or that its answer was lost."""
     is_unread: bool = False
     """Whether the heartbeat of the receiver proves that it has not read the request."""
 
@@ -78,11 +78,15 @@ class Outcome(msgspec.Struct, gc=False):
 
 @dataclass(slots=True, eq=False)
 class Pair:
-    """The messages from one address to another, and how they were answered."""
+    """The messages from one address to another, and how they were answered.
+
+    A large cluster has tens of thousands of pairs with few messages each. That is why the queues here are lists: an
+    empty deque is ten times larger.
+    """
 
     source: Peer
     destination: Peer
-    """The address from which the reader of the messages speaks. They may have been sent to another address."""
+    """The address that the receiver sends from. Behind NAT, the messages were addressed to a different one."""
     back: Pair = field(init=False)
     """The messages in the other direction."""
     cluster_id: str | None = None
@@ -90,17 +94,17 @@ class Pair:
     messages: int = 0
     """The number of captured messages."""
     missing: int = 0
-    """The number of messages that the capture lacks, as answers and heartbeats prove."""
+    """The number of messages that answers and heartbeats show were sent, but that the capture is missing."""
     single_syn_acks: int = 0
-    """The number of SynAcks that were captured once."""
+    """The number of SynAcks that were captured once. duplicates.py compares this with the next count."""
     repeated_syn_acks: int = 0
     """The number of SynAcks that were captured more than once."""
     unmatched_answers: list[int] = field(default_factory=list)
-    """The times of answers without a known request."""
+    """The times of the answers that we couldn't match with a request."""
     outcomes: list[Outcome] = field(default_factory=list)
     """What became of the latest requests, oldest first."""
     troubled_at: int = 0
-    """The time of the last request without a quick answer."""
+    """The time of the last request that was answered slowly or not at all."""
     answered_at: int = 0
     """The time of the last request that was answered."""
     answered_syns: int = 0
@@ -110,9 +114,9 @@ class Pair:
     response_times: list[int] = field(default_factory=list)
     """The last response times in nanoseconds, as captured."""
     next_sample: int = 0
-    """The time from which on a response time is measured again."""
+    """The earliest time at which we will measure another response time."""
     delay: int = 0
-    """The least time between a message and a captured statement that knows it; 0 for near nodes."""
+    """For a distant receiver, the shortest time from a message to a captured reaction. For a nearby one, 0."""
 
     @classmethod
     def between(cls, source: Peer, destination: Peer) -> Pair:
@@ -125,16 +129,16 @@ class Pair:
 
     @property
     def response_time(self) -> int | None:
-        """The median response time in nanoseconds, the lower one of two medians; None if no request was answered."""
+        """The median response time, or None if none has been measured."""
         # of two medians, the longer one may belong to a request that the capture lacks
         return median_low(self.response_times) if self.response_times else None
 
     def message_captured(self) -> None:
-        """Count a captured message that is no copy of another one."""
+        """Count a captured message. Copies must not be counted."""
         self.messages += 1
 
     def message_missed(self) -> None:
-        """Count a message that was sent, but that the capture lacks."""
+        """Count a message that was sent but not captured."""
         self.missing += 1
 
     def syn_ack_captured(self, *, is_repeated: bool) -> None:
@@ -145,7 +149,7 @@ class Pair:
             self.single_syn_acks += 1
 
     def deliver(self, message: Delivered) -> None:
-        """Put a message into the inbox of its receiver. If it fits there, a request begins to wait for its answer."""
+        """Put a message into its receiver's inbox. If it is a request and there was room, wait for its answer."""
         inbox = self.destination.inbox
         message.departed(self.source.inbox, inbox, self.delay)
         if inbox.put(message) and message.wants_answer:
@@ -154,15 +158,14 @@ class Pair:
     # --- the cluster of a message ---
 
     def syn_named(self, cluster_id: str) -> None:
-        """Record that a Syn has named its cluster, which is also that of its sender and of the rest of the exchange."""
+        """Record a Syn's cluster_id, which also applies to its sender and to the rest of the handshake."""
         self.cluster_id = cluster_id
         self.source.spoke_in(cluster_id)
 
     def cluster_of(self, kind: str | None) -> str | None:
-        """Return the cluster_id of a message from the pair's first address to its second; None if it is unknown.
+        """Return the cluster_id for a message of this type in this pair, or None if it is unknown.
 
-        Only a Syn names its cluster. An Ack belongs to the cluster of the last Syn from the same address, a SynAck or
-        BadCluster to that of the last Syn from the other address. ``kind`` is None if no node can read the header.
+        A message belongs to the cluster of the Syn that began its handshake. ``kind`` is None for an invalid header.
         """
         if kind == "BadCluster" and self.destination.cluster_id:
             return self.destination.cluster_id  # the sender refuses a Syn, because it is in another cluster itself
@@ -175,10 +178,10 @@ class Pair:
     # --- the request of an answer ---
 
     def match_syn(self, heartbeat: int | None, now: int) -> Delivered | None:
-        """Return the Syn that a SynAck answers; None if it was not captured.
+        """Mark the Syn that a SynAck answers as answered, and return it. Return None if it wasn't captured.
 
-        ``heartbeat`` is what the SynAck states for the sender of the Syn; None if that is unknown. Mostly the Syn has
-        the same heartbeat. If no Syn has it, the SynAck answers the latest Syn with a lower heartbeat.
+        ``heartbeat`` is what the SynAck lists for the Syn's sender, or None if we don't know that. The answering node
+        may have heard a newer heartbeat from someone else, so we fall back on the latest Syn with a lower one.
         """
         latest = None
         for request in self.open_requests:
@@ -190,13 +193,7 @@ class Pair:
         return self._take_answer(latest, now, is_certain=False)
 
     def match_syn_ack(self, sections: Iterable[tuple[int, ReadSection]], now: int) -> Delivered | None:
-        """Return the SynAck that an Ack with these sections answers; None if it was not captured.
-
-        Each section starts at 0, or at the max_version in the SynAck's digest. If several SynAcks fit, it is the
-        oldest, but for two exceptions. If the node is near, the SynAck was not overtaken, and not read before the last
-        statement: the Ack of such a SynAck came before the statement and was not captured. And a SynAck that has waited
-        for long is probably lost or late, if there is a newer one.
-        """
+        """Mark the SynAck that an Ack with these sections answers, and return it. Return None if it wasn't captured."""
         starts = [(subject, start) for subject, section in sections if (start := section.from_version_excluded)]
         best = overdue = None
         for request in self.open_requests:
@@ -213,7 +210,7 @@ class Pair:
         return self._take_answer(best, now, is_certain=best is not None and self._has_all_since(best))
 
     def match_refused_syn(self, cluster_id: str | None, now: int) -> Delivered | None:
-        """Return the Syn that a BadCluster from the cluster ``cluster_id`` refuses; None if it was not captured."""
+        """Mark the Syn that a BadCluster from ``cluster_id`` rejects, and return it, or None if it wasn't captured."""
         for request in self.open_requests:
             if request.kind == "Syn" and request.cluster_id != cluster_id:
                 return self._take_answer(request, now)
@@ -224,9 +221,9 @@ class Pair:
         return not self.missing and self.source.inbox.read_uncaptured_or_rounds == request.uncaptured_at_sender
 
     def _take_answer(self, request: Delivered | None, now: int, *, is_certain: bool = True) -> Delivered | None:
-        """Record an answer that came at the time ``now``. Return the answered request; None if it was not captured.
+        """Record an answer to ``request``, which is None if nothing matched, and return the request.
 
-        ``is_certain``: the answer belongs to no other request, so that the response time can be measured.
+        ``is_certain``: the answer can't belong to any other request, so its response time is worth measuring.
         """
         if request is None:
             self.message_missed()
@@ -249,7 +246,7 @@ class Pair:
         return request
 
     def settle(self, request: Delivered, *, is_lost: bool = False, is_unread: bool = False) -> None:
-        """Remember the ``Outcome`` of a request that was answered, or that has waited too long for that."""
+        """Record the ``Outcome`` of a request that was answered, or that has waited too long for an answer."""
         time, is_syn = request.time, request.kind == "Syn"
         response_time = request.read_at - time if request.read_at else None
         is_timed = request.is_timed and response_time != SECOND  # time stamps in whole seconds round a short time up
@@ -287,9 +284,9 @@ class Pair:
             del self.open_requests[0]
 
     def take_unmatched_answer(self, request: Delivered) -> bool:
-        """Give this request an answer that has no known request. Return False if no such answer came after it.
+        """Use up an unmatched answer for this request. Return False if none came after the request.
 
-        If answers overtake each other, they may be matched to the wrong requests, and one answer is left over.
+        When answers overtake each other, we can match them with the wrong requests, and one is left over.
         """
         if not self.unmatched_answers or self.unmatched_answers[-1] < request.time:
             return False
@@ -300,7 +297,8 @@ class Pair:
     def may_be_refused(self, request: Delivered) -> bool:
         """Return whether a BadCluster from another address may have answered this request.
 
-        Address translation, as of a Kubernetes Service, hides who answers, and a BadCluster does not name its sender.
+        Behind NAT, such as a Kubernetes Service, the answer can come from a different address than the Syn went to. A
+        BadCluster has no digest that would identify its sender.
         """
         return request.kind == "Syn" and not self.back.messages and self.source.refused_at >= request.time
 
