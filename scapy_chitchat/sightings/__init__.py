@@ -38,10 +38,10 @@ of a node speaks in both: then the networks are one, routed or tagged in one dir
 address have no entry of that address, another node answers there, as behind the address of a Kubernetes Service. It is
 the one whose heartbeat is higher than ever before in each of them.
 
-*How long messages are held.* ``HELD`` after the latest one. At the beginning of files it is ``FIRST_LOOK``, so that
+*How long messages are held.* ``HOLD_TIME`` after the latest one. At the beginning of files it is ``WARM_UP``, so that
 what the first seconds show is known for the first message. With several captures it is as much longer as their clocks
-are apart, and ``TO_COME`` until the last of them has begun: of a capture whose clock is further ahead, the first
-messages are skipped. Live messages are never held longer than ``HELD``: call ``release`` when nothing comes. A message
+are apart, and ``WAIT_FOR_CAPTURES`` until the last of them has begun: of a capture whose clock is further ahead, the first
+messages are skipped. Live messages are never held longer than ``HOLD_TIME``: call ``release`` when nothing comes. A message
 that is later than that stays late.
 """
 

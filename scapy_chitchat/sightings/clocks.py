@@ -22,15 +22,15 @@ MILLISECOND = 10**6
 SECOND = 1000 * MILLISECOND
 """Nanoseconds."""
 
-SLIGHT = MILLISECOND // 20
+TOLERANCE = MILLISECOND // 20
 """The smallest difference of clocks that is corrected."""
-SET = 50 * MILLISECOND
+MAX_DRIFT = 50 * MILLISECOND
 """The largest drift of a clock between two comparisons. A clock that moved further was set."""
-MAX_COMPARED = 25_000
+MAX_HANDSHAKES = 25_000
 """The number of exchanges, the latest ones, that a capture whose clock is far ahead can still be compared with."""
 _ENOUGH = 20
 """The number of datagrams in two captures that are compared even if all have the same direction."""
-REPORTED = MILLISECOND // 10
+MIN_REPORTED = MILLISECOND // 10
 """The smallest difference of clocks that is reported."""
 
 
@@ -46,7 +46,7 @@ class Statement(NamedTuple):
     """The heartbeat in the Syn that a SynAck answers; 0 for a Syn."""
 
 
-class _SeenTwice(msgspec.Struct):
+class _SharedDatagram(msgspec.Struct):
     """A datagram that both captures of a pair have, with its time by the clock of each."""
 
     in_first: int
@@ -94,7 +94,7 @@ class Clocks:
         self._exchanges: dict[tuple[Direction, int], list[Statement]] = {}
         """The statements by the direction and the heartbeat of the Syn."""
         self._older: dict[tuple[Direction, int], list[Statement]] = {}
-        self._in_both: dict[tuple[int, int], list[_SeenTwice]] = {}
+        self._in_both: dict[tuple[int, int], list[_SharedDatagram]] = {}
         self._answers: dict[tuple[int, int], int] = {}
         """The least time from a Syn in one capture to its answer in another."""
         self._most_ahead: dict[int, int] = {}
@@ -112,7 +112,7 @@ class Clocks:
         """Note a Syn or SynAck, and how its time differs from those of the same exchange in other captures."""
         direction, heartbeat, answered = statement.direction, statement.heartbeat, statement.answered
         key = (direction.back, answered) if answered else (direction, heartbeat)
-        if len(self._exchanges) >= MAX_COMPARED:
+        if len(self._exchanges) >= MAX_HANDSHAKES:
             self._older, self._exchanges = self._exchanges, {}
         exchange = self._exchanges.get(key) or self._older.get(key) or self._exchanges.setdefault(key, [])
         for other in (each for each in exchange if each.capture != statement.capture):
@@ -123,7 +123,7 @@ class Clocks:
             elif other.heartbeat == heartbeat:
                 one, two = (other, statement) if other.capture < statement.capture else (statement, other)
                 in_both = self._in_both.setdefault((one.capture, two.capture), [])
-                in_both.append(_SeenTwice(one.time, two.time, direction))
+                in_both.append(_SharedDatagram(one.time, two.time, direction))
         if len(exchange) < _ENOUGH:
             exchange.append(statement)
 
@@ -148,7 +148,7 @@ class Clocks:
         apart = {pair: difference.ahead for pair, difference in by_pair.items()}
         for capture, ahead in ahead_of_first(apart, self.ahead, self.released).items():
             by = ahead - self.ahead.get(capture, 0)
-            if abs(by) >= SLIGHT:
+            if abs(by) >= TOLERANCE:
                 since = max((difference.since.get(capture, 0) for difference in by_pair.values()), default=0)
                 moved[capture] = ClockChange(by, since)
                 self.ahead[capture] = ahead
@@ -162,7 +162,7 @@ class Clocks:
         ahead = (0, *self.ahead.values())
         return max(ahead) - min(ahead)
 
-    def set_during_capture(self, capture: int, by: int, frame: int) -> None:
+    def correct_jump(self, capture: int, by: int, frame: int) -> None:
         """Correct a capture's clock for ``frame`` and all later frames.
 
         ``by``: the nanoseconds by which the clock was set ahead just before this frame; negative: set back.
@@ -183,10 +183,10 @@ class Clocks:
         for capture, most in sorted(self._most_ahead.items()):
             least = self._least_ahead[capture]
             before = self._inherited.get(capture)
-            if max(abs(each - (before or 0)) for each in (most, least)) < (SET if before else REPORTED):
+            if max(abs(each - (before or 0)) for each in (most, least)) < (MAX_DRIFT if before else MIN_REPORTED):
                 continue
             shown = _difference_text(most)
-            if most - least >= REPORTED and _difference_text(least) != shown:
+            if most - least >= MIN_REPORTED and _difference_text(least) != shown:
                 shown = f"between {_difference_text(least)} and {shown}"
             line = f"{self._name(capture)}: the clock is {shown} (corrected)"
             if capture in self.too_late:
@@ -208,7 +208,7 @@ def _difference_text(nanoseconds: int) -> str:
     return f"{_size_text(nanoseconds)} {'behind' if nanoseconds < 0 else 'ahead'}"
 
 
-def _difference(pair: tuple[int, int], in_both: list[_SeenTwice], known: int | None) -> Difference | None:
+def _difference(pair: tuple[int, int], in_both: list[_SharedDatagram], known: int | None) -> Difference | None:
     """Return how far the second clock of a pair of captures is ahead of the first; None if more datagrams are needed.
 
     ``in_both``: the datagrams that both captures have.
@@ -221,7 +221,7 @@ def _difference(pair: tuple[int, int], in_both: list[_SeenTwice], known: int | N
     if known is not None and len(in_both) < _ENOUGH and not any(each.back in by_direction for each in by_direction):
         return None
     least, *_, most = sorted([median(delays) for delays in by_direction.values()] * 2)
-    if known is not None and most - least > SET and least - SLIGHT <= known <= most + SLIGHT:
+    if known is not None and most - least > MAX_DRIFT and least - TOLERANCE <= known <= most + TOLERANCE:
         return Difference(known, {})
     # the clock was set between the last datagram before the step and the first one after it
     before, after = in_both[start - 1], in_both[start]
@@ -237,7 +237,7 @@ def _first_after_step(apart: Sequence[int]) -> int:
     """
     size = max(apart) - min(apart)
     step = next((index for index, difference in enumerate(apart) if abs(difference - apart[0]) > size / 2), 0)
-    if size < SET or not step:
+    if size < MAX_DRIFT or not step:
         return 0
     sides = apart[:step], apart[step:]
     # slow datagrams make single differences larger, but not all of them from one on

@@ -13,7 +13,7 @@ from scapy_chitchat.capture import CapturedMessage, CaptureError
 from scapy_chitchat.records.outlines import heartbeat_of, outline
 from scapy_chitchat.sightings.clocks import MILLISECOND, SECOND, ClockChange, Clocks, Statement
 from scapy_chitchat.sightings.copies import Copies
-from scapy_chitchat.sightings.endpoints import Direction, Endpoint, NodeEndpoints, Sighting, ends_of
+from scapy_chitchat.sightings.endpoints import Direction, Endpoint, NodeEndpoints, Sighting, direction_key
 from scapy_chitchat.util.text import counted
 from scapy_chitchat.wire.headers import stated_type
 from scapy_chitchat.wire.protocol import MessageType
@@ -21,23 +21,23 @@ from scapy_chitchat.wire.protocol import MessageType
 if TYPE_CHECKING:
     from scapy_chitchat.records.outlines import Digest
 
-HELD = 20 * MILLISECOND
+HOLD_TIME = 20 * MILLISECOND
 """How long a message is held."""
-HELD_BY_SEVERAL = 150 * MILLISECOND
+TRAVEL_TIME = 150 * MILLISECOND
 """How much longer it is held if there are several captures: a datagram reaches the second one later."""
-FIRST_LOOK = 3 * SECOND
+WARM_UP = 3 * SECOND
 """How long the first message of a capture is held, so that what the next seconds show is known for it, too."""
-TO_COME = 10 * SECOND
+WAIT_FOR_CAPTURES = 10 * SECOND
 """How long messages are held until the last of several captures has begun, and its clock is known."""
-COMPARED_EVERY = SECOND
+REVIEW_INTERVAL = SECOND
 """The time between two comparisons of clocks."""
 MAX_HELD, MAX_BYTES = 20_000, 32 << 20
 """The largest number of messages that are held, whatever their times are, and of their bytes."""
-MAX_VALUES = 500_000
+MAX_CACHED_VALUES = 500_000
 """The largest number of values from digests that are kept, so that the engine need not read them again."""
 DISORDER = 100 * MILLISECOND
 """How much older than the frame before a frame may be. If it is older, the clock may have been set back."""
-SILENCE = 3 * SECOND
+MAX_FORWARD_STEP = 3 * SECOND
 """The longest time without a message after which the clock cannot have been set ahead."""
 MAX_UNDECIDED = 20
 """How many messages may pass until one shows whether the clock was set."""
@@ -93,8 +93,8 @@ class Sightings:
         self._expected = len(captures)
         self._compares = not live and self._expected != 1
         """True if there are several captures, or may be."""
-        self._hold = HELD if live else NEVER
-        self._next_look = NEVER if live else 0
+        self._hold = HOLD_TIME if live else NEVER
+        self._next_review = NEVER if live else 0
         """When to compare the clocks again, and to decide how long messages are held."""
         self._corrects = False
         """True once a message may have another time or address than its sighting."""
@@ -116,7 +116,7 @@ class Sightings:
         """Add the next captured message, and return any messages that are now ready, in the order they were sent."""
         datagram = message.datagram
         data, capture = datagram.data, datagram.capture
-        direction = self._endpoints.directions.get(ends_of(datagram)) or self._endpoints.direction(datagram)
+        direction = self._endpoints.directions.get(direction_key(datagram)) or self._endpoints.direction(datagram)
         sender = direction.sender
         now = datagram.nanoseconds
         kind = stated_type(data)
@@ -136,7 +136,7 @@ class Sightings:
         if last is None:
             last = now
             self._begin_capture(now)
-        if not -DISORDER < now - last < SILENCE:
+        if not -DISORDER < now - last < MAX_FORWARD_STEP:
             now = self._time_after_gap(sender, heartbeat, last, now, message)
         self._last[capture] = now
         if heartbeat:
@@ -144,10 +144,10 @@ class Sightings:
         self._number = number = self._number + 1
         self._bytes += len(data)
         self._insert(Sighting(now, number, message, direction, kind, heartbeat, answered))
-        if now >= self._next_look:
+        if now >= self._next_review:
             self._compare_clocks(now)
         elif self._learnt and self._hold != NEVER:
-            self._arrange_again({})
+            self._rebuild({})
         due = self._latest - self._hold
         if self._held[0].time < due or self._bytes > MAX_BYTES or len(self._held) > MAX_HELD:
             return self._release(due)
@@ -187,16 +187,16 @@ class Sightings:
         if digest is None:
             return 0, 0
         layout, numbers = digest
-        if len(numbers) * len(self._held) < MAX_VALUES:
+        if len(numbers) * len(self._held) < MAX_CACHED_VALUES:
             message.outline = read
         index = self._indexes.get(layout) or self._index(digest)
         sender, receiver = direction.sender, direction.receiver
         own, others = index.get(sender.address, ()), index.get(receiver.address, ())
-        entry = own[0] if len(own) == 1 else sender.sender_among(own, digest)
+        entry = own[0] if len(own) == 1 else sender.entry_as_sender(own, digest)
         answered_entry = others[0] if len(others) == 1 else receiver.likeliest_entry(others, digest)
         heartbeat = answered = 0
         if entry is not None:
-            heartbeat = heartbeat_of((layout, numbers), entry) + sender.offset_of(layout.heads[entry])
+            heartbeat = heartbeat_of((layout, numbers), entry) + sender.activate(layout.heads[entry])
         if read.type == "SynAck" and answered_entry is not None:
             answered = heartbeat_of((layout, numbers), answered_entry) + receiver.generations.get(
                 layout.heads[answered_entry], 0
@@ -205,10 +205,10 @@ class Sightings:
         if len(endpoints.networks) > 1:
             entries = (entry, answered_entry) if answered else (entry,)
             generations = [layout.heads[known] for known in entries if known is not None]
-            self._learnt |= endpoints.joins_networks(datagram.network, generations)
+            self._learnt |= endpoints.merge_networks(datagram.network, generations)
         if entry is None:
             asked = _digest(receiver.syn, message.limit) if answered else None
-            self._learnt |= endpoints.is_translated(direction, digest, asked, data)
+            self._learnt |= endpoints.learn_translation(direction, digest, asked, data)
         return heartbeat, answered
 
     def _index(self, digest: Digest) -> dict[str, tuple[int, ...]]:
@@ -227,27 +227,27 @@ class Sightings:
 
     def _begin_capture(self, now: int) -> None:
         """Plan when to compare the clocks, because a capture begins at ``now``, in nanoseconds since 1970."""
-        if self._next_look != NEVER or self._last:
-            self._next_look = now + FIRST_LOOK
+        if self._next_review != NEVER or self._last:
+            self._next_review = now + WARM_UP
         if self._last:
             self._hold, self._compares = NEVER, True
-            self._uncertain_until = now + TO_COME + 2 * self._clocks.spread()
+            self._uncertain_until = now + WAIT_FOR_CAPTURES + 2 * self._clocks.spread()
 
     def _compare_clocks(self, now: int) -> None:
         """Compare the clocks of the captures, and decide how long messages wait for earlier ones from then on."""
         moved = self._clocks.compare()
         # a datagram of this moment may be ``spread`` further on in the other capture
         spread = self._clocks.spread()
-        self._next_look = now + COMPARED_EVERY
-        self._hold = TO_COME + 2 * spread
+        self._next_review = now + REVIEW_INTERVAL
+        self._hold = WAIT_FOR_CAPTURES + 2 * spread
         is_certain = now > self._uncertain_until or self._clocks.compared.issuperset(self._last)
         if len(self._last) >= self._expected and is_certain:
             self._compares = len(self._last) > 1
-            self._hold = HELD_BY_SEVERAL + 2 * (COMPARED_EVERY + spread) if self._compares else HELD
+            self._hold = TRAVEL_TIME + 2 * (REVIEW_INTERVAL + spread) if self._compares else HOLD_TIME
             if not self._compares:
-                self._next_look = NEVER
+                self._next_review = NEVER
         if moved or self._learnt:
-            self._arrange_again(moved)
+            self._rebuild(moved)
 
     def _time_after_gap(self, sender: Endpoint, heartbeat: int, last: int, now: int, message: CapturedMessage) -> int:
         """Return the corrected time of a message if its time ``now`` is far from ``last``, the time of the one before.
@@ -264,20 +264,20 @@ class Sightings:
         self._undecided = 0
         rise = heartbeat - sender.heartbeat
         interval = sender.interval()
-        if rise < 0 and now < last - SILENCE:
+        if rise < 0 and now < last - MAX_FORWARD_STEP:
             self._clocks.out_of_order(capture, last - now, message.datagram.frame)
         if rise < 0 or (now > last and (not interval or 2 * rise * interval > now - last)):
             return now
-        if now > last and abs(now - sender.heartbeat_at) < SILENCE:  # another capture had no gap
+        if now > last and abs(now - sender.heartbeat_at) < MAX_FORWARD_STEP:  # another capture had no gap
             return now
         real = last
         if stated_type(message.datagram.data) == SYN:  # one interval after the round before
             real = max(last, round(sender.last_syn + interval))
-        self._clocks.set_during_capture(capture, now - real, message.datagram.frame)
+        self._clocks.correct_jump(capture, now - real, message.datagram.frame)
         self._corrects = True
         return real
 
-    def _arrange_again(self, moved: Mapping[int, ClockChange]) -> None:
+    def _rebuild(self, moved: Mapping[int, ClockChange]) -> None:
         """Sort the waiting messages again, because clocks were corrected, or other nodes proved to be their senders.
 
         ``moved``: the new corrections of the clocks, by the index of the capture.
@@ -325,7 +325,7 @@ class Sightings:
         """Return all the messages that are still being held back. Call this at the end of the captures."""
         moved = self._clocks.compare()
         if moved or self._learnt:
-            self._arrange_again(moved)
+            self._rebuild(moved)
         return self._release(self._latest + 1)
 
     def _release(self, until: int) -> list[CapturedMessage]:
@@ -363,7 +363,7 @@ class Sightings:
         if self._compares and self._is_too_late(time, message.datagram.capture):
             return
         copies = self._copies
-        if copies.exist and copies.has(sighting):
+        if copies.exist and copies.detect(sighting):
             return
         if heartbeat:
             sender.stated, sender.stated_at, sender.read = heartbeat, time, 0
@@ -383,7 +383,7 @@ class Sightings:
                     pass  # it may have been a copy
                 if answered == back.asked:
                     back.open = max(0, back.open - 1)
-                direction.unconfirmed += 1
+                direction.unanswered_syn_acks += 1
                 direction.answered_at = time
             elif kind == ACK:
                 if time >= sender.stated_at:  # otherwise the last statement went first
@@ -397,10 +397,10 @@ class Sightings:
                         pass
                     sender.read += 1
                 if time > back.answered_at + DISORDER:
-                    back.unconfirmed = 0  # the last SynAcks were lost, or their Acks
-                while not back.unconfirmed and self._append_earlier(_still_held(back, SYN_ACK, 0), sent_at, out):
+                    back.unanswered_syn_acks = 0  # the last SynAcks were lost, or their Acks
+                while not back.unanswered_syn_acks and self._append_earlier(_still_held(back, SYN_ACK, 0), sent_at, out):
                     pass
-                back.unconfirmed = max(0, back.unconfirmed - 1)
+                back.unanswered_syn_acks = max(0, back.unanswered_syn_acks - 1)
             elif kind == _BAD_CLUSTER:
                 while not back.open and self._append_earlier(_still_held(back, SYN, 0), sent_at, out):
                     pass

@@ -46,8 +46,8 @@ def test_no_more_is_held_than_may_be(monkeypatch: pytest.MonkeyPatch, bound: str
 
 @pytest.mark.parametrize(("late", "place"), [(29, 2), (31, 0)])
 def test_a_clock_was_set_where_all_datagrams_differ_from_then_on(late: int, place: int) -> None:
-    assert _first_after_step([each * clocks.SET for each in (0, late, 120, 120)]) == place
-    assert _first_after_step([0, clocks.SET - 1]) == 0
+    assert _first_after_step([each * clocks.MAX_DRIFT for each in (0, late, 120, 120)]) == place
+    assert _first_after_step([0, clocks.MAX_DRIFT - 1]) == 0
 
 
 @pytest.mark.parametrize("depth", [0, 1])
@@ -92,5 +92,5 @@ def test_of_two_runs_at_one_address_the_younger_speaks_until_the_other_one_rises
         said = digest({A: (heartbeat, 0, 0), again: (3, 0, 0)})
         read = outline(encode(Syn(cluster_id="c", digest=said)), 1 << 20).digest
         assert read is not None
-        peers.append(endpoint.sender_among((0, 1), read))
+        peers.append(endpoint.entry_as_sender((0, 1), read))
     assert peers == [1, 0]

@@ -208,8 +208,8 @@ def test_what_was_expected_and_never_came_hides_nothing_later():
         return Sighting(START + later * MS, later, gossip.sent[2], direction, kind=2, heartbeat=0, answered=0)
 
     copies = Copies()
-    assert not copies.has(sighting(0))
-    assert not copies.has(sighting(1000))
+    assert not copies.detect(sighting(0))
+    assert not copies.detect(sighting(1000))
 
 
 # --- clocks ---

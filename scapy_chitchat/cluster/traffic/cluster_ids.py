@@ -35,7 +35,7 @@ class Exchanges:
         kind = type_of(data)
         if kind is MessageType.Syn:
             # a node sends the same Syn to several peers in a round
-            cluster_id = sender.cluster_id if data == sender.last_data else _cluster_id_in(captured)
+            cluster_id = sender.cluster_id if data == sender.last_syn_data else _cluster_id_in(captured)
             if cluster_id is not None:
                 pair.syn_named(cluster_id)
                 sender.sent_syn(data)

@@ -52,14 +52,14 @@ class MessageContents(NamedTuple):
     """The sections of the delta, as (subject, section) pairs."""
 
 
-_LARGE = 1 << 15
+_LARGE_SYN_ACK = 1 << 15
 """The length from which a SynAck may have a digest near the limit."""
 
 
 def digest_size(syn_ack: CapturedMessage) -> int:
     """Return the size of a SynAck's digest in bytes. For a small SynAck, the size of the message is close enough."""
     length = len(syn_ack.data)
-    if length < _LARGE:
+    if length < _LARGE_SYN_ACK:
         return length
     record = decode(syn_ack.data, limit=syn_ack.limit)  # the message would keep its records, at ten times its size
     assert isinstance(record, SynAck)

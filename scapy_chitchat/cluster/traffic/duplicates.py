@@ -17,7 +17,7 @@ from collections import deque
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.traffic.requests import Pair
 
-_MAX_COPIED = 100_000
+_MAX_REMEMBERED = 100_000
 """The number of messages of which a copy may come."""
 
 
@@ -31,13 +31,13 @@ class CopyFilter:
         self.count = 0
         """The number of copies detected."""
 
-    def has(self, pair: Pair, data: bytes, kind: str, now: int) -> bool:
+    def detect(self, pair: Pair, data: bytes, kind: str, now: int) -> bool:
         """Return whether the capture already has this message between the same addresses. If not, remember it."""
         is_syn_ack = kind == "SynAck"
         if not is_syn_ack and not self._expects_copies(pair):
             return False
         recent, waiting = self._recent, self._waiting
-        while recent and (recent[0][0] < now - SECOND or len(recent) > _MAX_COPIED):
+        while recent and (recent[0][0] < now - SECOND or len(recent) > _MAX_REMEMBERED):
             time, old = recent.popleft()
             since, is_single = waiting.get(old, (0, False))
             if since == time:

@@ -31,9 +31,9 @@ MAX_MESSAGES = 1024
 """The most messages that can wait at one node. This is more than a real socket buffer holds."""
 MAX_BYTES = 1 << 20
 """The same limit for the total size of the waiting messages."""
-_SEVERAL = 4
+_DELAY_FACTOR = 4
 """How many times the least delay a message from far may take."""
-_OVERTAKEN = 1_000_000_000
+_LOST_AFTER = 1_000_000_000
 """The nanoseconds after which a message that others have overtaken is lost."""
 
 
@@ -147,7 +147,7 @@ class Inbox:
         """The number of messages that were read, but not captured."""
         self.read_uncaptured_or_rounds = 0
         """The same, but including heartbeat increases that could also be rounds in which the node sent no Syn."""
-        self._read_before_captured = 0
+        self._unexplained_reads = 0
         """How many of these may still turn out to be captured messages, for example if frames are out of order."""
         self.captured_in_a_row = 0
         """The number of captured messages that were read since the last uncaptured one."""
@@ -171,13 +171,13 @@ class Inbox:
     def heartbeat_rose_unexplained(self, rise: int) -> None:
         """Record that the node's heartbeat increased by ``rise`` more than captured messages and rounds explain."""
         self.read_uncaptured_or_rounds += rise
-        self._read_before_captured += rise
+        self._unexplained_reads += rise
 
     def take_unexplained_read(self) -> bool:
         """Use one step of that increase to explain a message that seems unread. Return False if none is left."""
-        if not self._read_before_captured:
+        if not self._unexplained_reads:
             return False
-        self._read_before_captured -= 1
+        self._unexplained_reads -= 1
         return True
 
     def put(self, message: Delivered) -> bool:
@@ -216,7 +216,7 @@ class Inbox:
         read: list[Delivered] = []
         waiting: list[Delivered] = []
         skipped: list[Delivered] = []
-        longest_delay = _SEVERAL * max(message.arrives - message.time for message in messages)
+        longest_delay = _DELAY_FACTOR * max(message.arrives - message.time for message in messages)
         for place, message in enumerate(messages):
             if message.read_at or id(message) in chosen:
                 read.append(message)
@@ -224,7 +224,7 @@ class Inbox:
                 waiting.append(message)
             else:
                 message.overtaken = message.time + longest_delay <= now
-                if message.time + _OVERTAKEN >= now:
+                if message.time + _LOST_AFTER >= now:
                     waiting.append(message)
                 elif not message.may_be_ignored:
                     skipped.append(message)

@@ -44,7 +44,7 @@ class Peer:
     """The inbox belongs to the address, because messages can arrive before we know who will read them."""
     candidates: dict[int, int] | None = None
     """For a translated address, the generations that could be the sender, with their last heartbeats."""
-    last_data: bytes = b""
+    last_syn_data: bytes = b""
     """The bytes of the last Syn from here."""
     last_syn: MessageContents | None = None
     """The decoded form of ``last_syn_data``."""
@@ -55,7 +55,7 @@ class Peer:
 
     def sent_syn(self, data: bytes, contents: MessageContents | None = None) -> None:
         """Remember a new Syn from here, so that its repeats to other peers need not be decoded."""
-        self.last_data, self.last_syn = data, contents
+        self.last_syn_data, self.last_syn = data, contents
 
     def spoke_in(self, cluster_id: str) -> None:
         """Record that a digest from here belongs to this cluster."""
@@ -100,7 +100,7 @@ class Peers:
 
     def __init__(self, roster: Roster) -> None:
         self._ids = roster.ids
-        self._advertising = roster.by_address
+        self._advertisers = roster.by_address
         self._by_address: dict[tuple[str, int, str], Peer] = {}
         self._advertised: dict[tuple[str, str], int] = {}
         """The last generation that spoke, by the address that it advertises and its network."""
@@ -154,7 +154,7 @@ class Peers:
 
     def advertising(self, address: str) -> Sequence[int]:
         """Return the generations that advertise an address, in order of first appearance."""
-        return self._advertising.get(address, ())
+        return self._advertisers.get(address, ())
 
     def sharing_address(self, generation: int) -> Sequence[int]:
         """Return all generations that advertise the address of this one, including itself."""
@@ -169,7 +169,7 @@ class Peers:
         """Return the generation that sends from an address, or else the newest one that advertises it."""
         if peer.generation is not None:
             return peer.generation
-        advertising = self._advertising.get(peer.address, ())
+        advertising = self._advertisers.get(peer.address, ())
         return max(advertising, key=lambda each: self._ids[each].generation_id, default=None)
 
     # --- the sender of a digest ---
@@ -183,7 +183,7 @@ class Peers:
                 return None  # on several hosts, each node reaches itself at this address, not its owner
         if known is not None and known in digest.places and self._ids[known].gossip_advertise_addr != peer.address:
             return known
-        advertising, places = self._advertising.get(peer.address, ()), digest.places
+        advertising, places = self._advertisers.get(peer.address, ()), digest.places
         if len(advertising) <= len(places):
             found = [generation for generation in advertising if generation in places]
         else:  # thousands of generations had this address
@@ -192,7 +192,7 @@ class Peers:
         if len(found) == 1:
             (sender,) = found
         elif found:
-            sender = self._choose_rising(peer, found, digest, lives)
+            sender = self._choose_among(peer, found, digest, lives)
         elif len(digest) == 1:
             (sender,) = digest
         else:
@@ -215,7 +215,7 @@ class Peers:
         self._pairs = {ends: pair for ends, pair in self._pairs.items() if second not in ends}
         return kept
 
-    def _choose_rising(
+    def _choose_among(
         self, peer: Peer, generations: list[int], digest: Digest, lives: Mapping[int, SignsOfLife]
     ) -> int:
         """Return which of several generations with the same address speaks there: the one whose heartbeat is new.
@@ -243,7 +243,7 @@ class Peers:
 
     def syn_bytes(self) -> dict[int, int]:
         """Return the number of bytes of each generation's last Syn."""
-        return {one.generation: len(one.last_data) for one in self._by_address.values() if one.generation is not None}
+        return {one.generation: len(one.last_syn_data) for one in self._by_address.values() if one.generation is not None}
 
     # --- memory ---
 

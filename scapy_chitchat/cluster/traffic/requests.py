@@ -31,19 +31,19 @@ LATEST = 10 * SECOND
 """The longest that we assume a datagram can be delayed."""
 _MAX_UNMATCHED = 64
 """The number of answers without a known request that are remembered."""
-_FAR = 5 * MILLISECOND
+_MIN_DELAY = 5 * MILLISECOND
 """The response time above which a node is far."""
-_FARTHEST = SECOND
+_MAX_DELAY = SECOND
 """The response time above which a node is not far, but catches up after a pause."""
 _MOMENT = 50 * MILLISECOND
 """The time after a measured answer in which no other is measured: a node that stalled answers many at once."""
-_MAX_TIMES = 15
+_MAX_RESPONSE_TIMES = 15
 """The number of response times that are kept."""
-_ENOUGH = 5
+_DELAY_SAMPLES = 5
 """The number of last answers that show how far a node is. A link may become slow."""
 _MAX_OUTCOMES = 128
 """The number of requests of a pair whose outcomes are remembered."""
-FITS_ALWAYS = 1200
+MAX_SAFE_SIZE = 1200
 """The bytes up to which no network drops a message for its size. IPv6 demands 1,280 with the headers."""
 RECENT = 120 * SECOND
 """Losses and late answers older than this belong to an earlier incident."""
@@ -202,12 +202,12 @@ class Pair:
                 if all(digest.max_version_of(subject) == start for subject, start in starts):
                     if self.delay or not (request.settled or request.overtaken):
                         if now - request.time <= 4 * self.delay + _MOMENT:
-                            return self._take_answer(request, now, is_certain=self._has_all_since(request))
+                            return self._take_answer(request, now, is_certain=self._captured_all_since(request))
                         overdue = overdue or request
                     elif best is None or (best.settled and not request.settled):
                         best = request
         best = overdue or best
-        return self._take_answer(best, now, is_certain=best is not None and self._has_all_since(best))
+        return self._take_answer(best, now, is_certain=best is not None and self._captured_all_since(best))
 
     def match_refused_syn(self, cluster_id: str | None, now: int) -> Delivered | None:
         """Mark the Syn that a BadCluster from ``cluster_id`` rejects, and return it, or None if it wasn't captured."""
@@ -216,7 +216,7 @@ class Pair:
                 return self._take_answer(request, now)
         return self._take_answer(None, now)
 
-    def _has_all_since(self, request: Delivered) -> bool:
+    def _captured_all_since(self, request: Delivered) -> bool:
         """Return whether the capture has all messages that a request's sender has read since, and so all answers."""
         return not self.missing and self.source.inbox.read_uncaptured_or_rounds == request.uncaptured_at_sender
 
@@ -239,10 +239,10 @@ class Pair:
             self.next_sample = now + _MOMENT
             times, response_time = self.response_times, now - request.time
             times.append(response_time)
-            del times[:-_MAX_TIMES]
-            if response_time > _FAR or self.delay:
-                fastest = min(times[-_ENOUGH:])
-                self.delay = fastest if _FAR < fastest < _FARTHEST and len(times) >= _ENOUGH else 0
+            del times[:-_MAX_RESPONSE_TIMES]
+            if response_time > _MIN_DELAY or self.delay:
+                fastest = min(times[-_DELAY_SAMPLES:])
+                self.delay = fastest if _MIN_DELAY < fastest < _MAX_DELAY and len(times) >= _DELAY_SAMPLES else 0
         return request
 
     def settle(self, request: Delivered, *, is_lost: bool = False, is_unread: bool = False) -> None:
@@ -254,7 +254,7 @@ class Pair:
             time,
             response_time,
             is_timed,
-            request.length > FITS_ALWAYS,
+            request.length > MAX_SAFE_SIZE,
             is_syn and request.version > 0,
             self.back.messages,
             is_lost,
@@ -303,15 +303,15 @@ class Pair:
         return request.kind == "Syn" and not self.back.messages and self.source.refused_at >= request.time
 
 
-_MIN_PATIENCE = SECOND
+_MIN_TIMEOUT = SECOND
 """The shortest time after which a request counts as unanswered."""
-_PATIENT_ROUNDS = 3
+_TIMEOUT_ROUNDS = 3
 """The number of rounds after which a request counts as unanswered."""
 _MAX_REQUESTS = 100_000
 """The number of requests that can wait."""
 
 
-class OpenRequests:
+class RequestTimeouts:
     """The requests of the whole capture that wait for an answer, oldest first."""
 
     def __init__(self) -> None:
@@ -322,8 +322,8 @@ class OpenRequests:
 
     def add(self, request: Delivered, pair: Pair, interval: int) -> None:
         """Add a Syn or SynAck to the open requests. It may wait for its answer for some gossip rounds."""
-        patience = _PATIENT_ROUNDS * interval
-        due = request.time + (patience if patience > _MIN_PATIENCE else _MIN_PATIENCE)
+        patience = _TIMEOUT_ROUNDS * interval
+        due = request.time + (patience if patience > _MIN_TIMEOUT else _MIN_TIMEOUT)
         self._due.append((due, request, pair))
         if len(self._due) > _MAX_REQUESTS:
             self._due.popleft()
