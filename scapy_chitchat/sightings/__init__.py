@@ -4,45 +4,53 @@
     for message in sent_messages(read_messages(["host-a.pcap", "host-b.pcap"])):
         cluster.feed(message)
 
-Read reorder_buffer.py first: its class ``Sightings`` uses the other modules.
+The problem
+-----------
 
-A frame in a capture is a *sighting* of a datagram. Captures show some datagrams several times, some out of order, some
-under other addresses, and all of them by the clock of the host that captured. Code that draws conclusions from the
-order of messages, as the cluster engine does, takes that for faults of healthy nodes. So the sightings are held for
-some milliseconds (reorder_buffer.py), and released as messages: each once, in an order in which they can have been
-sent, with their times on one clock and the addresses of the nodes themselves.
+A capture doesn't show what was sent, only what the capturing host saw. We call each appearance of a datagram in a
+capture a *sighting*. One datagram can have several sightings, which may be out of order, carry a translated address, or
+be timestamped by a wrong clock. The cluster engine draws its conclusions from the order of messages, so it would blame
+healthy nodes for all of this.
 
-All of it rests on one fact. **A node raises its own heartbeat for each gossip round and for each message that it
-reads, and states it in every Syn and SynAck.** It follows:
+The approach
+------------
 
-*Order.* The heartbeats of a sender rise. A SynAck repeats the heartbeat of the Syn that it answers, and follows it.
-A BadCluster follows a Syn, an Ack follows a SynAck, and a node acknowledges no more than it has read by its next
-statement. A sighting that can only have been before another one goes first. All others keep the order of their times: a
-capture in a possible order is released as it is, the very same objects.
+``Sightings`` holds each sighting back for a short time, and then *releases* it with the time and addresses corrected,
+unless it is a *copy* of a message that was already released. A clean capture passes through unchanged.
 
-*Copies* (copies.py). A SynAck never repeats, since its sender has read a Syn before it. Equal ones within a moment
-are copies of one datagram, and show how many copies the capture has of that direction: at a pod, a bridge and a
-network card there are three. So many equal Syns or Acks are one message; more are several, as nodes do send equal
-ones. Equal datagrams that are milliseconds apart were doubled by the network or sent again. The receiver reads them
-twice, and they stay two messages. If nearly every SynAck of two nodes comes twice, the capture was made before and
-behind a slow link; the cluster engine drops the second ones (cluster/traffic/duplicates.py).
+The corrections rest on one property of chitchat: **a node adds one to its own heartbeat for each gossip round and for
+each message that it reads, and sends that heartbeat in every Syn and SynAck.** So heartbeats work as sequence numbers.
+They show in which order a node sent its messages, which Syn a SynAck answers, and roughly how much time has passed.
 
-*Clocks* (clocks.py). A message that is in two captures passed both within a moment, so the difference of its times is
-that of the clocks. It arrives later than it is sent: the middle between both directions of two nodes takes that out.
-Where no datagram is in two captures, an answer in one comes after its request in the other, in both directions.
-Clocks are compared when a capture begins, and every few seconds. Where time jumps within one capture and heartbeats
-rose by fewer than the rounds of that time, the clock was set and not the capture interrupted.
+An example
+----------
 
-*Endpoints* (endpoints.py). Equal addresses in two VLANs or virtual networks are two nodes, unless the same generation
-of a node speaks in both: then the networks are one, routed or tagged in one direction only. Where the digests from an
-address have no entry of that address, another node answers there, as behind the address of a Kubernetes Service. It is
-the one whose heartbeat is higher than ever before in each of them.
+Node A does a handshake with node B, and both hosts capture it. B's clock is 40 ms ahead, and a datagram takes 1 ms::
 
-*How long messages are held.* ``HOLD_TIME`` after the latest one. At the beginning of files it is ``WARM_UP``, so that
-what the first seconds show is known for the first message. With several captures it is as much longer as their clocks
-are apart, and ``WAIT_FOR_CAPTURES`` until the last of them has begun: of a capture whose clock is further ahead, the first
-messages are skipped. Live messages are never held longer than ``HOLD_TIME``: call ``release`` when nothing comes. A message
-that is later than that stays late.
+    message                    a.pcap    b.pcap    difference
+    Syn     A > B  A=101        0 ms     41 ms     41 ms
+    SynAck  B > A  A=101 B=57   2 ms     41 ms     39 ms
+    Ack     A > B               2 ms     43 ms
+
+Merged by timestamp, this looks like two handshakes. But the heartbeats show that both files contain the same Syn and
+the same SynAck. Their timestamps differ by 41 ms in one direction and by 39 ms in the other, so the clocks are 40 ms
+apart. We subtract that from b.pcap, release the first sighting of each message, and drop the other three as copies.
+
+Where to look
+-------------
+
+Read reorder_buffer.py first. It takes each sighting through these steps:
+
+1. addressing.py finds the sender and the receiver, seeing through VLANs and NAT. endpoints.py has the state that we
+   keep for them.
+2. heartbeats.py reads the heartbeats from the digest.
+3. clocks.py corrects the timestamp. clock_offsets.py measures the offset between two captures, and clock_jumps.py
+   notices when a clock is set in the middle of a capture.
+4. The sighting waits in the buffer.
+5. ordering.py releases it, after any message that must have been sent before it. copies.py drops the copies, and
+   explains how it relates to the project's two other duplicate filters.
+
+All times and durations are in nanoseconds. A capture is identified by its index in the list of captures.
 """
 
 from scapy_chitchat.sightings.reorder_buffer import Sightings, sent_messages

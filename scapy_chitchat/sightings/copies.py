@@ -1,139 +1,202 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Find out which sightings are copies of one datagram."""
+"""Decides which sightings are copies of a datagram that we have already released.
+
+We can't just drop identical datagrams, because nodes really do send identical Syns and Acks. But a node never sends
+the same SynAck twice, since it has just read a Syn and so has a new heartbeat. That makes SynAcks our yardstick: the
+number of times that a capture shows a SynAck is its *multiplicity* for all datagrams in that direction.
+
+For example, a capture on all interfaces of a Kubernetes host sees each datagram at the pod, the bridge and the network
+card. A *burst* is a run of identical datagrams in quick succession::
+
+    a burst of 3 SynAcks    1 message, so the multiplicity is 3
+    a burst of 3 Acks       1 message
+    a burst of 6 Acks       2 messages
+
+That deals with copies within one capture. What is left may still be a copy of a datagram from another capture, so we
+also remember which captures have shown each released datagram.
+
+Why there are three duplicate filters
+-------------------------------------
+
+They run at different stages, and have different evidence to go on:
+
+- capture/duplicates.py is the optional ``drop_duplicates`` filter of the capture reader. It sees IP identifications
+  and link headers, but has to decide on each frame at once. The cluster analysis turns it off, because we need all the
+  copies in order to count them.
+- This module sees sightings after their clocks and addresses have been corrected, and can look ahead in the buffer.
+- cluster/traffic/duplicates.py handles what we leave alone: repeats within one capture that are more than BURST_GAP
+  apart. Those are usually real, and the receiver reads both. Only statistics over many SynAcks can show otherwise.
+"""
 
 from __future__ import annotations
 
 from collections import OrderedDict, deque
 from statistics import median_high
-from typing import TYPE_CHECKING
 
 import msgspec
 
-from scapy_chitchat.wire.protocol import MessageType
+from scapy_chitchat.sightings.endpoints import SYN_ACK, Direction, Sighting
+from scapy_chitchat.sightings.units import MILLISECOND, SECOND
 
-if TYPE_CHECKING:
-    from scapy_chitchat.sightings.endpoints import Direction, Sighting
-
-BURST_GAP = 10**6
-"""The longest time in nanoseconds between two copies of a datagram in one capture. An equal one that comes later was
-sent again, or doubled by the network, and the receiver reads it twice."""
+BURST_GAP = MILLISECOND
+"""The longest pause within a burst. With a longer one, we would also drop datagrams that the network duplicated, which
+the receiver really does read twice."""
 MAX_UNFRAGMENTED = 1300
-"""The bytes up to which a datagram is certainly not fragmented. Copied fragments may become fewer whole datagrams."""
-REMEMBER_FOR = 10**9
-"""The nanoseconds for which a datagram is remembered, because it reaches the host of another capture later."""
-
+"""Larger SynAcks may have been fragmented, so they don't count toward the multiplicity. Three copies of each fragment
+don't always reassemble into three datagrams."""
+REMEMBER_FOR = SECOND
+"""How long we remember a datagram. This has to cover the time that it takes to reach another capturing host."""
 MAX_REMEMBERED = 20_000
-"""The number of different datagrams that are remembered."""
-_MULTIPLICITY_WINDOW = 9
-"""The number of SynAcks of a direction whose copies are counted."""
+"""Limits memory use: the number of distinct datagrams that we remember."""
 _MAX_IDENTICAL = 32
-"""The number of equal datagrams that are remembered."""
+"""Limits the work per sighting: the number of identical messages that we try to match with another capture."""
+_MULTIPLICITY_WINDOW = 9
+"""The number of recent SynAcks that determine the multiplicity. More would resist outliers better, but adapt slower."""
 
 
 class _SentDatagram(msgspec.Struct):
-    """A datagram that was released: its time, and the captures that have shown it."""
+    """A datagram that has been released, and the captures that have shown it so far."""
 
     time: int
     captures: set[int]
 
 
 class _Burst(msgspec.Struct):
-    """Sightings that follow each other quickly in one capture: the time of the last one, and their number."""
-
-    time: int
-    count: int
+    last_time: int
+    length: int
 
 
 class _History(msgspec.Struct):
-    """The datagrams with equal bytes that one node has sent to another."""
+    """The recent sightings of the same bytes in the same direction."""
 
-    time: int = 0
-    """The time of the last sighting."""
+    last_time: int = 0
     sent: list[_SentDatagram] = []
-    """The recent ones that were released."""
     bursts: dict[int, _Burst] = {}
-    """The last sightings of each capture."""
+    """The latest burst in each capture."""
+
+    def add_to_burst(self, capture: int, now: int) -> int:
+        """Add a sighting, and return its position in its burst, counting from 0."""
+        burst = self.bursts.get(capture)
+        position = 0
+        if burst is not None and now - burst.last_time <= BURST_GAP:
+            position = burst.length
+        self.bursts[capture] = _Burst(now, position + 1)
+        return position
 
 
 class Copies:
-    """Recognizes copies: datagrams that a capture shows several times, or that several captures show.
-
-    A node never sends two equal SynAcks. So equal SynAcks in a capture are copies. Their number is how often the
-    capture has each datagram in this direction. Before the first SynAck, the number of another direction of these nodes
-    is used. If there are more equal Syns or Acks than this number, the node has sent several.
-    """
+    """Recognizes copies. ``learn`` sees sightings as they enter the buffer, and ``detect`` as they leave it."""
 
     def __init__(self) -> None:
         self.exist = False
-        """Whether there were any copies so far."""
+        """Whether ``learn`` has found a copy. Until then, there is no need to call ``detect``."""
         self.count = 0
-        """The number of sightings that were copies."""
-        self._began: dict[int, int] = {}
-        self._seen: OrderedDict[tuple[Direction, bytes], _History] = OrderedDict()
+        """The number of copies detected."""
+        self._capture_starts: dict[int, int] = {}
+        """The time of the first sighting that ``detect`` got from each capture."""
+        self._histories: OrderedDict[tuple[Direction, bytes], _History] = OrderedDict()
+        """The least recently seen comes first."""
 
-    def learn(self, sighting: Sighting, held: list[Sighting]) -> None:
-        """Learn from the SynAck ``sighting`` how many copies its capture has of the datagrams of the two nodes.
+    def learn(self, syn_ack: Sighting, held: list[Sighting]) -> None:
+        """Look for copies of a SynAck among its sender's ``held`` sightings.
 
-        ``held``: the sender's waiting messages.
+        A Syn is released before its SynAck, so this look ahead provides the multiplicity for the very first Syns.
         """
-        now, message, direction = sighting.time, sighting.message, sighting.direction
-        capture, data = message.datagram.capture, message.datagram.data
-        number = 1
+        datagram = syn_ack.message.datagram
+        direction = syn_ack.direction
+        multiplicity = 1
         for other in held:
-            if other.direction is direction and other.message.datagram.data == data:
-                if other.message.datagram.capture != capture:
-                    self.exist = True
-                else:
-                    number += abs(now - other.time) <= BURST_GAP
-        if number > 1:
-            self.exist = True
-            for known in (direction.sender.outgoing_multiplicity, direction.receiver.incoming_multiplicity):
-                known[capture] = max(number, known.get(capture, 1))
+            if other.direction is not direction or other.message.datagram.data != datagram.data:
+                continue
+            if other.message.datagram.capture != datagram.capture:
+                self.exist = True
+            elif abs(syn_ack.time - other.time) <= BURST_GAP:
+                multiplicity += 1
 
-    def _multiplicity(self, direction: Direction, capture: int) -> int:
-        """Return how many copies a capture has of each datagram that is sent in this direction."""
-        if counts := direction.copies.get(capture):
-            return median_high(counts)  # a switch floods some frames, and a capture loses some
-        known = direction.sender.outgoing_multiplicity.get(capture) or direction.receiver.incoming_multiplicity.get(capture)
-        return known or median_high(direction.back.copies.get(capture) or [1])
+        if multiplicity > 1:
+            self.exist = True
+            for by_capture in (direction.sender.outgoing_multiplicity, direction.receiver.incoming_multiplicity):
+                by_capture[datagram.capture] = max(multiplicity, by_capture.get(datagram.capture, 1))
 
     def detect(self, sighting: Sighting) -> bool:
-        """Count ``sighting``, and return True if it is a copy of an earlier message."""
-        now, message, direction = sighting.time, sighting.message, sighting.direction
-        capture, data = message.datagram.capture, message.datagram.data
-        seen = self._remember(direction, data, now)
-        is_syn_ack = sighting.kind == MessageType.SynAck
-        began = self._began.setdefault(capture, now)
-        last = seen.bursts.get(capture)
-        earlier = last.count if last and now - last.time <= BURST_GAP else 0
-        seen.bursts[capture] = _Burst(now, earlier + 1)
-        if is_syn_ack and len(data) <= MAX_UNFRAGMENTED:
-            counts = direction.copies.setdefault(capture, deque(maxlen=_MULTIPLICITY_WINDOW))
-            counts.append(counts.pop() + 1 if earlier and counts else 1)
-        if not (earlier if is_syn_ack else earlier % self._multiplicity(direction, capture)):
-            seen.sent = [each for each in seen.sent[-_MAX_IDENTICAL:] if each.time >= now - REMEMBER_FOR]
-            # a rotated file does not repeat the end of the one before
-            same = (
-                each.captures
-                for each in seen.sent
-                if capture not in each.captures and (is_syn_ack or each.time >= began - BURST_GAP)
-            )
-            if (shown := next(same, None)) is None:
-                seen.sent.append(_SentDatagram(now, {capture}))
+        """Record a sighting that is about to be released, and return True if it is a copy."""
+        capture = sighting.message.datagram.capture
+        self._capture_starts.setdefault(capture, sighting.time)
+        history = self._touch_history(sighting)
+        position = history.add_to_burst(capture, sighting.time)
+
+        if sighting.kind == SYN_ACK:
+            _record_burst_length(sighting, position)
+            is_new_in_capture = position == 0
+        else:
+            # With a multiplicity of 3, the sightings at positions 0, 3, 6 and so on are separate messages.
+            is_new_in_capture = position % _multiplicity(sighting.direction, capture) == 0
+
+        if is_new_in_capture:
+            original = self._find_in_other_captures(sighting, history)
+            if original is None:
+                history.sent.append(_SentDatagram(sighting.time, {capture}))
                 return False
-            shown.add(capture)
+            original.captures.add(capture)
         self.count += 1
         return True
 
-    def _remember(self, direction: Direction, data: bytes, now: int) -> _History:
-        """Return what is known of datagrams with this direction and ``data``. Forget datagrams older than a second."""
-        key, remembered = (direction, data), self._seen
-        seen = remembered.get(key)
-        if seen is None:
-            seen = remembered[key] = _History()
+    def _find_in_other_captures(self, sighting: Sighting, history: _History) -> _SentDatagram | None:
+        """Return the oldest identical datagram that this sighting's capture hasn't shown yet, or None."""
+        capture = sighting.message.datagram.capture
+        capture_start = self._capture_starts[capture]
+        cutoff = sighting.time - REMEMBER_FOR
+        history.sent = [sent for sent in history.sent[-_MAX_IDENTICAL:] if sent.time >= cutoff]
+        for sent in history.sent:
+            if capture in sent.captures:
+                continue
+            # A Syn or Ack from before this capture began is a separate message, such as the last one in the previous
+            # rotated file.
+            if sighting.kind == SYN_ACK or sent.time >= capture_start - BURST_GAP:
+                return sent
+        return None
+
+    def _touch_history(self, sighting: Sighting) -> _History:
+        """Return the history of a sighting's bytes, marked as just seen, and expire old histories."""
+        histories = self._histories
+        key = sighting.direction, sighting.message.datagram.data
+        history = histories.get(key)
+        if history is None:
+            history = histories[key] = _History()
         else:
-            remembered.move_to_end(key)
-        seen.time = now
-        while next(iter(remembered.values())).time < now - REMEMBER_FOR or len(remembered) > MAX_REMEMBERED:
-            remembered.popitem(last=False)
-        return seen
+            histories.move_to_end(key)
+        history.last_time = sighting.time
+
+        cutoff = sighting.time - REMEMBER_FOR
+        while True:
+            oldest = next(iter(histories.values()))
+            if oldest.last_time >= cutoff and len(histories) <= MAX_REMEMBERED:
+                return history
+            histories.popitem(last=False)
+
+
+def _record_burst_length(syn_ack: Sighting, position: int) -> None:
+    """Count a SynAck at this position in its burst toward the multiplicity of its direction."""
+    datagram = syn_ack.message.datagram
+    if len(datagram.data) > MAX_UNFRAGMENTED:
+        return
+    lengths = syn_ack.direction.burst_lengths.setdefault(datagram.capture, deque(maxlen=_MULTIPLICITY_WINDOW))
+    if position > 0 and lengths:
+        lengths[-1] += 1
+    else:
+        lengths.append(1)
+
+
+def _multiplicity(direction: Direction, capture: int) -> int:
+    """Return how many times a capture shows each datagram in this direction, using the best evidence that we have."""
+    lengths = direction.burst_lengths.get(capture)
+    if lengths:
+        return median_high(lengths)  # the median, because a switch floods some frames and a capture loses others
+    if capture in direction.sender.outgoing_multiplicity:
+        return direction.sender.outgoing_multiplicity[capture]
+    if capture in direction.receiver.incoming_multiplicity:
+        return direction.receiver.incoming_multiplicity[capture]
+    reverse_lengths = direction.back.burst_lengths.get(capture)
+    if reverse_lengths:
+        return median_high(reverse_lengths)
+    return 1

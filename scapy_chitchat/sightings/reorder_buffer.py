@@ -1,5 +1,19 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Turn sightings into messages. The docstring of the package says why and how."""
+"""Holds sightings back, sorted by time, until it is safe to release them.
+
+A sighting is released once the newest one is more than the *hold time* ahead of it. A longer hold time lets us correct
+more, so it depends on how much is still unknown::
+
+    situation                                        hold time
+    live capture                                     HOLD_TIME
+    a file has just begun                            unlimited, for the first WARM_UP
+    a file hasn't begun, or its clock is unknown     WAIT_FOR_CAPTURES + 2 * spread
+    one file                                         HOLD_TIME
+    several files                                    TRAVEL_TIME + 2 * (REVIEW_INTERVAL + spread)
+
+The *spread* is the largest offset between any two clocks. A periodic *review* compares the clocks and chooses the hold
+time. Whenever we learn something new about clocks or addresses, we also apply it to the sightings that are still held.
+"""
 
 from __future__ import annotations
 
@@ -7,52 +21,41 @@ from bisect import insort
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from operator import attrgetter
-from typing import TYPE_CHECKING
 
 from scapy_chitchat.capture import CapturedMessage, CaptureError
-from scapy_chitchat.records.outlines import heartbeat_of, outline
-from scapy_chitchat.sightings.clocks import MILLISECOND, SECOND, ClockChange, Clocks, Statement
+from scapy_chitchat.sightings.addressing import NodeEndpoints, direction_key
+from scapy_chitchat.sightings.clock_jumps import MAX_BACKWARD_STEP, MAX_FORWARD_STEP, JumpDetector
+from scapy_chitchat.sightings.clocks import ClockChange, Clocks
 from scapy_chitchat.sightings.copies import Copies
-from scapy_chitchat.sightings.endpoints import Direction, Endpoint, NodeEndpoints, Sighting, direction_key
+from scapy_chitchat.sightings.endpoints import SYN, SYN_ACK, Sighting
+from scapy_chitchat.sightings.heartbeats import HeartbeatReader
+from scapy_chitchat.sightings.ordering import Releaser
+from scapy_chitchat.sightings.units import MILLISECOND, SECOND
 from scapy_chitchat.util.text import counted
 from scapy_chitchat.wire.headers import stated_type
-from scapy_chitchat.wire.protocol import MessageType
-
-if TYPE_CHECKING:
-    from scapy_chitchat.records.outlines import Digest
 
 HOLD_TIME = 20 * MILLISECOND
-"""How long a message is held."""
+"""The normal hold time. A frame that is captured later than this stays out of order, but a longer time would delay all
+live output."""
 TRAVEL_TIME = 150 * MILLISECOND
-"""How much longer it is held if there are several captures: a datagram reaches the second one later."""
+"""How long we allow for a datagram to get from one capturing host to another."""
 WARM_UP = 3 * SECOND
-"""How long the first message of a capture is held, so that what the next seconds show is known for it, too."""
+"""How much of a new file we read before releasing anything. It takes some traffic to discover copies, NAT and clock
+offsets, and the first messages need those corrections too."""
 WAIT_FOR_CAPTURES = 10 * SECOND
-"""How long messages are held until the last of several captures has begun, and its clock is known."""
+"""How long we wait for another file to begin. If its clock is further ahead than this, its first messages arrive too
+late and are skipped. Waiting longer takes more memory."""
 REVIEW_INTERVAL = SECOND
-"""The time between two comparisons of clocks."""
-MAX_HELD, MAX_BYTES = 20_000, 32 << 20
-"""The largest number of messages that are held, whatever their times are, and of their bytes."""
-MAX_CACHED_VALUES = 500_000
-"""The largest number of values from digests that are kept, so that the engine need not read them again."""
-DISORDER = 100 * MILLISECOND
-"""How much older than the frame before a frame may be. If it is older, the clock may have been set back."""
-MAX_FORWARD_STEP = 3 * SECOND
-"""The longest time without a message after which the clock cannot have been set ahead."""
-MAX_UNDECIDED = 20
-"""How many messages may pass until one shows whether the clock was set."""
-MAX_NESTED = 100
-"""The longest chain of sightings that each wait for the next one to go first."""
-MAX_INDEXES = 200
-"""The largest number of layouts of digests for which the entries of each address are remembered."""
+"""The time between reviews. More frequent ones would follow a drifting clock more closely, but from fewer samples."""
+MAX_HELD = 20_000
+"""Limits memory use: with more sightings than this, the oldest are released early."""
+MAX_BYTES = 32 << 20
+"""The same limit for the total size of the held messages."""
 NEVER = 1 << 64
-"""A time later than all others."""
+"""A time or duration that is never reached."""
 
-SYN, SYN_ACK, ACK = int(MessageType.Syn), int(MessageType.SynAck), int(MessageType.Ack)
-_BAD_CLUSTER = int(MessageType.BadCluster)
-_WITH_DIGEST = (SYN, SYN_ACK)
+_TYPES_WITH_DIGEST = (SYN, SYN_ACK)
 _BY_TIME = attrgetter("time", "number")
-_BY_HEARTBEAT = attrgetter("heartbeat", "number")
 
 
 class Sightings:
@@ -69,240 +72,70 @@ class Sightings:
     """
 
     def __init__(self, captures: Sequence[str] = (), *, live: bool = False) -> None:
-        self._endpoints = NodeEndpoints()
-        self._clocks = Clocks(captures)
-        self._copies = Copies()
-        self._held: deque[Sighting] = deque()
-        """The sightings that wait, sorted by time."""
-        self._bytes = 0
-        """The bytes of the messages that wait."""
-        self._released: set[int] = set()
-        """The numbers of sightings that went first, and are still in ``_held``."""
-        self._nested = 0
-        """The number of sightings that wait for others to go first."""
-        self._number = 0
-        self._latest = 0
-        """The latest time so far."""
-        self._last: dict[int, int] = {}
-        """The time of the last message of each capture."""
-        self._released_until = 0
-        self._uncertain_until = 0
-        """The time up to which the clock of the newest capture may yet prove wrong, unless it was compared."""
-        self._undecided = 0
-        """The number of messages since the clock may have been set."""
-        self._expected = len(captures)
-        self._compares = not live and self._expected != 1
-        """True if there are several captures, or may be."""
-        self._hold = HOLD_TIME if live else NEVER
-        self._next_review = NEVER if live else 0
-        """When to compare the clocks again, and to decide how long messages are held."""
-        self._corrects = False
-        """True once a message may have another time or address than its sighting."""
-        self._learnt = False
-        """True if the endpoints of sightings that wait must be looked up again."""
-        self._indexes: dict[object, dict[str, tuple[int, ...]]] = {}
+        self._expected_captures = len(captures)
+        # Without any names, there may turn out to be several captures.
+        may_have_several = not live and len(captures) != 1
 
-    def __getstate__(self) -> dict[str, object]:
-        """Return what is pickled: all attributes but the indexes, which are made again when they are needed."""
-        return {**self.__dict__, "_indexes": {}}
+        self._endpoints = NodeEndpoints()
+        self._heartbeats = HeartbeatReader(self._endpoints)
+        self._clocks = Clocks(captures, is_comparing=may_have_several)
+        self._jumps = JumpDetector(self._clocks)
+        self._copies = Copies()
+        self._releaser = Releaser(self._clocks, self._copies)
+
+        self._held: deque[Sighting] = deque()
+        """Sorted by time. A sighting that was released early stays in here until its turn comes."""
+        self._held_bytes = 0
+        self._sighting_count = 0
+        self._newest_time = 0
+        self._last_times: dict[int, int] = {}
+        """The corrected time of the last message in each capture that has begun."""
+
+        self._hold_time = HOLD_TIME if live else NEVER
+        self._next_review = NEVER if live else 0
+        self._comparison_deadline = 0
+        """When to stop waiting for the newest capture's clock to be compared with another."""
 
     def __setstate__(self, state: dict[str, object]) -> None:
+        """Restore a pickled instance, and refill ``Endpoint.held``, which isn't pickled."""
         self.__dict__.update(state)
-        for sighting in self._held:
-            if sighting.heartbeat and sighting.number not in self._released:
-                insort(sighting.direction.sender.held, sighting, key=_BY_HEARTBEAT)
+        for sighting in self._unreleased():
+            if sighting.heartbeat:
+                sighting.direction.sender.hold(sighting)
 
     def take(self, message: CapturedMessage) -> list[CapturedMessage]:
         """Add the next captured message, and return any messages that are now ready, in the order they were sent."""
-        datagram = message.datagram
-        data, capture = datagram.data, datagram.capture
-        direction = self._endpoints.directions.get(direction_key(datagram)) or self._endpoints.direction(datagram)
-        sender = direction.sender
-        now = datagram.nanoseconds
-        kind = stated_type(data)
-        if kind == SYN and data == sender.syn:
-            heartbeat, answered = sender.syn_heartbeat, 0
-        elif kind in _WITH_DIGEST:
-            heartbeat, answered = self._read_heartbeats(message, direction)
-        else:
-            heartbeat = answered = 0
-        if self._compares and heartbeat:
-            self._clocks.add(Statement(capture, now, direction, heartbeat, answered))
-        last = self._last.get(capture)
-        if last is None:
-            self._clocks.begin(capture)
-        if self._corrects:
-            now -= self._clocks.ahead.get(capture, 0)
-        if last is None:
-            last = now
-            self._begin_capture(now)
-        if not -DISORDER < now - last < MAX_FORWARD_STEP:
-            now = self._time_after_gap(sender, heartbeat, last, now, message)
-        self._last[capture] = now
-        if heartbeat:
-            sender.heartbeat, sender.heartbeat_at = heartbeat, now
-        self._number = number = self._number + 1
-        self._bytes += len(data)
-        self._insert(Sighting(now, number, message, direction, kind, heartbeat, answered))
-        if now >= self._next_review:
-            self._compare_clocks(now)
-        elif self._learnt and self._hold != NEVER:
+        sighting = self._new_sighting(message)
+        if self._clocks.is_comparing and sighting.heartbeat:
+            self._clocks.offsets.add(sighting)  # needs the uncorrected time
+        self._correct_time(sighting)
+        self._held_bytes += len(message.datagram.data)
+        self._hold(sighting)
+
+        if sighting.time >= self._next_review:
+            self._review(sighting.time)
+        elif self._heartbeats.found_alias and self._hold_time != NEVER:  # a warm-up ends with a review anyway
             self._rebuild({})
-        due = self._latest - self._hold
-        if self._held[0].time < due or self._bytes > MAX_BYTES or len(self._held) > MAX_HELD:
-            return self._release(due)
+
+        until = self._newest_time - self._hold_time
+        is_full = self._held_bytes > MAX_BYTES or len(self._held) > MAX_HELD
+        if is_full or self._held[0].time < until:
+            return self._release_until(until)
         return []
 
-    def _insert(self, sighting: Sighting) -> None:
-        now, kind, heartbeat = sighting.time, sighting.kind, sighting.heartbeat
-        sender = sighting.direction.sender
-        if kind == SYN and (heartbeat > sender.syn_heartbeat or not heartbeat):
-            sender.add_syn(sighting.message.datagram.data, heartbeat, now)
-        if heartbeat:
-            held = sender.held
-            is_higher = not held or held[-1].heartbeat < heartbeat
-            if kind == SYN_ACK and (not is_higher or self._copies.exist):
-                self._copies.learn(sighting, held)
-            if is_higher:
-                held.append(sighting)
-            else:
-                insort(held, sighting, key=_BY_HEARTBEAT)
-        if now >= self._latest:
-            self._latest = now
-            self._held.append(sighting)
-        else:
-            insort(self._held, sighting, key=_BY_TIME)
+    def release(self, now: int) -> list[CapturedMessage]:
+        """Return the messages that have been held long enough by ``now``, in nanoseconds since 1970.
 
-    # --- digests ---
-
-    def _read_heartbeats(self, message: CapturedMessage, direction: Direction) -> tuple[int, int]:
-        """Return two heartbeats from a Syn or SynAck: the sender's, and that of the answered Syn. 0 means unknown."""
-        datagram = message.datagram
-        data = datagram.data
-        try:
-            read = outline(data, message.limit)
-        except ValueError:
-            return 0, 0
-        digest = read.digest
-        if digest is None:
-            return 0, 0
-        layout, numbers = digest
-        if len(numbers) * len(self._held) < MAX_CACHED_VALUES:
-            message.outline = read
-        index = self._indexes.get(layout) or self._index(digest)
-        sender, receiver = direction.sender, direction.receiver
-        own, others = index.get(sender.address, ()), index.get(receiver.address, ())
-        entry = own[0] if len(own) == 1 else sender.entry_as_sender(own, digest)
-        answered_entry = others[0] if len(others) == 1 else receiver.likeliest_entry(others, digest)
-        heartbeat = answered = 0
-        if entry is not None:
-            heartbeat = heartbeat_of((layout, numbers), entry) + sender.activate(layout.heads[entry])
-        if read.type == "SynAck" and answered_entry is not None:
-            answered = heartbeat_of((layout, numbers), answered_entry) + receiver.generations.get(
-                layout.heads[answered_entry], 0
-            )
-        endpoints = self._endpoints
-        if len(endpoints.networks) > 1:
-            entries = (entry, answered_entry) if answered else (entry,)
-            generations = [layout.heads[known] for known in entries if known is not None]
-            self._learnt |= endpoints.merge_networks(datagram.network, generations)
-        if entry is None:
-            asked = _digest(receiver.syn, message.limit) if answered else None
-            self._learnt |= endpoints.learn_translation(direction, digest, asked, data)
-        return heartbeat, answered
-
-    def _index(self, digest: Digest) -> dict[str, tuple[int, ...]]:
-        """Return the indexes of a digest's entries by the node's address. Keep them for digests with the same nodes."""
-        layout, _ = digest
-        index: dict[str, tuple[int, ...]] = {}
-        for entry, generation in enumerate(layout.heads):
-            address = generation.gossip_advertise_addr
-            index[address] = (*index.get(address, ()), entry)
-        if len(self._indexes) >= MAX_INDEXES:
-            self._indexes.clear()
-        self._indexes[layout] = index
-        return index
-
-    # --- clocks ---
-
-    def _begin_capture(self, now: int) -> None:
-        """Plan when to compare the clocks, because a capture begins at ``now``, in nanoseconds since 1970."""
-        if self._next_review != NEVER or self._last:
-            self._next_review = now + WARM_UP
-        if self._last:
-            self._hold, self._compares = NEVER, True
-            self._uncertain_until = now + WAIT_FOR_CAPTURES + 2 * self._clocks.spread()
-
-    def _compare_clocks(self, now: int) -> None:
-        """Compare the clocks of the captures, and decide how long messages wait for earlier ones from then on."""
-        moved = self._clocks.compare()
-        # a datagram of this moment may be ``spread`` further on in the other capture
-        spread = self._clocks.spread()
-        self._next_review = now + REVIEW_INTERVAL
-        self._hold = WAIT_FOR_CAPTURES + 2 * spread
-        is_certain = now > self._uncertain_until or self._clocks.compared.issuperset(self._last)
-        if len(self._last) >= self._expected and is_certain:
-            self._compares = len(self._last) > 1
-            self._hold = TRAVEL_TIME + 2 * (REVIEW_INTERVAL + spread) if self._compares else HOLD_TIME
-            if not self._compares:
-                self._next_review = NEVER
-        if moved or self._learnt:
-            self._rebuild(moved)
-
-    def _time_after_gap(self, sender: Endpoint, heartbeat: int, last: int, now: int, message: CapturedMessage) -> int:
-        """Return the corrected time of a message if its time ``now`` is far from ``last``, the time of the one before.
-
-        If the sender's ``heartbeat`` rose too little for so much time, the clock was set, and the result is near
-        ``last``. Otherwise it is ``now``. Up to MAX_UNDECIDED messages without heartbeats get the time ``last``.
+        Call this when a live capture goes quiet. Otherwise the last messages wait for the next call to ``take``.
         """
-        capture = message.datagram.capture
-        if heartbeat and not sender.heartbeat and self._compares and now > last:
-            return now  # at ``last``, it would go before the new node's earlier messages in another capture
-        if not heartbeat or not sender.heartbeat:
-            self._undecided += 1
-            return last if self._undecided <= MAX_UNDECIDED else now
-        self._undecided = 0
-        rise = heartbeat - sender.heartbeat
-        interval = sender.interval()
-        if rise < 0 and now < last - MAX_FORWARD_STEP:
-            self._clocks.out_of_order(capture, last - now, message.datagram.frame)
-        if rise < 0 or (now > last and (not interval or 2 * rise * interval > now - last)):
-            return now
-        if now > last and abs(now - sender.heartbeat_at) < MAX_FORWARD_STEP:  # another capture had no gap
-            return now
-        real = last
-        if stated_type(message.datagram.data) == SYN:  # one interval after the round before
-            real = max(last, round(sender.last_syn + interval))
-        self._clocks.correct_jump(capture, now - real, message.datagram.frame)
-        self._corrects = True
-        return real
+        return self._release_until(now - self._hold_time)
 
-    def _rebuild(self, moved: Mapping[int, ClockChange]) -> None:
-        """Sort the waiting messages again, because clocks were corrected, or other nodes proved to be their senders.
-
-        ``moved``: the new corrections of the clocks, by the index of the capture.
-        """
-        held = [sighting for sighting in self._held if sighting.number not in self._released]
-        self._bytes = sum(len(sighting.message.datagram.data) for sighting in held)
-        self._learnt = False
-        self._corrects = True
-        self._held.clear()
-        self._released.clear()
-        self._latest = 0
-        for capture, change in moved.items():
-            if capture in self._last:
-                self._last[capture] -= change.by
-        for sighting in held:
-            sighting.direction.sender.held.clear()
-        for sighting in held:
-            datagram = sighting.message.datagram
-            if datagram.capture in moved and datagram.nanoseconds >= moved[datagram.capture].since:
-                sighting.time -= moved[datagram.capture].by
-            direction = self._endpoints.direction(datagram)
-            if direction is not sighting.direction and sighting.kind in _WITH_DIGEST:
-                sighting.heartbeat, sighting.answered = self._read_heartbeats(sighting.message, direction)
-            sighting.direction = direction
-            self._insert(sighting)
+    def finish(self) -> list[CapturedMessage]:
+        """Return all the messages that are still being held back. Call this at the end of the captures."""
+        clock_changes = self._clocks.compare()
+        if clock_changes or self._heartbeats.found_alias:
+            self._rebuild(clock_changes)
+        return self._release_until(self._newest_time + 1)
 
     def copies(self) -> int:
         """Return how many captured messages were skipped because they are copies."""
@@ -315,150 +148,166 @@ class Sightings:
             lines.append(f"skipped {counted(self._copies.count, 'duplicate message')}")
         return lines
 
-    # --- release ---
+    # --- adding a sighting ---
 
-    def release(self, now: int) -> list[CapturedMessage]:
-        """Return the messages that were held long enough. ``now``: the present time in nanoseconds since 1970."""
-        return self._release(now - self._hold)
-
-    def finish(self) -> list[CapturedMessage]:
-        """Return all the messages that are still being held back. Call this at the end of the captures."""
-        moved = self._clocks.compare()
-        if moved or self._learnt:
-            self._rebuild(moved)
-        return self._release(self._latest + 1)
-
-    def _release(self, until: int) -> list[CapturedMessage]:
-        held, released = self._held, self._released
-        out: list[CapturedMessage] = []
-        while held and (held[0].time < until or self._bytes > MAX_BYTES or len(held) > MAX_HELD):
-            sighting = held.popleft()
-            self._bytes -= len(sighting.message.datagram.data)
-            if released and sighting.number in released:
-                released.discard(sighting.number)
-            else:
-                self._add_to(out, sighting, sighting.time)
-        return out
-
-    def _is_too_late(self, time: int, capture: int) -> bool:
-        """Return whether a corrected clock puts a message long before those that were released."""
-        if time < self._released_until - SECOND and self._clocks.ahead.get(capture, 0) > SECOND:
-            self._clocks.too_late[capture] += 1
-            return True
-        self._released_until = max(time, self._released_until)
-        self._clocks.released.setdefault(capture, len(self._last))
-        return False
-
-    def _add_to(self, out: list[CapturedMessage], sighting: Sighting, sent_at: int) -> None:
-        """Append a message with the time ``sent_at`` to ``out``, after those sent before it. Do not append copies."""
-        time, message, direction = sighting.time, sighting.message, sighting.direction
-        kind, heartbeat, answered = sighting.kind, sighting.heartbeat, sighting.answered
-        sender = direction.sender
-        if heartbeat:
-            held = sender.held
-            # remove it first: among damaged messages, one that goes before it could release it again
-            held.remove(sighting)
-            while held and held[0].heartbeat < heartbeat and self._append_earlier(held[0], sent_at, out):
-                pass
-        if self._compares and self._is_too_late(time, message.datagram.capture):
-            return
-        copies = self._copies
-        if copies.exist and copies.detect(sighting):
-            return
-        if heartbeat:
-            sender.stated, sender.stated_at, sender.read = heartbeat, time, 0
-        if kind == SYN:
-            if direction.asked == heartbeat:
-                direction.open += 1
-            else:
-                direction.asked, direction.open = heartbeat, 1
-        else:
-            back = direction.back
-            if kind == SYN_ACK:
-                while (
-                    answered
-                    and not (answered == back.asked and back.open)
-                    and self._append_earlier(_still_held(back, SYN, answered), sent_at, out)
-                ):
-                    pass  # it may have been a copy
-                if answered == back.asked:
-                    back.open = max(0, back.open - 1)
-                direction.unanswered_syn_acks += 1
-                direction.answered_at = time
-            elif kind == ACK:
-                if time >= sender.stated_at:  # otherwise the last statement went first
-                    held = sender.held
-                    # each message that a node reads raises its heartbeat: it cannot have read more than it states next
-                    while (
-                        held
-                        and held[0].heartbeat - sender.stated <= sender.read + 1
-                        and self._append_earlier(held[0], sent_at, out)
-                    ):
-                        pass
-                    sender.read += 1
-                if time > back.answered_at + DISORDER:
-                    back.unanswered_syn_acks = 0  # the last SynAcks were lost, or their Acks
-                while not back.unanswered_syn_acks and self._append_earlier(_still_held(back, SYN_ACK, 0), sent_at, out):
-                    pass
-                back.unanswered_syn_acks = max(0, back.unanswered_syn_acks - 1)
-            elif kind == _BAD_CLUSTER:
-                while not back.open and self._append_earlier(_still_held(back, SYN, 0), sent_at, out):
-                    pass
-                back.open = max(0, back.open - 1)
-        out.append(self._corrected(message, direction, sent_at) if self._corrects else message)
-
-    def _append_earlier(self, sighting: Sighting | None, next_sent_at: int, out: list[CapturedMessage]) -> bool:
-        """Append a waiting message to ``out`` because it was sent before the next one. Return True if it was appended.
-
-        Append nothing if ``sighting`` is None, if its time is more than DISORDER after ``next_sent_at``, or if too many
-        messages wait for each other.
-        """
-        if sighting is None or sighting.time > next_sent_at + DISORDER or self._nested == MAX_NESTED:
-            return False
-        self._released.add(sighting.number)
-        self._corrects = True
-        self._nested += 1
-        self._add_to(out, sighting, min(next_sent_at, sighting.time))
-        self._nested -= 1
-        return True
-
-    def _corrected(self, message: CapturedMessage, direction: Direction, sent_at: int) -> CapturedMessage:
-        """Return a message with the time ``sent_at`` and the nodes' own addresses, which ``direction`` has."""
+    def _new_sighting(self, message: CapturedMessage) -> Sighting:
+        """Return a sighting of the message, with its time not yet corrected."""
         datagram = message.datagram
-        sender, receiver = direction.sender.place, direction.receiver.place
-        right = datagram._replace(
-            time=sent_at * 10**datagram.decimals // 10**9,
-            source=sender.ip,
-            source_port=sender.port,
-            destination=receiver.ip,
-            destination_port=receiver.port,
-            network=sender.network,
-        )
-        if right == datagram:
-            return message
-        corrected = CapturedMessage(right, message.limit)
-        corrected.outline = message.outline
-        return corrected
+        direction = self._endpoints.directions.get(direction_key(datagram))
+        if direction is None:
+            direction = self._endpoints.direction(datagram)
 
+        kind = stated_type(datagram.data)
+        heartbeat = answered_heartbeat = 0
+        if kind == SYN and datagram.data == direction.sender.syn_data:
+            # A node sends the same Syn to several peers, so we only need to parse it once.
+            heartbeat = direction.sender.syn_heartbeat
+        elif kind in _TYPES_WITH_DIGEST:
+            heartbeat, answered_heartbeat = self._heartbeats.read(message, direction, len(self._held))
 
-def _digest(data: bytes, limit: int) -> Digest | None:
-    """Return the digest in the bytes of a message; None if there is none, or if no node can read the message.
+        self._sighting_count += 1
+        number = self._sighting_count
+        return Sighting(datagram.nanoseconds, number, message, direction, kind, heartbeat, answered_heartbeat)
 
-    ``limit``: the most bytes of a decompressed digest or delta.
-    """
-    try:
-        found: Digest | None = outline(data, limit).digest
-        return found
-    except ValueError:
-        return None
+    def _correct_time(self, sighting: Sighting) -> None:
+        """Convert the time of a new sighting from its capture's clock to the common clock."""
+        capture = sighting.message.datagram.capture
+        previous_time = self._last_times.get(capture)
+        if previous_time is None:
+            self._clocks.begin(capture)
+        if self._clocks.ahead:
+            sighting.time -= self._clocks.ahead.get(capture, 0)
 
+        if previous_time is None:
+            self._start_warm_up(sighting.time)
+        elif not -MAX_BACKWARD_STEP < sighting.time - previous_time < MAX_FORWARD_STEP:
+            sighting.time = self._jumps.time_after_gap(sighting, previous_time)
+            if self._clocks.ahead:
+                self._releaser.has_corrections = True
 
-def _still_held(direction: Direction, kind: int, heartbeat: int) -> Sighting | None:
-    """Return the first waiting message with this direction, type and sender's heartbeat (0: any), or None."""
-    for sighting in direction.sender.held:
-        if sighting.direction is direction and sighting.kind == kind and heartbeat in (0, sighting.heartbeat):
-            return sighting
-    return None
+        self._last_times[capture] = sighting.time
+        if sighting.heartbeat:
+            sender = sighting.direction.sender
+            sender.heartbeat = sighting.heartbeat
+            sender.heartbeat_at = sighting.time
+
+    def _hold(self, sighting: Sighting) -> None:
+        """Add a sighting to the buffer, and to its sender's list if it has a heartbeat."""
+        sender = sighting.direction.sender
+        heartbeat = sighting.heartbeat
+        if sighting.kind == SYN and (heartbeat > sender.syn_heartbeat or not heartbeat):
+            sender.start_round(sighting)
+
+        if heartbeat:
+            is_highest = not sender.held or sender.held[-1].heartbeat < heartbeat
+            # A copy repeats a heartbeat, so with a clean capture we never pay for the search.
+            if sighting.kind == SYN_ACK and (not is_highest or self._copies.exist):
+                self._copies.learn(sighting, sender.held)
+            if is_highest:
+                sender.held.append(sighting)
+            else:
+                sender.hold(sighting)
+
+        if sighting.time >= self._newest_time:
+            self._newest_time = sighting.time
+            self._held.append(sighting)
+        else:
+            insort(self._held, sighting, key=_BY_TIME)
+
+    # --- choosing the hold time ---
+
+    def _start_warm_up(self, now: int) -> None:
+        """Hold everything back for a while, because a capture begins at ``now``."""
+        is_first_capture = not self._last_times
+        if is_first_capture:
+            is_live = self._next_review == NEVER
+            if not is_live:
+                self._next_review = now + WARM_UP
+            return
+        self._next_review = now + WARM_UP
+        self._hold_time = NEVER
+        self._clocks.is_comparing = True
+        self._comparison_deadline = now + WAIT_FOR_CAPTURES + 2 * self._clocks.spread()
+
+    def _review(self, now: int) -> None:
+        """Compare the clocks, and choose the hold time according to the table in the module's docstring."""
+        clock_changes = self._clocks.compare()
+        # Files are merged by their own timestamps, so two sightings of a datagram can reach us this far apart.
+        spread = self._clocks.spread()
+        all_begun = len(self._last_times) >= self._expected_captures
+        all_compared = self._clocks.compared.issuperset(self._last_times)
+        awaits_comparison = not all_compared and now <= self._comparison_deadline
+
+        self._next_review = now + REVIEW_INTERVAL
+        if not all_begun or awaits_comparison:
+            self._hold_time = WAIT_FOR_CAPTURES + 2 * spread
+        elif len(self._last_times) > 1:
+            self._hold_time = TRAVEL_TIME + 2 * (REVIEW_INTERVAL + spread)
+            self._clocks.is_comparing = True
+        else:
+            self._hold_time = HOLD_TIME
+            self._clocks.is_comparing = False
+            self._next_review = NEVER
+
+        if clock_changes or self._heartbeats.found_alias:
+            self._rebuild(clock_changes)
+
+    # --- applying new corrections to held sightings ---
+
+    def _rebuild(self, clock_changes: Mapping[int, ClockChange]) -> None:
+        """Empty the buffer and add each sighting again, with its time and its endpoints brought up to date."""
+        sightings = self._unreleased()
+        self._held.clear()
+        self._held_bytes = sum(len(sighting.message.datagram.data) for sighting in sightings)
+        self._newest_time = 0
+        for sighting in sightings:
+            sighting.direction.sender.held.clear()
+        self._releaser.released_early.clear()
+        self._releaser.has_corrections = True
+        self._heartbeats.found_alias = False
+
+        for capture, change in clock_changes.items():
+            if capture in self._last_times:
+                self._last_times[capture] -= change.by
+        for sighting in sightings:
+            self._update(sighting, clock_changes)
+            self._hold(sighting)
+
+    def _update(self, sighting: Sighting, clock_changes: Mapping[int, ClockChange]) -> None:
+        datagram = sighting.message.datagram
+        change = clock_changes.get(datagram.capture)
+        if change is not None and datagram.nanoseconds >= change.since:
+            sighting.time -= change.by
+
+        direction = self._endpoints.direction(datagram)
+        if direction is not sighting.direction and sighting.kind in _TYPES_WITH_DIGEST:
+            # With different endpoints, different entries of the digest apply.
+            heartbeats = self._heartbeats.read(sighting.message, direction, len(self._held))
+            sighting.heartbeat, sighting.answered_heartbeat = heartbeats
+        sighting.direction = direction
+
+    def _unreleased(self) -> list[Sighting]:
+        released_early = self._releaser.released_early
+        return [sighting for sighting in self._held if sighting.number not in released_early]
+
+    # --- releasing ---
+
+    def _release_until(self, until: int) -> list[CapturedMessage]:
+        """Release the sightings from before ``until``, and as many more as it takes to get within the memory limits."""
+        held = self._held
+        released_early = self._releaser.released_early
+        output: list[CapturedMessage] = []
+        while held:
+            is_full = self._held_bytes > MAX_BYTES or len(held) > MAX_HELD
+            if held[0].time >= until and not is_full:
+                break
+            sighting = held.popleft()
+            self._held_bytes -= len(sighting.message.datagram.data)
+            if sighting.number in released_early:
+                released_early.discard(sighting.number)
+            else:
+                self._releaser.release(sighting, sighting.time, output)
+        return output
 
 
 def sent_messages(sightings: Iterable[CapturedMessage]) -> Iterator[CapturedMessage]:
@@ -469,12 +318,13 @@ def sent_messages(sightings: Iterable[CapturedMessage]) -> Iterator[CapturedMess
 
     If a capture is truncated, the CaptureError is raised after the last message has been yielded.
     """
-    stage, broken = Sightings(), None
+    buffer = Sightings()
+    capture_error = None
     try:
         for sighting in sightings:
-            yield from stage.take(sighting)
+            yield from buffer.take(sighting)
     except CaptureError as error:
-        broken = error
-    yield from stage.finish()
-    if broken is not None:
-        raise broken
+        capture_error = error
+    yield from buffer.finish()
+    if capture_error is not None:
+        raise capture_error

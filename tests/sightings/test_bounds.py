@@ -10,9 +10,9 @@ import pytest
 from scapy_chitchat.records.classes import Syn
 from scapy_chitchat.records.codec import encode
 from scapy_chitchat.records.outlines import outline
-from scapy_chitchat.sightings import Sightings, clocks, reorder_buffer
-from scapy_chitchat.sightings.clocks import _first_after_step
-from scapy_chitchat.sightings.endpoints import Endpoint, NetworkPlace
+from scapy_chitchat.sightings import Sightings, ordering, reorder_buffer
+from scapy_chitchat.sightings.clock_offsets import MAX_DRIFT, _first_after_step
+from scapy_chitchat.sightings.endpoints import ACK, Endpoint, NetworkPlace
 from tests.support.scripted_gossip import A, B, Gossip, contents, end, in_time, seen, swapped, through
 from tests.support.scripted_messages import MS, Who, digest
 
@@ -20,9 +20,7 @@ from tests.support.scripted_messages import MS, Who, digest
 @pytest.mark.parametrize("by", [-3_600_000, 600_000])
 def test_a_clock_that_is_set_before_an_ack_is_noticed_with_the_next_heartbeat(by: int) -> None:
     sent = Gossip().rounds(12)
-    turn = next(
-        place for place, each in enumerate(sent) if place > len(sent) // 2 and each.data[3] == reorder_buffer.ACK
-    )
+    turn = next(place for place, each in enumerate(sent) if place > len(sent) // 2 and each.data[3] == ACK)
     found, corrections = through([seen(each, later=by * (place >= turn)) for place, each in enumerate(sent)])
     assert contents(found) == contents(sent)
     assert found[-1].datagram.time - found[0].datagram.time < 12_000 * MS
@@ -46,13 +44,13 @@ def test_no_more_is_held_than_may_be(monkeypatch: pytest.MonkeyPatch, bound: str
 
 @pytest.mark.parametrize(("late", "place"), [(29, 2), (31, 0)])
 def test_a_clock_was_set_where_all_datagrams_differ_from_then_on(late: int, place: int) -> None:
-    assert _first_after_step([each * clocks.MAX_DRIFT for each in (0, late, 120, 120)]) == place
-    assert _first_after_step([0, clocks.MAX_DRIFT - 1]) == 0
+    assert _first_after_step([each * MAX_DRIFT for each in (0, late, 120, 120)]) == place
+    assert _first_after_step([0, MAX_DRIFT - 1]) == 0
 
 
 @pytest.mark.parametrize("depth", [0, 1])
 def test_messages_wait_for_each_other_to_a_bounded_depth(monkeypatch: pytest.MonkeyPatch, depth: int) -> None:
-    monkeypatch.setattr(reorder_buffer, "MAX_NESTED", depth)
+    monkeypatch.setattr(ordering, "MAX_NESTED", depth)
     gossip = Gossip()
     gossip.round(A, B)
     captured = swapped(gossip.sent, 0)

@@ -10,8 +10,9 @@ import pytest
 
 from scapy_chitchat import Cluster, read_messages, sent_messages
 from scapy_chitchat.sightings import Sightings
+from scapy_chitchat.sightings.addressing import NodeEndpoints
 from scapy_chitchat.sightings.copies import Copies
-from scapy_chitchat.sightings.endpoints import NetworkPlace, NodeEndpoints, Sighting
+from scapy_chitchat.sightings.endpoints import NetworkPlace, Sighting
 from tests.support import PCAPS
 from tests.support.scripted_gossip import (
     TROUBLES,
@@ -202,10 +203,10 @@ def test_what_was_expected_and_never_came_hides_nothing_later():
     gossip = Gossip()
     gossip.round(A, B)
     direction = NodeEndpoints().direction(gossip.sent[2].datagram)
-    direction.copies[0] = [2]
+    direction.burst_lengths[0] = [2]
 
     def sighting(later):
-        return Sighting(START + later * MS, later, gossip.sent[2], direction, kind=2, heartbeat=0, answered=0)
+        return Sighting(START + later * MS, later, gossip.sent[2], direction, kind=2, heartbeat=0, answered_heartbeat=0)
 
     copies = Copies()
     assert not copies.detect(sighting(0))
