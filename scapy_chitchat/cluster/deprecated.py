@@ -19,8 +19,9 @@ class MembershipAsCluster:
 
     def __new__(cls, *arguments: Any, **named: Any) -> Any:
         """Return an instance of the class. If a cluster_id is given, return a Membership: this is deprecated."""
-        is_named = "cluster_id" in named or (arguments and isinstance(arguments[0], str))
-        if not is_named or MembershipAsCluster not in cls.__bases__:  # a class of a user's has its own arguments
+        has_cluster_id = "cluster_id" in named or (arguments and isinstance(arguments[0], str))
+        is_user_subclass = MembershipAsCluster not in cls.__bases__  # its arguments could mean anything
+        if is_user_subclass or not has_cluster_id:
             return super().__new__(cls)
         from scapy_chitchat.node.members import Membership
 

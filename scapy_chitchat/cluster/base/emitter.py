@@ -24,7 +24,9 @@ class EventEmitter:
 
     def emit(self, event: Kind, subject: int | None, observer: int | None = None, **fields: object) -> None:
         """Add an event about a subject. ``observer``: the generation whose verdict or replica it is about, if any."""
-        identity = self._ids[subject] if subject is not None else None
+        node_id = generation_id = None
+        if subject is not None:
+            node_id, generation_id, _ = self._ids[subject]
         self._events.append(
             Event(
                 time=self._clock.time,
@@ -33,8 +35,8 @@ class EventEmitter:
                 event=event,
                 cluster_id=self._cluster_id,
                 observer=self._ids[observer] if observer is not None else None,
-                node_id=identity.node_id if identity else None,
-                generation_id=identity.generation_id if identity else None,
+                node_id=node_id,
+                generation_id=generation_id,
                 **fields,  # type: ignore[arg-type]
             )
         )

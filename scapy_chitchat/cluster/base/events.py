@@ -76,10 +76,14 @@ def _plain(value: Any, decimals: int) -> Any:
         fields = {}
         for name in value.__struct_fields__:
             field = getattr(value, name)
-            if field is UNSET or name == "decimals" or (name == "presumed" and not field):
+            if field is UNSET or name == "decimals":
                 continue
-            is_time = name in _TIMES and field is not None
-            fields[name] = seconds(field, decimals) if is_time else _plain(field, decimals)
+            if name == "presumed" and not field:  # the JSON only has this key when it is true
+                continue
+            if name in _TIMES and field is not None:
+                fields[name] = seconds(field, decimals)
+            else:
+                fields[name] = _plain(field, decimals)
         return fields
     if isinstance(value, dict):
         return {key: _plain(item, decimals) for key, item in value.items()}

@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Follow messages between addresses: who sent each one, whether it was read, and which message answers it.
+"""Follows messages between addresses: who sent each one, whether it was read, and which message answers it.
 
-Read inbox.py first: it infers from a node's heartbeat which messages the node has read.
+Read inbox.py first, which works out from a node's heartbeat which messages the node has read.
 
-decoding.py turns a message into numbers, with its digest as columns (digests.py). peers.py identifies the sender,
-duplicates.py skips copies, and requests.py matches answers with requests. addresses.py recognizes unreachable
-addresses. cluster_ids.py finds the cluster of a message for programs that do not run the engine.
+- decoding.py turns a message into the engine's own types. digests.py stores its digest as columns of numbers.
+- peers.py identifies the sender, and addresses.py recognizes addresses that can't be reached.
+- duplicates.py drops copies.
+- requests.py matches answers with requests, and timeouts.py decides when to stop waiting for an answer.
+- cluster_ids.py finds a message's cluster for programs that don't run the whole engine.
 """

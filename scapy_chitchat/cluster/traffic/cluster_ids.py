@@ -26,15 +26,16 @@ class Exchanges:
 
     def cluster_of(self, captured: CapturedMessage) -> str | None:
         """Return the cluster_id of a message; None if no Syn has named the cluster yet."""
-        _, _, _, source, source_port, destination, port, data, _, _, _, _, _, network = captured.datagram
+        datagram = captured.datagram
+        data = datagram.data
         if len(self._peers) >= MAX_ADDRESSES:
             self._peers = Peers(Roster())
-        sender = self._peers.at(source, source_port, network)
-        receiver = self._peers.at(destination, port, network)
+        sender = self._peers.at(datagram.source, datagram.source_port, datagram.network)
+        receiver = self._peers.at(datagram.destination, datagram.destination_port, datagram.network)
         pair = self._peers.pair(sender, receiver)
         kind = type_of(data)
         if kind is MessageType.Syn:
-            # a node sends the same Syn to several peers in a round
+            # A node sends the same Syn to several peers, so we only need to parse it once.
             cluster_id = sender.cluster_id if data == sender.last_syn_data else _cluster_id_in(captured)
             if cluster_id is not None:
                 pair.syn_named(cluster_id)

@@ -53,7 +53,7 @@ class MessageContents(NamedTuple):
 
 
 _LARGE_SYN_ACK = 1 << 15
-"""The length from which a SynAck may have a digest near the limit."""
+"""Below this size, a SynAck's digest is nowhere near the datagram limit, so its exact size doesn't matter."""
 
 
 def digest_size(syn_ack: CapturedMessage) -> int:
@@ -61,13 +61,22 @@ def digest_size(syn_ack: CapturedMessage) -> int:
     length = len(syn_ack.data)
     if length < _LARGE_SYN_ACK:
         return length
-    record = decode(syn_ack.data, limit=syn_ack.limit)  # the message would keep its records, at ten times its size
+    # Avoid ``syn_ack.message``, which would keep the records in memory at ten times the message's size.
+    record = decode(syn_ack.data, limit=syn_ack.limit)
     assert isinstance(record, SynAck)
     return len(encode(Syn(record.version, digest=record.digest)))
 
 
 _MAX_LAYOUTS = 1024
 """The size of the cache of digest layouts. It is emptied when it is full."""
+
+
+class _Layout(NamedTuple):
+    """How to turn the digests with one particular list of generations into columns."""
+
+    places: Places
+    kept_entries: tuple[int, ...] | None
+    """If a generation is listed more than once, the indexes of the entries to keep. Otherwise None."""
 
 
 class Roster(dict[tuple[str, int, str], int]):
@@ -79,10 +88,9 @@ class Roster(dict[tuple[str, int, str], int]):
         """The ChitchatId of each generation, by its number."""
         self.by_address: dict[str, list[int]] = {}
         """The generations that advertise an address."""
-        self._layouts: dict[object, tuple[Places, tuple[int, ...] | None]] = {}
-        """For the names in a digest: the places of the generations, and which entries count if one has several."""
-        self._places: dict[tuple[int, ...], Places] = {}
-        """The one object with the places of these generations, so that equal orders are found by identity."""
+        self._layouts: dict[object, _Layout] = {}
+        self._shared_places: dict[tuple[int, ...], Places] = {}
+        """One ``Places`` object per order of generations, so that digests.py can compare orders with ``is``."""
         self._sections = Sections(self)
 
     def __missing__(self, identity: tuple[str, int, str]) -> int:
@@ -93,15 +101,24 @@ class Roster(dict[tuple[str, int, str], int]):
 
     def read(self, message: CapturedMessage) -> MessageContents | None:
         """Return the contents of a message, or None if it is invalid or truncated."""
-        outlined, message.outline = message.outline, None
+        # ``sightings`` may have parsed the message already. Take its result, and free it.
+        outlined = message.outline
+        message.outline = None
         try:
-            return self._contents(outlined or outline(message.datagram.data, message.limit))
+            if outlined is None:
+                outlined = outline(message.datagram.data, message.limit)
+            return self._contents(outlined)
         except ValueError:
-            # something in the bytes is unusual: read them as a node would have written them
-            record, data = message.message, message.datagram.data
-            if record is not None:
-                return self._contents(outline(encode(record), message.limit))
-            return MessageContents("", "", None, ()) if has_unknown_type(data) else None
+            return self._read_unusual(message)
+
+    def _read_unusual(self, message: CapturedMessage) -> MessageContents | None:
+        """Read a message that the fast parser rejected, by decoding it fully and encoding it the way a node would."""
+        record = message.message
+        if record is not None:
+            return self._contents(outline(encode(record), message.limit))
+        if has_unknown_type(message.datagram.data):
+            return MessageContents(type="", cluster_id="", digest=None, sections=())
+        return None
 
     def _contents(self, outlined: Outline) -> MessageContents:
         """Convert the result of ``outline``. Raise ValueError if a node would drop the message."""
@@ -112,26 +129,29 @@ class Roster(dict[tuple[str, int, str], int]):
     def digest(self, outlined: DigestOutline) -> Digest:
         """Convert a digest from ``outline`` into columns. If a generation has several entries, the last one wins."""
         layout, values = outlined
-        places, counting = self._layouts.get(layout) or self._add_layout(outlined)
+        places, kept_entries = self._layouts.get(layout) or self._add_layout(outlined)
         columns = [array("Q", values[column]) for column in layout.slices]
-        if counting is not None:
-            columns = [array("Q", map(column.__getitem__, counting)) for column in columns]
+        if kept_entries is not None:
+            columns = [array("Q", map(column.__getitem__, kept_entries)) for column in columns]
         return Digest(places, *columns)
 
-    def _add_layout(self, outlined: DigestOutline) -> tuple[Places, tuple[int, ...] | None]:
+    def _add_layout(self, outlined: DigestOutline) -> _Layout:
         layout, _ = outlined
         if len(self._layouts) >= _MAX_LAYOUTS:
             self.forget_layouts()
-        generations = tuple(map(self.__getitem__, layout.heads))
-        last = {generation: place for place, generation in enumerate(generations)}
-        places = self._places.setdefault(tuple(last), dict(zip(last, count())))
-        entry = self._layouts[layout] = places, None if len(last) == len(generations) else tuple(last.values())
-        return entry
+        last_entries = {self[identity]: entry for entry, identity in enumerate(layout.heads)}
+        generations = tuple(last_entries)
+        places = self._shared_places.setdefault(generations, dict(zip(generations, count())))
+        kept_entries = None
+        if len(generations) < len(layout.heads):
+            kept_entries = tuple(last_entries.values())
+        self._layouts[layout] = _Layout(places, kept_entries)
+        return self._layouts[layout]
 
     def forget_layouts(self) -> None:
         """Empty the cache of digest layouts. Call this after forgetting generations."""
         self._layouts.clear()
-        self._places.clear()
+        self._shared_places.clear()
 
 
 _MAX_SECTIONS = 20_000
@@ -153,22 +173,32 @@ class Sections(dict[tuple[bytes, int], tuple[int, ReadSection]]):
 
     def __missing__(self, key: tuple[bytes, int]) -> tuple[int, ReadSection]:
         data, protocol = key
-        (section,) = sections(items := operations(data, protocol))
-        node = section.node
-        key_values = [change for change in section.changes if isinstance(change, KeyValueOp)]
-        fatal = next((each.code for each in delta_remarks(items, protocol) if each.code in FATAL), "")
-        numbers = node.last_gc_version, node.from_version_excluded
-        read = ReadSection(id_of(node), *numbers, key_values, section.reached, fatal)
+        section = _decode_section(data, protocol)
         if len(self) >= _MAX_SECTIONS or self._bytes >= _MAX_BYTES:
             self.clear()
             self._bytes = 0
         self._bytes += len(data)
-        entry = self[key] = self._roster[read.subject], read
+        entry = self[key] = self._roster[section.subject], section
         return entry
 
     def of_delta(self, delta: Iterable[bytes], protocol: int) -> tuple[tuple[int, ReadSection], ...]:
         """Return a delta's (subject, section) pairs. Raise ValueError if a node would drop the message."""
-        found = tuple(map(self.__getitem__, zip(delta, repeat(protocol))))
-        if len(found) > 1 and len(dict(found)) < len(found):
+        # This calls self[data, protocol] for each section, without a loop in Python.
+        pairs = tuple(map(self.__getitem__, zip(delta, repeat(protocol))))
+        if len(pairs) > 1 and len(dict(pairs)) < len(pairs):
             raise ValueError("a generation has two sections")
-        return found
+        return pairs
+
+
+def _decode_section(data: bytes, protocol: int) -> ReadSection:
+    items = operations(data, protocol)
+    (section,) = sections(items)
+    fatal_codes = (remark.code for remark in delta_remarks(items, protocol) if remark.code in FATAL)
+    return ReadSection(
+        subject=id_of(section.node),
+        last_gc_version=section.node.last_gc_version,
+        from_version_excluded=section.node.from_version_excluded,
+        key_values=[change for change in section.changes if isinstance(change, KeyValueOp)],
+        max_version=section.reached,
+        fatal=next(fatal_codes, ""),
+    )

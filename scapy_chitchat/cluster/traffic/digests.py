@@ -89,11 +89,15 @@ class Digest(NumberColumns):
         columns = [
             array("Q", compress(column, kept)) for column in (self.heartbeats, self.gc_versions, self.max_versions)
         ]
-        return Digest(dict(zip(compress(self.places, kept), count())), *columns)
+        places = {generation: place for place, generation in enumerate(compress(self.places, kept))}
+        return Digest(places, *columns)
 
 
 EMPTY_DIGEST = Digest({}, array("Q"), array("Q"), array("Q"))
 """A digest without entries, for messages and observers that have none."""
+
+
+_REPLICA_COLUMNS = ("heartbeats", "gc_versions", "max_versions", "patience", "judge_after")
 
 
 class Replicas(NumberColumns):
@@ -117,25 +121,30 @@ class Replicas(NumberColumns):
 
     def __setitem__(self, subject: int, numbers: Numbers) -> None:
         place = self.places.get(subject)
-        if place is None:
-            self.places[subject] = len(self.max_versions)
-            for column, number in zip((self.heartbeats, self.gc_versions, self.max_versions), numbers, strict=True):
-                column.append(number)
-            self.patience.append(-1)
-            self.judge_after.append(0)
-        else:
+        if place is not None:
             self.heartbeats[place], self.gc_versions[place], self.max_versions[place] = numbers
+            return
+        heartbeat, gc_version, max_version = numbers
+        self.places[subject] = len(self.max_versions)
+        self.heartbeats.append(heartbeat)
+        self.gc_versions.append(gc_version)
+        self.max_versions.append(max_version)
+        self.patience.append(-1)
+        self.judge_after.append(0)
 
     def __delitem__(self, subject: int) -> None:
-        self.judge_after[self.places.pop(subject)] = FOREVER  # the place stays empty until the next digest
+        # This leaves a hole in the columns, which the next ``arrange`` closes.
+        place = self.places.pop(subject)
+        self.judge_after[place] = FOREVER
         if self.order is not None and subject in self.order:
             self.order = None
 
     def copy(self) -> Replicas:
         """Return an independent copy."""
         copied = Replicas()
-        copied.places, copied.order = dict(self.places), self.order
-        for name in ("heartbeats", "gc_versions", "max_versions", "patience", "judge_after"):
+        copied.places = dict(self.places)
+        copied.order = self.order
+        for name in _REPLICA_COLUMNS:
             setattr(copied, name, getattr(self, name)[:])
         return copied
 
@@ -144,23 +153,29 @@ class Replicas(NumberColumns):
 
         Return the places of the heartbeats that the failure detector must record. It ignores a subject's first one.
         """
-        heartbeats, judge_after, patience = self.heartbeats, self.judge_after, self.patience
-        risen: Iterable[tuple[int, int]]
+        heartbeats = self.heartbeats
+        own_place = self.places.get(own)
+        now = min(now, FOREVER - LONG)  # so that the sum below can't overflow its column
+        to_record = []
+        for place, heartbeat in self._higher_heartbeats(digest):
+            if place == own_place:
+                continue
+            if heartbeats[place]:
+                self.judge_after[place] = now + self.patience[place]
+                to_record.append(place)
+            heartbeats[place] = heartbeat
+        return to_record
+
+    def _higher_heartbeats(self, digest: Digest) -> Iterable[tuple[int, int]]:
+        """Return (place, heartbeat) for each known subject whose heartbeat is higher in the digest than here."""
         if digest.places is self.order:
-            risen = compress(enumerate(digest.heartbeats), map(gt, digest.heartbeats, heartbeats))
-        else:
-            places = map(self.places.get, digest.places)
-            known = zip(places, digest.heartbeats, strict=True)
-            risen = [(place, stated) for place, stated in known if place is not None and stated > heartbeats[place]]
-        own_place, now = self.places.get(own), min(now, FOREVER - LONG)
-        risen_places = []
-        for place, heartbeat in risen:
-            if place != own_place:
-                if heartbeats[place]:
-                    judge_after[place] = now + patience[place]
-                    risen_places.append(place)
-                heartbeats[place] = heartbeat
-        return risen_places
+            is_higher = map(gt, digest.heartbeats, self.heartbeats)
+            return compress(enumerate(digest.heartbeats), is_higher)
+        higher = []
+        for place, heartbeat in zip(map(self.places.get, digest.places), digest.heartbeats, strict=True):
+            if place is not None and heartbeat > self.heartbeats[place]:
+                higher.append((place, heartbeat))
+        return higher
 
     def missing_subjects(self, digest: Digest) -> Iterable[int]:
         """Return the subjects in a digest of which the observer has no replica."""
@@ -172,21 +187,24 @@ class Replicas(NumberColumns):
         """Return the subjects whose numbers in a digest differ from the replicas, except the observer itself."""
         if digest.places is not self.order:
             return [subject for subject, stated in digest.items() if subject != own and self.get(subject) != stated]
-        size, own_place = len(digest), digest.places[own]
-        found: set[int] = set()
-        for stated, predicted in (
+        own_place = digest.places[own]
+        size = len(digest)
+        differing_places: set[int] = set()
+        for stated, column in (
             (digest.heartbeats, self.heartbeats),
             (digest.gc_versions, self.gc_versions),
             (digest.max_versions, self.max_versions),
         ):
-            others = predicted[:size]
-            others[own_place] = stated[own_place]
-            if stated != others:
-                found.update(compress(count(), map(ne, stated, others)))
-        if not found:
+            # Mask the differences that don't count, so that a single comparison settles the usual case.
+            predicted = column[:size]
+            predicted[own_place] = stated[own_place]
+            if stated != predicted:
+                differs = map(ne, stated, predicted)
+                differing_places.update(compress(count(), differs))
+        if not differing_places:
             return []
         subjects = list(digest.places)
-        return [subjects[place] for place in sorted(found)]
+        return [subjects[place] for place in sorted(differing_places)]
 
     def postpone_verdict(self, subject: int, now: int) -> int:
         """Postpone the verdict on a subject whose heartbeat has just increased, and return its place."""
@@ -197,11 +215,13 @@ class Replicas(NumberColumns):
     def judge_next_round(self, subject: int) -> None:
         """Let the observer judge a subject at the end of its next round."""
         place = self.places[subject]
-        self.patience[place], self.judge_after[place] = -1, 0
+        self.patience[place] = -1
+        self.judge_after[place] = 0
 
     def judge_later(self, place: int, patience: int, judge_after: int) -> None:
         """Postpone the verdict on the subject at ``place``, and set how far each new heartbeat will postpone it."""
-        self.patience[place], self.judge_after[place] = patience, min(judge_after, FOREVER)
+        self.patience[place] = patience
+        self.judge_after[place] = min(judge_after, FOREVER)
 
     def subjects_to_judge(self, now: int) -> list[int]:
         """Return the subjects about which the observer's verdict may have changed by the time ``now``."""
@@ -212,10 +232,11 @@ class Replicas(NumberColumns):
 
     def arrange(self, order: Places) -> None:
         """Sort the columns in the order of a digest, whose subjects must be known. Other subjects follow at the end."""
-        subjects = [*order, *(subject for subject in self.places if subject not in order)]
-        places = [self.places[subject] for subject in subjects]
-        for name in ("heartbeats", "gc_versions", "max_versions", "patience", "judge_after"):
+        others = [subject for subject in self.places if subject not in order]
+        subjects = [*order, *others]
+        old_places = [self.places[subject] for subject in subjects]
+        for name in _REPLICA_COLUMNS:
             column = getattr(self, name)
-            setattr(self, name, array(column.typecode, map(column.__getitem__, places)))
-        self.places.update(zip(subjects, count()))  # count() has no end
+            setattr(self, name, array(column.typecode, map(column.__getitem__, old_places)))
+        self.places.update(zip(subjects, count()))
         self.order = order

@@ -14,56 +14,82 @@ from __future__ import annotations
 
 from collections import deque
 
+import msgspec
+
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.traffic.requests import Pair
 
+_REMEMBER_FOR = SECOND
+"""How long we wait for a copy. This has to cover the delay of the link."""
 _MAX_REMEMBERED = 100_000
-"""The number of messages of which a copy may come."""
+"""Limits memory use: the number of messages for which we wait."""
+
+_Key = tuple[Pair, bytes]
+
+
+class _Original(msgspec.Struct, gc=False):
+    """A message that may still get a copy."""
+
+    time: int
+    is_uncounted_syn_ack: bool
+    """Whether it is a SynAck that we have yet to count as either single or repeated."""
 
 
 class CopyFilter:
     """Remembers the last second of messages, and decides which repeats are copies."""
 
     def __init__(self) -> None:
-        self._recent: deque[tuple[int, tuple[Pair, bytes]]] = deque()
-        self._waiting: dict[tuple[Pair, bytes], tuple[int, bool]] = {}
-        """The messages of which a copy may come, each with its time and whether it is a SynAck without a copy."""
+        self._originals: dict[_Key, _Original] = {}
+        self._expiry_queue: deque[tuple[int, _Key]] = deque()
+        """The times and keys of the originals, oldest first."""
         self.count = 0
         """The number of copies detected."""
 
     def detect(self, pair: Pair, data: bytes, kind: str, now: int) -> bool:
-        """Return whether the capture already has this message between the same addresses. If not, remember it."""
+        """Record a message, and return True if it is a copy."""
         is_syn_ack = kind == "SynAck"
         if not is_syn_ack and not self._expects_copies(pair):
             return False
-        recent, waiting = self._recent, self._waiting
-        while recent and (recent[0][0] < now - SECOND or len(recent) > _MAX_REMEMBERED):
-            time, old = recent.popleft()
-            since, is_single = waiting.get(old, (0, False))
-            if since == time:
-                old_pair, _ = old
-                if is_single:
-                    old_pair.syn_ack_captured(is_repeated=False)
-                del waiting[old]
-        message = pair, data
-        if message not in waiting:
-            waiting[message] = now, is_syn_ack
-            recent.append((now, message))
+        self._expire(now)
+
+        key = pair, data
+        original = self._originals.get(key)
+        if original is None:
+            self._originals[key] = _Original(now, is_syn_ack)
+            self._expiry_queue.append((now, key))
             return False
-        if is_syn_ack:
-            since, is_single = waiting[message]
-            if is_single:
-                pair.syn_ack_captured(is_repeated=True)
-            waiting[message] = since, False
+
+        if original.is_uncounted_syn_ack:
+            pair.syn_ack_captured(is_repeated=True)
+            original.is_uncounted_syn_ack = False
         if not self._expects_copies(pair):
             return False
-        self.count += 1
         if not is_syn_ack:
-            del waiting[message]
+            # Nodes do send identical Syns and Acks, so a third one is a new message.
+            del self._originals[key]
+        self.count += 1
         return True
+
+    def _expire(self, now: int) -> None:
+        """Forget old messages, and count the SynAcks among them that were never repeated."""
+        queue = self._expiry_queue
+        while queue:
+            time, key = queue[0]
+            if time >= now - _REMEMBER_FOR and len(queue) <= _MAX_REMEMBERED:
+                return
+            queue.popleft()
+            original = self._originals.get(key, _Original(0, False))
+            if original.time != time:
+                continue  # its copy has come, and the key may now belong to a later message
+            del self._originals[key]
+            if original.is_uncounted_syn_ack:
+                pair, _ = key
+                pair.syn_ack_captured(is_repeated=False)
 
     def _expects_copies(self, pair: Pair) -> bool:
         """Return whether the traffic between the two nodes of a pair seems to be captured twice."""
         repeated = pair.repeated_syn_acks + pair.back.repeated_syn_acks
         single = pair.single_syn_acks + pair.back.single_syn_acks
-        return repeated >= single if repeated or single else self.count > 0
+        if not repeated and not single:
+            return self.count > 0  # go by the rest of the capture
+        return repeated >= single

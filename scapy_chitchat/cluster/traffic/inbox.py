@@ -24,6 +24,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
 from scapy_chitchat.cluster.traffic.digests import Digest
 
@@ -32,9 +33,9 @@ MAX_MESSAGES = 1024
 MAX_BYTES = 1 << 20
 """The same limit for the total size of the waiting messages."""
 _DELAY_FACTOR = 4
-"""How many times the least delay a message from far may take."""
-_LOST_AFTER = 1_000_000_000
-"""The nanoseconds after which a message that others have overtaken is lost."""
+"""A message from a distant node may take this many times the link's shortest delay before it counts as overtaken."""
+_LOST_AFTER = SECOND
+"""An overtaken message is lost once it is this old. A shorter time would report delayed datagrams as lost."""
 
 
 class Delivered(msgspec.Struct, gc=False, eq=False):
@@ -96,7 +97,7 @@ class Delivered(msgspec.Struct, gc=False, eq=False):
 
     def answered(self, now: int, *, is_certain: bool) -> None:
         """Record that an answer was captured. ``is_certain``: it cannot belong to another request."""
-        self.read_at = now or 1  # in a capture without time stamps, all times are 0
+        self.read_at = now or 1  # 0 means unanswered, but is also the time in a capture without timestamps
         self.is_timed = is_certain
 
     def settle_as_read(self) -> None:
@@ -148,7 +149,7 @@ class Inbox:
         self.read_uncaptured_or_rounds = 0
         """The same, but including heartbeat increases that could also be rounds in which the node sent no Syn."""
         self._unexplained_reads = 0
-        """How many of these may still turn out to be captured messages, for example if frames are out of order."""
+        """How many of those could still turn out to be captured messages, for example if frames are out of order."""
         self.captured_in_a_row = 0
         """The number of captured messages that were read since the last uncaptured one."""
 
@@ -199,38 +200,54 @@ class Inbox:
         ``now`` is the time of its new digest. ``is_answer`` says whether that digest is in a SynAck, and if so,
         ``answered`` is the Syn that it answers, or None if that wasn't captured.
         """
-        # the node has read all messages that an answer proves, and of the others the likeliest, ``reads`` in total
-        read_uncaptured = 0
-        if is_answer and (answered is None or answered.settled):
-            # the answered Syn is not in the inbox: count it as not captured, and choose the others without it
-            reads, read_uncaptured, is_answer = reads - 1, 1, False
+        uncaptured = 0
+        has_answered_syn = answered is not None and not answered.settled
+        if is_answer and not has_answered_syn:
+            # The node has just read a Syn that isn't in the inbox.
+            uncaptured = 1
+            reads -= 1
         if not self.waiting:
-            return InboxResult([], [], read_uncaptured + max(0, reads))
+            return InboxResult([], [], uncaptured + max(0, reads))
+
         messages = list(self.waiting)
         end = _end_of_proven(messages)
-        unproven = [message for message in messages[:end] if not message.read_at]
-        others_read = reads - (end - len(unproven))
-        if not is_answer:  # otherwise the answered Syn was the last message read, and none after it
-            unproven += [message for message in messages[end:] if message.arrives <= now]
-        chosen = set(map(id, _likeliest(unproven, others_read)))
-        read: list[Delivered] = []
-        waiting: list[Delivered] = []
-        skipped: list[Delivered] = []
-        longest_delay = _DELAY_FACTOR * max(message.arrives - message.time for message in messages)
-        for place, message in enumerate(messages):
-            if message.read_at or id(message) in chosen:
+        candidates = [message for message in messages[:end] if not message.read_at]
+        proven_reads = end - len(candidates)
+        # A node answers at once, so it can't have read anything that came after the Syn that it is answering.
+        stopped_at_syn = is_answer and has_answered_syn
+        if not stopped_at_syn:
+            candidates += [message for message in messages[end:] if message.arrives <= now]
+
+        guessed = _likeliest(candidates, reads - proven_reads)
+        uncaptured += max(0, reads - proven_reads - len(guessed))
+        read, skipped = self._remove_settled(guessed, end, now)
+        return InboxResult(read, skipped, uncaptured)
+
+    def _remove_settled(self, guessed: list[Delivered], end: int, now: int) -> tuple[list[Delivered], list[Delivered]]:
+        """Remove and return the messages that were read (answered or ``guessed``), and those that were lost.
+
+        Any other message before the index ``end`` has been overtaken by an answered one.
+        """
+        guessed_ids = set(map(id, guessed))
+        longest_delay = _DELAY_FACTOR * max(message.arrives - message.time for message in self.waiting)
+        read = []
+        lost = []
+        still_waiting = []
+        for index, message in enumerate(self.waiting):
+            if message.read_at or id(message) in guessed_ids:
                 read.append(message)
-            elif place >= end:
-                waiting.append(message)
+            elif index >= end:
+                still_waiting.append(message)
             else:
-                message.overtaken = message.time + longest_delay <= now
-                if message.time + _LOST_AFTER >= now:
-                    waiting.append(message)
+                age = now - message.time
+                message.overtaken = age >= longest_delay
+                if age <= _LOST_AFTER:
+                    still_waiting.append(message)
                 elif not message.may_be_ignored:
-                    skipped.append(message)
-        self.waiting = deque(waiting)
-        self._bytes = sum(message.length for message in waiting)
-        return InboxResult(read, skipped, read_uncaptured + max(0, others_read - len(chosen)))
+                    lost.append(message)
+        self.waiting = deque(still_waiting)
+        self._bytes = sum(message.length for message in still_waiting)
+        return read, lost
 
     def flush(self, everything: bool) -> list[Delivered]:
         """Remove and return the messages up to the last answered one, or all of them if ``everything`` is true."""

@@ -42,7 +42,7 @@ class Peer:
     cluster_id: str | None = None
     inbox: Inbox = field(default_factory=Inbox)
     """The inbox belongs to the address, because messages can arrive before we know who will read them."""
-    candidates: dict[int, int] | None = None
+    candidates: dict[int, int] = field(default_factory=dict)
     """For a translated address, the generations that could be the sender, with their last heartbeats."""
     last_syn_data: bytes = b""
     """The bytes of the last Syn from here."""
@@ -71,24 +71,36 @@ class Peer:
 
     def identified_as(self, generation: int) -> None:
         """Record that this generation is the sender, which ends the search among candidates."""
-        self.generation, self.candidates = generation, None
+        self.generation = generation
+        self.candidates = {}
 
     def narrow_candidates(self, heartbeats: dict[int, int]) -> int | None:
         """Keep only the candidates with a higher heartbeat in ``heartbeats``. If exactly one is left, return it."""
-        before = self.candidates
-        if before is None:
-            self.candidates = heartbeats or None
+        previous = self.candidates
+        if not previous:
+            self.candidates = heartbeats
             return None
-        risen = {each: heartbeat for each, heartbeat in heartbeats.items() if heartbeat > before.get(each, heartbeat)}
-        self.candidates = risen or None
-        return next(iter(risen)) if len(risen) == 1 else None
+        self.candidates = {}
+        for generation, heartbeat in heartbeats.items():
+            if generation in previous and heartbeat > previous[generation]:
+                self.candidates[generation] = heartbeat
+        if len(self.candidates) != 1:
+            return None
+        (sender,) = self.candidates
+        return sender
 
 
 class SignsOfLife(Protocol):
     """The fields of a generation's ``Life`` that help to identify a sender."""
 
     heartbeat: int
+    """The highest heartbeat that any digest has shown for the generation."""
     replaced_at: int
+    """When another generation took over its node_id, or 0 if none has."""
+
+
+def _is_new_heartbeat(generation: int, heartbeat: int, lives: Mapping[int, SignsOfLife]) -> bool:
+    return generation not in lives or heartbeat > lives[generation].heartbeat
 
 
 def _is_ipv6(peer: Peer) -> bool:
@@ -102,8 +114,8 @@ class Peers:
         self._ids = roster.ids
         self._advertisers = roster.by_address
         self._by_address: dict[tuple[str, int, str], Peer] = {}
-        self._advertised: dict[tuple[str, str], int] = {}
-        """The last generation that spoke, by the address that it advertises and its network."""
+        self._last_sender_advertising: dict[tuple[str, str], int] = {}
+        """Maps an advertised address and its network to the generation with that address that we identified last."""
         self._peer_of: dict[int, Peer] = {}
         """The address that each generation actually sends from."""
         self._pairs: dict[tuple[Peer, Peer], Pair] = {}
@@ -129,8 +141,9 @@ class Peers:
         address, so that requests and their answers end up in opposite directions of the same pair.
         """
         if destination.generation is None:
-            generation = self._advertised.get((destination.address, destination.network))
-            destination = destination if generation is None else self._peer_of[generation]
+            generation = self._last_sender_advertising.get((destination.address, destination.network))
+            if generation is not None:
+                destination = self._peer_of[generation]
         pair = self._pairs.get((source, destination))
         if pair is None:
             if len(self._pairs) >= _MAX_PAIRS:
@@ -143,8 +156,13 @@ class Peers:
     def pairs(self) -> Iterator[tuple[int, int, Pair]]:
         """Yield (sender, receiver, pair) for each pair with traffic between two different, known generations."""
         for (source, destination), pair in self._pairs.items():
-            sender, receiver = self.generation_at(source), self.generation_at(destination)
-            if (pair.messages or pair.missing) and sender is not None and receiver is not None and sender != receiver:
+            if not pair.messages and not pair.missing:
+                continue
+            sender = self.generation_at(source)
+            receiver = self.generation_at(destination)
+            if sender is None or receiver is None:
+                continue
+            if sender != receiver:
                 yield sender, receiver, pair
 
     def reaches_itself(self, generation: int) -> bool:
@@ -169,81 +187,124 @@ class Peers:
         """Return the generation that sends from an address, or else the newest one that advertises it."""
         if peer.generation is not None:
             return peer.generation
-        advertising = self._advertisers.get(peer.address, ())
-        return max(advertising, key=lambda each: self._ids[each].generation_id, default=None)
+        advertisers = self._advertisers.get(peer.address, ())
+        return max(advertisers, key=lambda generation: self._ids[generation].generation_id, default=None)
 
-    # --- the sender of a digest ---
+    # --- identifying the sender of a digest ---
 
     def identify(self, pair: Pair, digest: Digest, lives: Mapping[int, SignsOfLife]) -> int | None:
         """Work out which generation sent a digest, and remember it for the source address. Return None if unknown."""
-        peer, known = pair.source, pair.source.generation
-        if pair.back is pair and is_loopback(peer.address):
-            others = (self._ids[generation].gossip_advertise_addr for generation in digest.places)
-            if not all(map(is_loopback, others)):
-                return None  # on several hosts, each node reaches itself at this address, not its owner
-        if known is not None and known in digest.places and self._ids[known].gossip_advertise_addr != peer.address:
-            return known
-        advertising, places = self._advertisers.get(peer.address, ()), digest.places
-        if len(advertising) <= len(places):
-            found = [generation for generation in advertising if generation in places]
-        else:  # thousands of generations had this address
-            found = sorted(each for each in places if self._ids[each].gossip_advertise_addr == peer.address)
+        peer = pair.source
+        if pair.back is pair and self._is_stray_loopback(peer, digest):
+            return None
+
+        previous = peer.generation
+        if previous is not None and previous in digest.places:
+            is_translated = self._ids[previous].gossip_advertise_addr != peer.address
+            if is_translated:
+                return previous  # elimination takes several digests, so don't start it again
+
+        entries = self._entries_advertising(peer.address, digest)
         sender: int | None
-        if len(found) == 1:
-            (sender,) = found
-        elif found:
-            sender = self._choose_among(peer, found, digest, lives)
+        if len(entries) == 1:
+            (sender,) = entries
+        elif entries:
+            sender = self._choose_among(entries, peer, digest, lives)
         elif len(digest) == 1:
             (sender,) = digest
         else:
             sender = self._find_translated(peer, digest, lives)
-        if sender is None or not digest.heartbeat_of(sender):
+
+        if sender is None or digest.heartbeat_of(sender) == 0:  # heartbeat 0 is a probe, not a member
             return None
-        if known != sender:
-            peer.identified_as(sender)
-            other = self._peer_of.get(sender)
-            if other is not None and other.generation == sender and _is_ipv6(other) != _is_ipv6(peer):
-                peer = self._merge(peer, other, sender)
-            self._peer_of[sender] = peer
-            self._advertised[self._ids[sender].gossip_advertise_addr, peer.network] = sender
+        if sender != previous:
+            self._assign(peer, sender)
         return sender
 
-    def _merge(self, one: Peer, other: Peer, generation: int) -> Peer:
-        """Merge a generation's IPv4 and IPv6 peers, preferring the advertised address. Return the one that is kept."""
-        kept, second = (one, other) if one.address == self._ids[generation].gossip_advertise_addr else (other, one)
-        self._by_address = {key: kept if peer is second else peer for key, peer in self._by_address.items()}
-        self._pairs = {ends: pair for ends, pair in self._pairs.items() if second not in ends}
-        return kept
+    def _is_stray_loopback(self, peer: Peer, digest: Digest) -> bool:
+        """Return whether a message from ``peer`` to itself could have come from any node.
 
-    def _choose_among(
-        self, peer: Peer, generations: list[int], digest: Digest, lives: Mapping[int, SignsOfLife]
-    ) -> int:
-        """Return which of several generations with the same address speaks there: the one whose heartbeat is new.
-
-        If several are, late news of an earlier generation came with it, or two live nodes have the address.
+        If one node in a cluster of several hosts advertises a loopback address, every node that gossips with that
+        address reaches itself instead.
         """
-        ids, last = self._ids, peer.generation
-        risen = [each for each in generations if each not in lives or digest.heartbeat_of(each) > lives[each].heartbeat]
-        if last in generations and not risen:
-            return last
-        # a generation that has lost its node_id does not speak again from this address
-        risen = [each for each in risen if each not in lives or not lives[each].replaced_at] or risen
-        name = None if last is None else ids[last].node_id
-        return max(risen or generations, key=lambda each: (ids[each].node_id == name, ids[each].generation_id))
+        if not is_loopback(peer.address):
+            return False
+        addresses = (self._ids[generation].gossip_advertise_addr for generation in digest.places)
+        return not all(map(is_loopback, addresses))
+
+    def _entries_advertising(self, address: str, digest: Digest) -> list[int]:
+        """Return the generations in a digest that advertise an address, in order of first appearance."""
+        # Search the shorter list. An address can have had thousands of generations.
+        advertisers = self._advertisers.get(address, ())
+        if len(advertisers) <= len(digest.places):
+            return [generation for generation in advertisers if generation in digest.places]
+        ids = self._ids
+        return sorted(generation for generation in digest.places if ids[generation].gossip_advertise_addr == address)
+
+    def _choose_among(self, entries: list[int], peer: Peer, digest: Digest, lives: Mapping[int, SignsOfLife]) -> int:
+        """Return the likeliest sender among several generations that all advertise the source address."""
+        previous = peer.generation
+        advanced = [
+            generation
+            for generation in entries
+            if _is_new_heartbeat(generation, digest.heartbeat_of(generation), lives)
+        ]
+        if not advanced and previous in entries:
+            return previous
+
+        # Several can have advanced if the digest brings late news of an old generation, or if two live nodes share the
+        # address. A generation that has been replaced is unlikely to be sending again.
+        current = [
+            generation for generation in advanced if generation not in lives or not lives[generation].replaced_at
+        ]
+        candidates = current or advanced or entries
+        previous_node_id = None if previous is None else self._ids[previous].node_id
+
+        def likelihood(generation: int) -> tuple[bool, int]:
+            identity = self._ids[generation]
+            return identity.node_id == previous_node_id, identity.generation_id
+
+        return max(candidates, key=likelihood)
 
     def _find_translated(self, peer: Peer, digest: Digest, lives: Mapping[int, SignsOfLife]) -> int | None:
         """Take one step of the elimination for a translated address. Return the sender once only one is left."""
-        found = {
-            generation: heartbeat
-            for generation, (heartbeat, _, _) in digest.items()
-            if (generation not in self._peer_of or _is_ipv6(self._peer_of[generation]) != _is_ipv6(peer))
-            and (generation not in lives or heartbeat > lives[generation].heartbeat)
-        }
-        return peer.narrow_candidates(found)
+        possible = {}
+        for generation, (heartbeat, _, _) in digest.items():
+            known_peer = self._peer_of.get(generation)
+            if known_peer is not None and _is_ipv6(known_peer) == _is_ipv6(peer):
+                continue  # a node only sends from one address per IP version
+            if _is_new_heartbeat(generation, heartbeat, lives):
+                possible[generation] = heartbeat
+        return peer.narrow_candidates(possible)
+
+    def _assign(self, peer: Peer, generation: int) -> None:
+        """Record that a generation sends from this peer."""
+        peer.identified_as(generation)
+        other = self._peer_of.get(generation)
+        if other is not None and other.generation == generation:
+            is_dual_stack = _is_ipv6(other) != _is_ipv6(peer)
+            if is_dual_stack:
+                peer = self._merge(peer, other, generation)
+        self._peer_of[generation] = peer
+        advertised = self._ids[generation].gossip_advertise_addr
+        self._last_sender_advertising[advertised, peer.network] = generation
+
+    def _merge(self, new: Peer, old: Peer, generation: int) -> Peer:
+        """Merge a generation's IPv4 and IPv6 peers, preferring the advertised address. Return the one that is kept."""
+        if new.address == self._ids[generation].gossip_advertise_addr:
+            kept, dropped = new, old
+        else:
+            kept, dropped = old, new
+        for key, peer in self._by_address.items():
+            if peer is dropped:
+                self._by_address[key] = kept
+        self._pairs = {ends: pair for ends, pair in self._pairs.items() if dropped not in ends}
+        return kept
 
     def syn_bytes(self) -> dict[int, int]:
         """Return the number of bytes of each generation's last Syn."""
-        return {one.generation: len(one.last_syn_data) for one in self._by_address.values() if one.generation is not None}
+        peers = self._by_address.values()
+        return {peer.generation: len(peer.last_syn_data) for peer in peers if peer.generation is not None}
 
     # --- memory ---
 
@@ -265,13 +326,17 @@ class Peers:
         """Forget the generations in ``gone`` and their peers, and unidentified peers with only older messages."""
         for address, peer in list(self._by_address.items()):
             waiting = peer.inbox.waiting
-            if peer.generation in gone or (peer.generation is None and waiting and waiting[-1].time < before):
+            has_only_old_messages = bool(waiting) and waiting[-1].time < before
+            is_abandoned = peer.generation is None and has_only_old_messages
+            if peer.generation in gone or is_abandoned:
                 del self._by_address[address]
         kept = set(self._by_address.values())
         self._pairs = {ends: pair for ends, pair in self._pairs.items() if kept.issuperset(ends)}
         for generation in gone:
             self._peer_of.pop(generation, None)
-        self._advertised = {address: each for address, each in self._advertised.items() if each not in gone}
+        self._last_sender_advertising = {
+            address: sender for address, sender in self._last_sender_advertising.items() if sender not in gone
+        }
 
 
 class RecentPairs:

@@ -1,19 +1,22 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Match requests and answers between two addresses, and measure how long answers take.
+"""Matches answers with requests between two addresses, and measures response times.
 
-A *request* is a message that wants an answer: a Syn or a SynAck. An answer names its request: a SynAck repeats the
-heartbeat of the Syn's sender, and the sections of an Ack start at the max_versions in the digest of the SynAck.
+Messages have no IDs, so we match them by their contents:
 
-A large cluster has tens of thousands of pairs with few messages. So pairs keep lists: an empty list is ten times
-smaller than an empty deque.
+- A SynAck repeats the heartbeat that the Syn's sender gave for itself. If A has sent Syns with the heartbeats 5 and 7,
+  a SynAck that lists A with 7 answers the second.
+- An Ack sends what the SynAck's sender is missing. If a SynAck lists C with max_version 12, a section for C in its Ack
+  starts after version 12, or else at 0.
+- A BadCluster has no contents, so it answers the oldest Syn from a different cluster.
+
+A request is open from ``Pair.deliver`` until it is matched. A few rounds after it was sent (timeouts.py), the tracker
+calls ``Pair.settle`` to record its ``Outcome``. The diagnosis uses those outcomes to find slow and lossy links.
 """
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import dataclass, field
-from math import inf
 from statistics import median_low
 from typing import TYPE_CHECKING
 
@@ -29,28 +32,34 @@ if TYPE_CHECKING:
 
 LATEST = 10 * SECOND
 """The longest that we assume a datagram can be delayed."""
-_MAX_UNMATCHED = 64
-"""The number of answers without a known request that are remembered."""
-_MIN_DELAY = 5 * MILLISECOND
-"""The response time above which a node is far."""
-_MAX_DELAY = SECOND
-"""The response time above which a node is not far, but catches up after a pause."""
-_MOMENT = 50 * MILLISECOND
-"""The time after a measured answer in which no other is measured: a node that stalled answers many at once."""
-_MAX_RESPONSE_TIMES = 15
-"""The number of response times that are kept."""
-_DELAY_SAMPLES = 5
-"""The number of last answers that show how far a node is. A link may become slow."""
-_MAX_OUTCOMES = 128
-"""The number of requests of a pair whose outcomes are remembered."""
-MAX_SAFE_SIZE = 1200
-"""The bytes up to which no network drops a message for its size. IPv6 demands 1,280 with the headers."""
 RECENT = 120 * SECOND
 """Losses and late answers older than this belong to an earlier incident."""
 SLOW = 50 * MILLISECOND
 """A link with at least this response time is slow. For comparison, a gossip round usually takes a second."""
 LATE_AFTER = 100 * MILLISECOND
 """A single answer is late if it takes this much longer than four times the usual response time."""
+MAX_SAFE_SIZE = 1200
+"""No network drops or fragments a message up to this size. IPv6 guarantees 1,280 bytes, including the headers."""
+
+# Estimating ``Pair.delay``
+_MIN_DELAY = 5 * MILLISECOND
+"""A node that answers within this time is nearby, and we assume that messages reach it at once."""
+_MAX_DELAY = SECOND
+"""A node that takes this long to answer isn't distant. It is catching up after a pause."""
+_DELAY_SAMPLES = 5
+"""The delay is the fastest of this many recent answers. With fewer, a brief stall would look like distance. With more,
+we would take longer to notice that a link has become slow."""
+_SAMPLE_INTERVAL = 50 * MILLISECOND
+"""We measure at most one answer in this time, because a node that has stalled sends many late answers at once."""
+
+# An Ack is on time if it comes within _ACK_DELAY_FACTOR * Pair.delay + _ACK_GRACE of the SynAck.
+_ACK_DELAY_FACTOR = 4
+_ACK_GRACE = 50 * MILLISECOND
+
+# How much history each pair keeps
+_MAX_UNMATCHED = 64
+_MAX_RESPONSE_TIMES = 15
+_MAX_OUTCOMES = 128
 
 
 class Outcome(msgspec.Struct, gc=False):
@@ -122,7 +131,7 @@ class Pair:
     def between(cls, source: Peer, destination: Peer) -> Pair:
         """Return a new pair that is linked with a new pair for the other direction."""
         pair = cls(source, destination)
-        # a restarted node gossips with its earlier generation, which had its address
+        # A restarted node gossips with its old generation, which has the same address.
         back = pair if source is destination else cls(destination, source)
         pair.back, back.back = back, pair
         return pair
@@ -130,7 +139,7 @@ class Pair:
     @property
     def response_time(self) -> int | None:
         """The median response time, or None if none has been measured."""
-        # of two medians, the longer one may belong to a request that the capture lacks
+        # Prefer the lower of two middle values. The higher may really be the answer to a request that we missed.
         return median_low(self.response_times) if self.response_times else None
 
     def message_captured(self) -> None:
@@ -152,10 +161,11 @@ class Pair:
         """Put a message into its receiver's inbox. If it is a request and there was room, wait for its answer."""
         inbox = self.destination.inbox
         message.departed(self.source.inbox, inbox, self.delay)
-        if inbox.put(message) and message.wants_answer:
+        had_room = inbox.put(message)
+        if had_room and message.wants_answer:
             self.open_requests.append(message)
 
-    # --- the cluster of a message ---
+    # --- finding the cluster ---
 
     def syn_named(self, cluster_id: str) -> None:
         """Record a Syn's cluster_id, which also applies to its sender and to the rest of the handshake."""
@@ -168,14 +178,16 @@ class Pair:
         A message belongs to the cluster of the Syn that began its handshake. ``kind`` is None for an invalid header.
         """
         if kind == "BadCluster" and self.destination.cluster_id:
-            return self.destination.cluster_id  # the sender refuses a Syn, because it is in another cluster itself
-        asked = self.back if kind in ("SynAck", "BadCluster") else self
-        if asked.cluster_id is not None:
-            return asked.cluster_id
-        known = asked.destination.cluster_id
-        return asked.source.cluster_id if known is None else known
+            return self.destination.cluster_id  # the cluster that was rejected, not the sender's own
+        syn_pair = self.back if kind in ("SynAck", "BadCluster") else self
+        if syn_pair.cluster_id is not None:
+            return syn_pair.cluster_id
+        # We missed the Syn, so go by what we know about the two nodes.
+        if syn_pair.destination.cluster_id is not None:
+            return syn_pair.destination.cluster_id
+        return syn_pair.source.cluster_id
 
-    # --- the request of an answer ---
+    # --- matching answers ---
 
     def match_syn(self, heartbeat: int | None, now: int) -> Delivered | None:
         """Mark the Syn that a SynAck answers as answered, and return it. Return None if it wasn't captured.
@@ -183,31 +195,55 @@ class Pair:
         ``heartbeat`` is what the SynAck lists for the Syn's sender, or None if we don't know that. The answering node
         may have heard a newer heartbeat from someone else, so we fall back on the latest Syn with a lower one.
         """
-        latest = None
+        fallback = None
         for request in self.open_requests:
-            if request.kind == "Syn":
-                if heartbeat is None or request.heartbeat == heartbeat:
-                    return self._take_answer(request, now)
-                if request.heartbeat < heartbeat and not request.settled:
-                    latest = request
-        return self._take_answer(latest, now, is_certain=False)
+            if request.kind != "Syn":
+                continue
+            if heartbeat is None or request.heartbeat == heartbeat:
+                return self._take_answer(request, now)
+            if request.heartbeat < heartbeat and not request.settled:
+                fallback = request
+        return self._take_answer(fallback, now, is_certain=False)
 
     def match_syn_ack(self, sections: Iterable[tuple[int, ReadSection]], now: int) -> Delivered | None:
         """Mark the SynAck that an Ack with these sections answers, and return it. Return None if it wasn't captured."""
-        starts = [(subject, start) for subject, section in sections if (start := section.from_version_excluded)]
-        best = overdue = None
+        syn_ack = self._likeliest_syn_ack(sections, now)
+        if syn_ack is None:
+            return self._take_answer(None, now)
+        return self._take_answer(syn_ack, now, is_certain=self._captured_all_since(syn_ack))
+
+    def _likeliest_syn_ack(self, sections: Iterable[tuple[int, ReadSection]], now: int) -> Delivered | None:
+        """Return the open SynAck that best fits an Ack with these sections, or None if none fits.
+
+        Several often fit, since an empty Ack fits all of them. We take the oldest from the first of these groups:
+
+        1. SynAcks for which this Ack is on time.
+        2. SynAcks that have waited too long, so they were probably lost.
+        3. SynAcks that a nearby node has skipped, so they were almost certainly lost.
+        4. SynAcks to a nearby node that are already settled. If they were read, their Acks came earlier, uncaptured.
+        """
+        # A section that starts at 0 could answer any digest.
+        starts = [
+            (subject, section.from_version_excluded) for subject, section in sections if section.from_version_excluded
+        ]
+        is_nearby = not self.delay
+        max_wait = _ACK_DELAY_FACTOR * self.delay + _ACK_GRACE
+        overdue = overtaken = settled = None
         for request in self.open_requests:
-            if request.kind == "SynAck":
-                digest = request.digest or EMPTY_DIGEST
-                if all(digest.max_version_of(subject) == start for subject, start in starts):
-                    if self.delay or not (request.settled or request.overtaken):
-                        if now - request.time <= 4 * self.delay + _MOMENT:
-                            return self._take_answer(request, now, is_certain=self._captured_all_since(request))
-                        overdue = overdue or request
-                    elif best is None or (best.settled and not request.settled):
-                        best = request
-        best = overdue or best
-        return self._take_answer(best, now, is_certain=best is not None and self._captured_all_since(best))
+            if request.kind != "SynAck":
+                continue
+            digest = request.digest or EMPTY_DIGEST
+            if any(digest.max_version_of(subject) != start for subject, start in starts):
+                continue
+            if is_nearby and request.settled:
+                settled = settled or request
+            elif is_nearby and request.overtaken:
+                overtaken = overtaken or request
+            elif now - request.time > max_wait:
+                overdue = overdue or request
+            else:
+                return request
+        return overdue or overtaken or settled
 
     def match_refused_syn(self, cluster_id: str | None, now: int) -> Delivered | None:
         """Mark the Syn that a BadCluster from ``cluster_id`` rejects, and return it, or None if it wasn't captured."""
@@ -217,7 +253,7 @@ class Pair:
         return self._take_answer(None, now)
 
     def _captured_all_since(self, request: Delivered) -> bool:
-        """Return whether the capture has all messages that a request's sender has read since, and so all answers."""
+        """Return whether we have captured everything that a request's sender has read since, including all answers."""
         return not self.missing and self.source.inbox.read_uncaptured_or_rounds == request.uncaptured_at_sender
 
     def _take_answer(self, request: Delivered | None, now: int, *, is_certain: bool = True) -> Delivered | None:
@@ -231,45 +267,55 @@ class Pair:
             del self.unmatched_answers[:-_MAX_UNMATCHED]
             return None
         waiting = self.open_requests
-        while waiting[0].time < request.time - LATEST:  # much older requests will not be answered any more
+        while waiting[0].time < request.time - LATEST:  # requests that much older will never be answered
             del waiting[0]
         waiting.remove(request)
         request.answered(now, is_certain=is_certain)
-        if now >= self.next_sample and is_certain:
-            self.next_sample = now + _MOMENT
-            times, response_time = self.response_times, now - request.time
-            times.append(response_time)
-            del times[:-_MAX_RESPONSE_TIMES]
-            if response_time > _MIN_DELAY or self.delay:
-                fastest = min(times[-_DELAY_SAMPLES:])
-                self.delay = fastest if _MIN_DELAY < fastest < _MAX_DELAY and len(times) >= _DELAY_SAMPLES else 0
+        if is_certain and now >= self.next_sample:
+            self.next_sample = now + _SAMPLE_INTERVAL
+            self._add_response_time(now - request.time)
         return request
+
+    def _add_response_time(self, response_time: int) -> None:
+        """Record a response time, and update ``delay``."""
+        self.response_times.append(response_time)
+        del self.response_times[:-_MAX_RESPONSE_TIMES]
+        if response_time <= _MIN_DELAY:
+            self.delay = 0
+            return
+        fastest = min(self.response_times[-_DELAY_SAMPLES:])
+        has_enough_samples = len(self.response_times) >= _DELAY_SAMPLES
+        is_distant = has_enough_samples and _MIN_DELAY < fastest < _MAX_DELAY
+        self.delay = fastest if is_distant else 0
 
     def settle(self, request: Delivered, *, is_lost: bool = False, is_unread: bool = False) -> None:
         """Record the ``Outcome`` of a request that was answered, or that has waited too long for an answer."""
-        time, is_syn = request.time, request.kind == "Syn"
-        response_time = request.read_at - time if request.read_at else None
-        is_timed = request.is_timed and response_time != SECOND  # time stamps in whole seconds round a short time up
+        is_syn = request.kind == "Syn"
+        response_time = request.read_at - request.time if request.read_at else None
+        # With timestamps in whole seconds, even an instant answer sometimes appears to take exactly one second.
+        is_timed = request.is_timed and response_time != SECOND
         outcome = Outcome(
-            time,
-            response_time,
-            is_timed,
-            request.length > MAX_SAFE_SIZE,
-            is_syn and request.version > 0,
-            self.back.messages,
-            is_lost,
-            is_unread,
+            time=request.time,
+            response_time=response_time,
+            is_timed=is_timed,
+            is_large=request.length > MAX_SAFE_SIZE,
+            is_v1_syn=is_syn and request.version > 0,
+            returned=self.back.messages,
+            is_lost=is_lost,
+            is_unread=is_unread,
         )
         self.outcomes.append(outcome)
-        if len(self.outcomes) > _MAX_OUTCOMES or self.outcomes[0].time < time - RECENT:
+        if len(self.outcomes) > _MAX_OUTCOMES or self.outcomes[0].time < request.time - RECENT:
             del self.outcomes[0]
+
         if response_time is None or response_time >= SLOW:
-            self.troubled_at = time
+            self.troubled_at = request.time
         if response_time is not None:
-            self.answered_at = time
-            self.answered_syns += is_syn
-        if is_lost:
-            self.lost_syns += is_syn
+            self.answered_at = request.time
+            if is_syn:
+                self.answered_syns += 1
+        if is_lost and is_syn:
+            self.lost_syns += 1
 
     # --- requests without an answer ---
 
@@ -301,39 +347,3 @@ class Pair:
         BadCluster has no digest that would identify its sender.
         """
         return request.kind == "Syn" and not self.back.messages and self.source.refused_at >= request.time
-
-
-_MIN_TIMEOUT = SECOND
-"""The shortest time after which a request counts as unanswered."""
-_TIMEOUT_ROUNDS = 3
-"""The number of rounds after which a request counts as unanswered."""
-_MAX_REQUESTS = 100_000
-"""The number of requests that can wait."""
-
-
-class RequestTimeouts:
-    """The requests of the whole capture that wait for an answer, oldest first."""
-
-    def __init__(self) -> None:
-        self._due: deque[tuple[int, Delivered, Pair]] = deque()
-        """The time at which a request has waited too long, the request, and its pair."""
-        self.next_due: float = inf
-        """The time at which the oldest request has waited too long."""
-
-    def add(self, request: Delivered, pair: Pair, interval: int) -> None:
-        """Add a Syn or SynAck to the open requests. It may wait for its answer for some gossip rounds."""
-        patience = _TIMEOUT_ROUNDS * interval
-        due = request.time + (patience if patience > _MIN_TIMEOUT else _MIN_TIMEOUT)
-        self._due.append((due, request, pair))
-        if len(self._due) > _MAX_REQUESTS:
-            self._due.popleft()
-        self.next_due = self._due[0][0]
-
-    def overdue(self, now: int) -> Iterator[tuple[Delivered, Pair]]:
-        """Remove and yield the requests that have waited long enough, answered or not, each with its ``Pair``."""
-        while self._due and self.next_due < now:
-            _, request, pair = self._due.popleft()
-            self.next_due = self._due[0][0] if self._due else inf
-            if not request.read_at:
-                pair.request_timed_out(request)
-            yield request, pair
