@@ -9,8 +9,9 @@ from types import FunctionType, ModuleType
 import pytest
 
 from scapy_chitchat.cluster import Cluster
+from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.traffic.decoding import Sections
-from tests.support.scripted_messages import A, B, C, Telling, Who, introduced, kv
+from tests.support.scripted_messages import START, A, B, C, Telling, Who, introduced, kv
 
 HOUR = 3600 * 10**9
 
@@ -113,3 +114,44 @@ def test_a_dead_node_that_others_still_name_keeps_no_replicas() -> None:
     assert [each.node_id for each in state.observers] == ["n1"]
     assert [each.node_id for each in state.nodes] == ["n1", "n2"]
     assert len(told.cluster._peers.at("127.0.0.2", 7280).inbox.waiting) == 0, "nobody reads it any more"
+
+
+def test_an_address_where_nothing_arrived_is_forgotten_too() -> None:
+    told = introduced()
+    told.ack(Who(9), B)
+    told.cluster.forget(START)
+    assert told.cluster.runs()["c"]
+
+
+def test_the_addresses_of_forgotten_runs_are_forgotten() -> None:
+    told = introduced()
+    told.wait(2 * 3600 * 1000)
+    told.syn(C, A, {C: (2, 0, 0)})
+    told.cluster.forget(told.now - SECOND)
+    assert len(told.cluster._peers) == 1
+
+
+@pytest.mark.parametrize(("milliseconds", "observers"), [(119_500, ["n1", "n2", "n3"]), (120_500, ["n3"])])
+def test_what_a_node_knew_is_freed_after_two_minutes(milliseconds: int, observers: list[str]) -> None:
+    told = introduced()
+    told.wait(milliseconds)
+    told.syn(C, A, {C: (2, 0, 0)})
+    told.cluster.forget(0)
+    assert [each.node_id for each in told.cluster.at()[0].observers] == observers
+
+
+def test_requests_without_an_answer_are_forgotten_after_two_minutes() -> None:
+    told = introduced()
+    told.syn(A, B, {A: (9, 0, 1)})
+    told.wait(121_000)
+    told.syn(C, A, {C: (2, 0, 0)})
+    told.cluster.forget(0)
+    assert [len(each.open_requests) for each in told.cluster._peers._pairs.values() if each.open_requests] == [1]
+
+
+def test_who_was_heard_at_that_very_time_still_names_others() -> None:
+    told = introduced()
+    told.wait(1000)
+    told.syn(A, B, {A: (7, 0, 1), B: (3, 0, 0)})
+    told.cluster.forget(told.now)
+    assert {name for name, _ in told.cluster.runs()["c"]} == {"n1", "n2"}

@@ -74,3 +74,19 @@ def test_whoever_is_patient_would_not_judge_otherwise() -> None:
             sure += 1
             assert later.verdict(later.last + patience, detector), turn
     assert sure > 1000
+
+
+def test_a_subject_is_judged_when_its_time_is_over_and_no_earlier() -> None:
+    replicas = Replicas()
+    replicas[7] = (1, 0, 0)
+    assert replicas.subjects_to_judge(1) == [7]
+    replicas.judge_later(0, 5, 10)
+    assert [replicas.subjects_to_judge(now) for now in (10, 11)] == [[], [7]]
+    assert replicas.postpone_verdict(7, 20) == 0
+    assert [replicas.subjects_to_judge(now) for now in (25, 26)] == [[], [7]]
+    replicas.judge_later(0, 5, 2**64)
+    assert replicas.subjects_to_judge(2**62) == []
+    replicas[8] = (1, 0, 0)
+    replicas.judge_later(0, 5, 10)
+    replicas.judge_later(1, 5, 9)
+    assert replicas.subjects_to_judge(10) == [8]

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from decimal import Decimal
 
+import pytest
+
 from scapy_chitchat import read_messages
 from scapy_chitchat.capture import CapturedMessage
 from scapy_chitchat.cluster import Cluster, Settings
+from scapy_chitchat.cluster.traffic.inbox import MAX_BYTES, Inbox
 from scapy_chitchat.records.classes import Syn
 from tests.support import PCAPS
-from tests.support.scripted_messages import A, B, C, Telling, digest, introduced, kv
+from tests.support.scripted_messages import A, B, C, Telling, delivered, digest, introduced, kv
 
 
 def test_what_was_delivered_is_presumed_until_the_heartbeat_proves_it() -> None:
@@ -157,3 +160,41 @@ def test_messages_of_an_unknown_type_accuse_nobody() -> None:
     expected, found = ([(each.event, each.node_id) for each in Cluster().events(some)] for some in (messages, later))
     assert found == expected
     assert len(later) > len(messages)
+
+
+def test_messages_that_were_never_read_are_counted() -> None:
+    told = introduced()
+    told.syn(A, B, {A: (4, 0, 1), B: (3, 0, 0)})
+    told.syn_ack(B, A, {A: (4, 0, 0), B: (4, 0, 0)}, (B, 0, 0, 0))  # one read: the Syn, so not the Ack before it
+    told.wait(1100)
+    told.syn(B, A, {A: (4, 0, 0), B: (5, 0, 0)})
+    told.syn(A, B, {A: (7, 0, 1), B: (4, 0, 0)})
+    told.syn_ack(B, A, {A: (7, 0, 0), B: (6, 0, 0)}, (B, 0, 0, 0))
+    assert told.cluster.estimates()[0].not_read == len(told.of("not-read")) == 1
+
+
+@pytest.mark.parametrize(("length", "has_room"), [(MAX_BYTES - 1, True), (MAX_BYTES, False)])
+def test_a_socket_is_full_of_a_mebibyte(length: int, has_room: bool) -> None:
+    inbox = Inbox()
+    first = delivered(1)
+    first.length = length
+    assert inbox.put(first)
+    assert inbox.put(delivered(2)) == has_room
+
+
+def test_who_has_read_nothing_has_read_no_share() -> None:
+    inbox = Inbox()
+    assert inbox.share == 0
+    inbox.add_uncaptured(1)
+    assert inbox.share == 0
+    inbox.add_captured(3)
+    assert inbox.share == 0.75
+
+
+@pytest.mark.parametrize("left", [0, 1])
+def test_a_socket_has_room_again_for_as_much_as_was_read(left: int) -> None:
+    inbox = Inbox()
+    for time in range(1, 2 * MAX_BYTES // 10_000):
+        assert inbox.put(delivered(time))
+        assert len(inbox.settle(int(time > left), time, False, None).read) == (time > left)
+        assert len(inbox.waiting) == left

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Where rules of the engine begin and end: exact numbers, on its parts alone where a cluster hides them."""
+"""The exact thresholds of the engine's rules, tested on single parts where a whole cluster would hide them."""
 
 from __future__ import annotations
 
@@ -15,41 +15,9 @@ from scapy_chitchat.cluster.inference.timing import Samples, roundest
 from scapy_chitchat.cluster.nodes.key_history import History
 from scapy_chitchat.cluster.nodes.phi_window import DetectorSettings, Window
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
-from scapy_chitchat.cluster.traffic.digests import Replicas
-from scapy_chitchat.cluster.traffic.inbox import MAX_BYTES, Inbox
-from scapy_chitchat.cluster.traffic.peers import Peer
-from scapy_chitchat.cluster.traffic.requests import Pair
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
-from tests.support.scripted_messages import START, A, B, C, Telling, Who, delivered, introduced, kv
-
-
-def answered(pair: Pair, *answers: tuple[int, int]) -> None:
-    """Let Syns be answered: when each was sent, and how long it took, in milliseconds."""
-    for heartbeat, (sent, took) in enumerate(answers, start=1):
-        pair.open_requests.append(delivered(sent * MILLISECOND, "Syn", heartbeat=heartbeat))
-        assert pair.match_syn(heartbeat, (sent + took) * MILLISECOND) is not None
-
-
-def pair() -> Pair:
-    return Pair(Peer("127.0.0.1:7280", ""), Peer("127.0.0.2:7280", ""))
-
-
-@pytest.mark.parametrize(("answers", "delay"), [(4, 0), (5, 20)])
-def test_five_slow_answers_show_that_a_node_is_far(answers: int, delay: int) -> None:
-    far = pair()
-    answered(far, *((1000 * number, 20) for number in range(1, answers + 1)))
-    assert far.delay == delay * MILLISECOND
-    answered(far, (9000, 8), *((9000 + 1000 * number, 20) for number in range(1, 5)))
-    assert far.delay == 8 * MILLISECOND
-    answered(far, (20_000, 20))
-    assert far.delay == 20 * MILLISECOND, "the last five count"
-
-
-def test_of_many_answers_at_once_the_first_is_measured() -> None:
-    woken = pair()
-    answered(woken, (1000, 10), (1001, 58), (1002, 58), (1003, 60))
-    assert [each // MILLISECOND for each in woken.response_times] == [10, 58]
+from tests.support.scripted_messages import A, B, C, Telling, Who, introduced, kv
 
 
 def test_a_run_that_speaks_again_has_its_name_back() -> None:
@@ -78,22 +46,6 @@ def test_a_subject_is_dead_since_the_first_verdict() -> None:
     assert window.judged_dead == 30
 
 
-def test_a_subject_is_judged_when_its_time_is_over_and_no_earlier() -> None:
-    replicas = Replicas()
-    replicas[7] = (1, 0, 0)
-    assert replicas.subjects_to_judge(1) == [7]
-    replicas.judge_later(0, 5, 10)
-    assert [replicas.subjects_to_judge(now) for now in (10, 11)] == [[], [7]]
-    assert replicas.postpone_verdict(7, 20) == 0
-    assert [replicas.subjects_to_judge(now) for now in (25, 26)] == [[], [7]]
-    replicas.judge_later(0, 5, 2**64)
-    assert replicas.subjects_to_judge(2**62) == []
-    replicas[8] = (1, 0, 0)
-    replicas.judge_later(0, 5, 10)
-    replicas.judge_later(1, 5, 9)
-    assert replicas.subjects_to_judge(10) == [8]
-
-
 def test_a_guess_is_the_median_as_round_as_can_be() -> None:
     samples = Samples()
     assert samples.guess == 0
@@ -118,33 +70,6 @@ def test_a_version_with_another_key_is_contested() -> None:
     assert [each.version for each in news[1]] == [1]
 
 
-def test_messages_that_were_never_read_are_counted() -> None:
-    told = introduced()
-    told.syn(A, B, {A: (4, 0, 1), B: (3, 0, 0)})
-    told.syn_ack(B, A, {A: (4, 0, 0), B: (4, 0, 0)}, (B, 0, 0, 0))  # one read: the Syn, so not the Ack before it
-    told.wait(1100)
-    told.syn(B, A, {A: (4, 0, 0), B: (5, 0, 0)})
-    told.syn(A, B, {A: (7, 0, 1), B: (4, 0, 0)})
-    told.syn_ack(B, A, {A: (7, 0, 0), B: (6, 0, 0)}, (B, 0, 0, 0))
-    assert told.cluster.estimates()[0].not_read == len(told.of("not-read")) == 1
-
-
-def test_an_address_where_nothing_arrived_is_forgotten_too() -> None:
-    told = introduced()
-    told.ack(Who(9), B)
-    told.cluster.forget(START)
-    assert told.cluster.runs()["c"]
-
-
-@pytest.mark.parametrize(("length", "has_room"), [(MAX_BYTES - 1, True), (MAX_BYTES, False)])
-def test_a_socket_is_full_of_a_mebibyte(length: int, has_room: bool) -> None:
-    inbox = Inbox()
-    first = delivered(1)
-    first.length = length
-    assert inbox.put(first)
-    assert inbox.put(delivered(2)) == has_room
-
-
 def test_nobody_is_patient_for_a_whole_window_of_heartbeats() -> None:
     detector = DetectorSettings.of(Settings(window=10))
     window = Window(alive=True)
@@ -162,29 +87,11 @@ def test_a_node_that_spoke_once_and_began_again() -> None:
     assert len(told.of("restarted")) == 1
 
 
-def test_an_answer_that_fit_no_message_is_that_of_one_captured_later() -> None:
-    late = pair()
-    assert late.match_syn(9, 50) is None
-    assert late.missing == 1
-    assert late.take_unmatched_answer(delivered(60, "Syn")) is False, "the answer came before"
-    assert late.take_unmatched_answer(delivered(40, "Syn")) is True
-    assert late.take_unmatched_answer(delivered(40, "Syn")) is False
-    assert late.missing == 0
-
-
 def test_stretches_of_known_versions_are_kept_apart() -> None:
     history = History()
     for start, reached in ((0, 2), (8, 9), (4, 5), (3, 4), (8, 10)):
         history.add(ReadSection(("n", 1, "127.0.0.1:7280"), 0, start, [], reached), reached, 0)
     assert history.covered == [(0, 2, 2), (3, 5, 5), (8, 10, 10)]
-
-
-def test_the_addresses_of_forgotten_runs_are_forgotten() -> None:
-    told = introduced()
-    told.wait(2 * 3600 * 1000)
-    told.syn(C, A, {C: (2, 0, 0)})
-    told.cluster.forget(told.now - SECOND)
-    assert len(told.cluster._peers) == 1
 
 
 def test_a_state_can_be_asked_for_at_a_later_time() -> None:
@@ -197,15 +104,6 @@ def test_a_state_can_be_asked_for_at_a_later_time() -> None:
     assert now is not None
     assert later is not None
     assert later > now + 0.1
-
-
-@pytest.mark.parametrize(("milliseconds", "observers"), [(119_500, ["n1", "n2", "n3"]), (120_500, ["n3"])])
-def test_what_a_node_knew_is_freed_after_two_minutes(milliseconds: int, observers: list[str]) -> None:
-    told = introduced()
-    told.wait(milliseconds)
-    told.syn(C, A, {C: (2, 0, 0)})
-    told.cluster.forget(0)
-    assert [each.node_id for each in told.cluster.at()[0].observers] == observers
 
 
 def test_a_state_is_json_with_its_nodes_and_observers() -> None:
@@ -245,15 +143,6 @@ def test_a_node_that_answers_first_has_read_all_that_its_heartbeat_allows() -> N
     assert [(event.node_id, event.observer and event.observer.node_id) for event in told.of("gap")] == [("n3", "n2")]
 
 
-def test_who_has_read_nothing_has_read_no_share() -> None:
-    inbox = Inbox()
-    assert inbox.share == 0
-    inbox.add_uncaptured(1)
-    assert inbox.share == 0
-    inbox.add_captured(3)
-    assert inbox.share == 0.75
-
-
 def test_who_said_nothing_for_long_is_no_observer() -> None:
     told = introduced()
     counts = [told.cluster.figures(time)[0].observers for time in (None, told.now + 3600 * SECOND)]
@@ -273,22 +162,6 @@ def test_old_versions_are_looked_for_when_there_are_twice_as_many(monkeypatch: p
     for version in range(2, 140):
         told.ack(A, B, (A, 0, version - 1, [kv("k", version)]))
     assert sizes == [129]
-
-
-def test_an_answer_that_may_be_to_another_message_is_not_measured() -> None:
-    unsure = pair()
-    unsure.open_requests.append(delivered(MILLISECOND, "Syn", heartbeat=5))
-    assert unsure.match_syn(7, 30 * MILLISECOND) is not None
-    assert not unsure.response_times
-
-
-def test_requests_without_an_answer_are_forgotten_after_two_minutes() -> None:
-    told = introduced()
-    told.syn(A, B, {A: (9, 0, 1)})
-    told.wait(121_000)
-    told.syn(C, A, {C: (2, 0, 0)})
-    told.cluster.forget(0)
-    assert [len(each.open_requests) for each in told.cluster._peers._pairs.values() if each.open_requests] == [1]
 
 
 def test_the_defaults_are_those_of_the_crate() -> None:
@@ -326,11 +199,3 @@ def test_a_subject_is_alive_at_the_threshold_itself() -> None:
     for second in (1, 2):
         window.report(second * SECOND, detector)
     assert [window.verdict(10 * SECOND + more, detector) for more in (0, 1)] == [True, False]
-
-
-def test_who_was_heard_at_that_very_time_still_names_others() -> None:
-    told = introduced()
-    told.wait(1000)
-    told.syn(A, B, {A: (7, 0, 1), B: (3, 0, 0)})
-    told.cluster.forget(told.now)
-    assert {name for name, _ in told.cluster.runs()["c"]} == {"n1", "n2"}

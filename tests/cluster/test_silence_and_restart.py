@@ -1,35 +1,14 @@
-"""Parts of the engine on their own, where a whole cluster hides their mistakes."""
+"""How a silence is reported, and how a restart resets the history of keys."""
 
 from __future__ import annotations
-
-import pytest
 
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.key_history import History
 from scapy_chitchat.cluster.nodes.owners import Owners
 from scapy_chitchat.cluster.traffic.decoding import ReadSection
-from scapy_chitchat.cluster.traffic.inbox import MAX_BYTES, Inbox
-from scapy_chitchat.cluster.traffic.peers import Peer
-from scapy_chitchat.cluster.traffic.requests import Pair
+from scapy_chitchat.cluster.traffic.inbox import Inbox
 from scapy_chitchat.records.classes import KeyValueOp
 from scapy_chitchat.records.identity import ChitchatId
-from tests.support.scripted_messages import delivered
-
-
-@pytest.mark.parametrize("left", [0, 1])
-def test_a_socket_has_room_again_for_as_much_as_was_read(left: int) -> None:
-    inbox = Inbox()
-    for time in range(1, 2 * MAX_BYTES // 10_000):
-        assert inbox.put(delivered(time))
-        assert len(inbox.settle(int(time > left), time, False, None).read) == (time > left)
-        assert len(inbox.waiting) == left
-
-
-def test_a_higher_heartbeat_answers_the_latest_syn_below_it() -> None:
-    pair = Pair(Peer("127.0.0.1:7280", ""), Peer("127.0.0.2:7280", ""))
-    syns = [delivered(time, "Syn", heartbeat=time) for time in (5, 7, 11)]
-    pair.open_requests.extend(syns)
-    assert pair.match_syn(9, 20) is syns[1]
 
 
 def test_a_silence_says_who_was_silent_and_for_how_long() -> None:

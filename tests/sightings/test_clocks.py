@@ -1,0 +1,123 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Clock offsets between captures, and clocks that are set during a capture."""
+
+from __future__ import annotations
+
+import pytest
+
+from scapy_chitchat import sent_messages
+from scapy_chitchat.sightings.clock_offsets import MAX_DRIFT, _first_after_step
+from scapy_chitchat.sightings.endpoints import ACK
+from tests.sightings.engine_events import troubles
+from tests.support.scripted_gossip import (
+    A,
+    B,
+    Gossip,
+    at_hosts,
+    contents,
+    in_time,
+    seen,
+    through,
+)
+from tests.support.scripted_messages import MS
+
+
+@pytest.mark.parametrize("ahead", [2, 40, 1500, 8000, -700])
+def test_two_captures_are_put_on_one_clock(ahead):
+    sent = Gossip().rounds(20)
+    captures = at_hosts(sent, {A.address}, lambda _: ahead)
+    found, corrections = through(in_time([*captures[0], *captures[1]]), ("a.pcap", "b.pcap"))
+    assert contents(found) == contents(sent)
+    assert all(abs(one.datagram.time - other.datagram.time) < MS for one, other in zip(found, sent, strict=True))
+    shown = {2: "2.0 ms ahead", 40: "40.0 ms ahead", 1500: "1.5 s ahead", 8000: "8.0 s ahead", -700: "700.0 ms behind"}[
+        ahead
+    ]
+    assert corrections[0] == f"b.pcap: the clock is {shown} (corrected)"
+    assert not troubles(found)
+
+
+@pytest.mark.parametrize("ahead", [30_000, -30_000, 3_600_000])
+def test_a_clock_that_is_far_off_accuses_nobody_and_is_named(ahead):
+    captures = at_hosts(Gossip().rounds(60), {A.address}, lambda _: ahead)
+    found, corrections = through(in_time([*captures[0], *captures[1]]), ("a.pcap", "b.pcap"))
+    assert "restarted" not in troubles(found)
+    assert troubles(found).count("unanswered") < 5
+    assert f"clock is {abs(ahead) / 1000:,.1f} s ahead" in corrections[0]
+    assert "had to be skipped" in corrections[0]
+
+
+def test_a_clock_that_runs_faster_is_followed():
+    sent = Gossip().rounds(60)
+    began = sent[0].datagram.time
+    captures = at_hosts(sent, {A.address}, lambda each: 10 + (each.datagram.time - began) / MS / 20_000)
+    found, corrections = through(in_time([*captures[0], *captures[1]]), ("a.pcap", "b.pcap"))
+    assert sorted(contents(found)) == sorted(contents(sent))
+    assert not troubles(found)
+    assert corrections[0].startswith(
+        ("b.pcap: the clock is between 10.1 ms ahead and 12.9", "b.pcap: the clock is between 10.1 ms ahead and 13.0")
+    )
+
+
+def test_a_clock_that_is_set_while_two_captures_run_is_followed():
+    sent = Gossip().rounds(12)
+    turn = sent[0].datagram.time + 5_050 * MS  # in the middle of what is compared at a time
+    captures = at_hosts(sent, {A.address}, lambda each: 500 * (each.datagram.time > turn))
+    found, corrections = through(in_time([*captures[0], *captures[1]]), ("a.pcap", "b.pcap"))
+    assert contents(found) == contents(sent)
+    assert corrections[0].startswith("b.pcap: the clock is 500.")
+
+
+def test_questions_and_answers_tell_where_no_datagram_is_in_both_captures():
+    sent = Gossip((A, B)).rounds(12)
+    captures = [
+        seen(each, later=80 * (each.source == B.address), capture=int(each.source == B.address)) for each in sent
+    ]
+    found, corrections = through(in_time(captures), ("a.pcap", "b.pcap"))
+    assert contents(found) == contents(sent)
+    assert corrections[0] == "b.pcap: the clock is 80.0 ms ahead (corrected)"
+
+
+def test_without_names_several_captures_are_found_out():
+    sent = Gossip().rounds(12)
+    captures = at_hosts(sent, {A.address}, lambda _: 1500)
+    found = list(sent_messages(in_time([*captures[0], *captures[1]])))
+    assert contents(found) == contents(sent)
+
+
+@pytest.mark.parametrize(("by", "shown"), [(3600_000, "forward 3,600.0 s"), (-3600_000, "back 3,600.0 s")])
+def test_a_clock_that_is_set_during_the_capture_goes_on(by, shown):
+    sent = Gossip().rounds(12)
+    turn = len(sent) // 2
+    found, corrections = through([seen(each, later=by * (place >= turn)) for place, each in enumerate(sent)])
+    assert contents(found) == contents(sent)
+    assert found[-1].datagram.time - found[0].datagram.time < 12_000 * MS
+    assert corrections == [f"a.pcap: the clock jumped {shown} at frame {turn + 1} (corrected)"]
+
+
+def test_a_capture_that_stood_still_keeps_its_times():
+    sent = Gossip().rounds(60)
+    gone = [each for place, each in enumerate(sent) if not 200 <= place < 900]
+    found, corrections = through(gone)
+    assert list(map(id, found)) == list(map(id, gone))
+    assert not corrections
+
+
+def test_frames_without_times_keep_their_order():
+    sent = [seen(each, time=0) for each in Gossip().rounds(5)]
+    assert contents(through(sent)[0]) == contents(sent)
+
+
+@pytest.mark.parametrize("by", [-3_600_000, 600_000])
+def test_a_clock_that_is_set_before_an_ack_is_noticed_with_the_next_heartbeat(by: int) -> None:
+    sent = Gossip().rounds(12)
+    turn = next(place for place, each in enumerate(sent) if place > len(sent) // 2 and each.data[3] == ACK)
+    found, corrections = through([seen(each, later=by * (place >= turn)) for place, each in enumerate(sent)])
+    assert contents(found) == contents(sent)
+    assert found[-1].datagram.time - found[0].datagram.time < 12_000 * MS
+    assert len(corrections) == 1
+
+
+@pytest.mark.parametrize(("late", "place"), [(29, 2), (31, 0)])
+def test_a_clock_was_set_where_all_datagrams_differ_from_then_on(late: int, place: int) -> None:
+    assert _first_after_step([each * MAX_DRIFT for each in (0, late, 120, 120)]) == place
+    assert _first_after_step([0, MAX_DRIFT - 1]) == 0
