@@ -71,7 +71,7 @@ _MAX_LAYOUTS = 1024
 """The size of the cache of digest layouts. It is emptied when it is full."""
 
 
-class _Layout(NamedTuple):
+class _ColumnPlan(NamedTuple):
     """How to turn the digests with one particular list of generations into columns."""
 
     places: Places
@@ -88,7 +88,7 @@ class Roster(dict[tuple[str, int, str], int]):
         """The ChitchatId of each generation, by its number."""
         self.by_address: dict[str, list[int]] = {}
         """The generations that advertise an address."""
-        self._layouts: dict[object, _Layout] = {}
+        self._layouts: dict[object, _ColumnPlan] = {}
         self._shared_places: dict[tuple[int, ...], Places] = {}
         """One ``Places`` object per order of generations, so that digests.py can compare orders with ``is``."""
         self._sections = Sections(self)
@@ -135,7 +135,7 @@ class Roster(dict[tuple[str, int, str], int]):
             columns = [array("Q", map(column.__getitem__, kept_entries)) for column in columns]
         return Digest(places, *columns)
 
-    def _add_layout(self, outlined: DigestOutline) -> _Layout:
+    def _add_layout(self, outlined: DigestOutline) -> _ColumnPlan:
         layout, _ = outlined
         if len(self._layouts) >= _MAX_LAYOUTS:
             self.forget_layouts()
@@ -145,7 +145,7 @@ class Roster(dict[tuple[str, int, str], int]):
         kept_entries = None
         if len(generations) < len(layout.heads):
             kept_entries = tuple(last_entries.values())
-        self._layouts[layout] = _Layout(places, kept_entries)
+        self._layouts[layout] = _ColumnPlan(places, kept_entries)
         return self._layouts[layout]
 
     def forget_layouts(self) -> None:
