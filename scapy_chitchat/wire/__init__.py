@@ -1,2 +1,54 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Defines chitchat's wire format as Scapy layers. Read layers.py first."""
+"""Defines chitchat's wire format as Scapy layers. Read layers.py first for the format, and then packet.py.
+
+The problem
+-----------
+
+Scapy caches the bytes of a dissected packet and resends them until it notices an edit. It misses edits to the items of
+a list, and after an edit that it does notice, it still sends the old length of a string. Our layers have no such cache:
+they always build from their current values. Most of this package exists to keep two promises anyway:
+
+- An unedited packet builds to exactly the bytes that it was dissected from, even if they are malformed.
+- An edit either reaches the wire or raises UnbuildableError. It is never ignored.
+
+Terms
+-----
+
+- An *item* is a digest entry or a delta operation. It is a packet, held in a list field of its *parent*.
+- *Blocks* are the pieces of a compressed *stream* of items. ``delta_blocks`` and ``delta`` are two views of the same
+  bytes.
+- A *computed field* is a length, a count, an IP version or a list of blocks. It is computed from another field, whose
+  value is its *basis*.
+- A *draw* is a copy of a packet in which every random value is replaced by one outcome: ``next(iter(pkt))``.
+- A *bare* field is a field without its ConditionalField wrapper: ``inner(field)``.
+- A *node* is a real chitchat process. A message is malformed if a node would drop it.
+
+Where the values live
+---------------------
+
+``pkt.fields`` holds the values that the user has set, and these always win. Dissection puts ordinary values there too,
+but not computed ones, so that those follow later edits. If computing a value might not give back what was read, it is
+saved in ``pkt.as_read`` together with its basis, and is used for as long as the basis stays the same. That is the case
+for wrong lengths, and for all blocks, because a stream can be split and compressed in many ways::
+
+    data = bytes(Chitchat() / ChitchatAck(delta=[NodeOp(), KeyValueOp(key="k", value="old")]))
+    ack = Chitchat(data).payload
+    ack.fields                      # {"delta": [<NodeOp>, <KeyValueOp>]}
+    ack.as_read                     # {"delta_blocks": ([<Block>, <Block>], the 52 bytes of the two items)}
+    bytes(ack) == data[4:]          # True: the items still have those 52 bytes, so the saved blocks are sent
+
+    ack.delta[1].value = "newer"
+    ack.delta[1].value_len          # 5: it isn't in ``fields``, so it is computed
+    bytes(ack)                      # the items have 54 bytes now, so they are compressed into new blocks
+
+Bytes that can't be dissected are kept in a Malformed or NotDissected packet, which builds to the same bytes again.
+
+The modules
+-----------
+
+- The format: layers.py and protocol.py. headers.py, stream.py and items.py work on bytes, and don't need Scapy.
+- Packets: packet.py, whose docstring lists the modules that do its work.
+- Fields: fields.py, conditions.py and lists.py.
+- Speed: generated.py reads and writes well-formed items in one go, and checksum.py makes sure that it is up to date.
+- Hooks into Scapy: binding.py, late_binding.py, pairing.py (``sr()``), fuzzing.py (``fuzz()``) and pickling.py.
+"""

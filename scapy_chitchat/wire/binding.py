@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Make the layers known to Scapy: by UDP port, in ``explore()``, and as an extension.
+"""Registers the layers with Scapy: by UDP port, in ``explore()``, and as an extension.
 
 This module must not import Scapy's UDP layer when it is imported itself: see late_binding.py.
 """

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Connects the layers with generated.py, but only if that was generated from the layers as they are now."""
+"""Connects the layers to generated.py, unless they have changed since it was generated."""
 
 from __future__ import annotations
 
@@ -30,7 +30,10 @@ def _described(field: Any) -> tuple[object, ...]:
 
 
 def use_generated(of_layers: int, lists: Iterable[ItemsField]) -> None:
-    """Let these lists use the generated code. If its checksum is not ``of_layers``, let the first packet raise."""
+    """Make the lists use the generated code, provided that it matches the layers' checksum.
+
+    If it doesn't, creating a packet raises. The import has to succeed, because the generator needs the layers too.
+    """
     if of_layers != generated.CHECKSUM:
         WirePacket.unusable = "wire/layers.py has changed, but not the generated code: run python -m tools.regenerate"
         return

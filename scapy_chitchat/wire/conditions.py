@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Conditions for fields, which a generator of dissectors can read, and ABSENT, the value of a field without bytes."""
+"""The conditions under which a field is on the wire, and ABSENT, the value of a field that is left out.
+
+Conditions are objects instead of Scapy's usual lambdas, so that the code generators can read them.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ BareField: TypeAlias = Field[Any, Any]
 """A field without a condition around it."""
 
 VERSION = "version"
-"""The field of a message's header that decides about fields of its body and of the items in it."""
+"""The name of the header field with the protocol version. Fields of the body and of its items can depend on it."""
 
 
 class _Absent:
@@ -47,7 +50,7 @@ ABSENT = _Absent()
 class OnlyIf:
     """The condition that ``field`` has the value ``equals``. Another field is on the wire only if this is true.
 
-    ``field`` is in the same packet or a chitchat layer below. ``assumed``: the value of a missing or unset ``field``.
+    ``field`` is in the same packet or in a chitchat layer below it. A missing or unset one counts as ``assumed``.
     """
 
     field: str
@@ -65,8 +68,8 @@ class OnlyIf:
 def value_around(pkt: Packet, name: str) -> Any:
     """Return the value of the field ``name`` in a packet or in a chitchat layer below it; None if there is none.
 
-    All conditions get their values here. An item has the protocol version of its message, and none without a message:
-    the ``version`` of a KeyValueOp is that of its key.
+    An item gets the protocol version from its parent, and has none if it isn't in a message. It must not look at its
+    own fields for that, because the ``version`` of a KeyValueOp is the version of its key.
     """
     layer: Packet | None = pkt
     if name == VERSION and (pkt.parent is not None or getattr(type(pkt), "_is_item", False)):
@@ -87,7 +90,7 @@ class Unless(OnlyIf):
 
 def inner(field: AnyField) -> BareField:
     """Return the field inside a ConditionalField, or the field itself if it has no condition."""
-    # no cast, which costs a call for each field of each packet
+    # cast() would cost a function call for every field of every packet.
     return field.fld if isinstance(field, ConditionalField) else field  # type: ignore[return-value]
 
 
@@ -97,7 +100,7 @@ def is_in(field: AnyField, pkt: Packet) -> bool:
 
 
 def is_drawn(pkt: Packet, name: str) -> bool:
-    """Return whether chance decides if the conditional field ``name`` is on the wire."""
+    """Return whether the condition of the field ``name`` depends on a random value."""
     field: Any = pkt.fieldtype[name]
     return isinstance(value_around(pkt, getattr(field.cond, "field", "")), VolatileValue)
 

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Fixes the random values in the items of lists.
+"""Finds and draws the random values in lists of items.
 
-A draw of a packet, ``next(iter(packet))``, is a copy in which each random value is replaced by one result. Scapy does
+A draw of a packet, ``next(iter(packet))``, is a copy in which each random value is replaced by one outcome. Scapy does
 that for the fields of each layer, but does not look into lists such as a digest, a delta or blocks.
 """
 
@@ -18,7 +18,7 @@ def has_random_values(items: object) -> bool:
     """Return whether ``items`` is a list with a random item, or with a packet that has a random value in any layer."""
     if not isinstance(items, list) or not items:
         return False
-    # Each build asks this about thousands of items, so only the different types are examined.
+    # Every build asks this about up to thousands of items, so test each distinct type once instead of each object.
     kinds = set(map(type, items))
     if not all(issubclass(kind, Packet) for kind in kinds):
         if any(issubclass(kind, VolatileValue) for kind in kinds):
@@ -37,7 +37,7 @@ def has_random_values(items: object) -> bool:
 def draw_items(items: Iterable[Any], share: bool = False) -> list[Any]:
     """Return one draw of each item of a list. A random value in place of an item may give one item or several.
 
-    ``share``: whether to take items that are already fixed as they are, which is faster than to copy them.
+    With ``share``, items that have nothing to draw are reused, which is faster than copying them.
     """
     drawn = []
     for item in items:

@@ -1,30 +1,31 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The errors of packets: a message cannot be read, or a packet cannot be built."""
+"""The errors for messages that cannot be dissected and for packets that cannot be built."""
 
 from __future__ import annotations
 
 import struct
 
 UNFIT = (ValueError, TypeError, AttributeError, struct.error)
-"""The errors that fields raise for a value that they cannot write."""
+"""The errors that fields raise for a value that they cannot encode."""
 
 ERRORS_OF_MISSING_BYTES = frozenset({"too-short", "bad-type", "string-short", "field-short", "block-short"})
-"""Codes of the errors that a message has if bytes are missing at its end."""
+"""The finding codes that a truncated message can cause."""
 
 INCOMPLETE = FIRST_FRAGMENT, CUT = "first-fragment", "cut"
-"""Codes that replace those errors if the packet has only a part of the datagram. They are no faults of the message."""
+"""The codes used instead if the capture has only part of the datagram, so that the sender isn't to blame."""
 
 TOO_LARGE = "stream-limit"
-"""The code for a message that exceeds a limit of ours. Nodes have no such limits."""
+"""The code for a message that exceeds one of our own limits. Nodes have no such limits."""
 
 NO_FAULTS = (TOO_LARGE, *INCOMPLETE)
-"""The codes that end the dissection of a message that may well be valid."""
+"""The codes that stop us from dissecting a message that may well be valid."""
 
 
 class BreakOff(ValueError):
-    """An error for which a node refuses a message: a finding code (records/checks.py), a place, and a reason.
+    """An error in a message, with its finding code (see records/checks.py), its position and a reason.
 
-    ``left``: the number of bytes from the error to the end, because a field does not know its offset in the message.
+    A field only sees the bytes that remain, so it gives the position as ``left``, the number of bytes from the error to
+    the end. ``locate`` turns that into an offset later.
     """
 
     offset = -1

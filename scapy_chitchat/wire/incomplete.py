@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tells a packet that has only the first part of a datagram from a message that is too short."""
+"""Distinguishes a partly captured datagram from a message that was already too short when it was sent."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from scapy_chitchat.wire.errors import CUT, ERRORS_OF_MISSING_BYTES, FIRST_FRAGM
 
 
 def explain_missing_bytes(trouble: BreakOff, layer: Packet) -> None:
-    """Change the code and reason of an error of missing bytes if the UDP header below ``layer`` announces more."""
+    """If an error is due to bytes that the UDP header announces but the packet is missing, make it say so."""
     if trouble.code not in ERRORS_OF_MISSING_BYTES or (trouble.code == "bad-type" and trouble.left):
         return
     while getattr(type(layer.underlayer), "is_described", False):

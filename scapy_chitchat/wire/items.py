@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What the generated readers and writers of packets and of records share. None of it needs Scapy."""
+"""Helpers for the generated readers and writers of both packets and records. None of them needs Scapy."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _U16 = struct.Struct("<H")
 
 
 class StuckError(ValueError):
-    """The error for an item or block that no node would write. ``pos``: its offset. ``items``: what was read before."""
+    """A fast reader gave up at the item or block at offset ``pos``. ``items`` is what it had read until then."""
 
     def __init__(self, items: list[Any], pos: int) -> None:
         super().__init__(pos)
@@ -28,7 +28,7 @@ class StuckError(ValueError):
 
 
 class BoundedCache(dict[Any, Any]):
-    """The results of the function ``make`` by its argument. The cache is emptied when it has ``most`` results."""
+    """Caches the results of ``make`` by its argument, and starts over once it has ``most`` of them."""
 
     def __init__(self, make: Callable[[Any], Any], most: int = 65536) -> None:
         self.make = make
@@ -50,10 +50,10 @@ def unpackers(form: str) -> BoundedCache:
 
 
 SOCKET_SIZES = {version: size + _U16.size for version, size in ADDRESS_SIZES.items()}
-"""The bytes of an IP address and its port, by the IP version before them."""
+"""The size of an IP address plus its port, for each IP version."""
 
 IPS_AND_PORTS = BoundedCache(lambda raw: (address_text(raw[:-2]), _U16.unpack(raw[-2:])[0]))
-"""The IP address and the port, by their bytes on the wire."""
+"""Maps the bytes of an IP address and its port to ``(ip, port)``."""
 
 
 @lru_cache(maxsize=65536, typed=True)
@@ -66,7 +66,7 @@ def socket_bytes(ip: str, port: int) -> bytes:
 def read_blocks(data: bytes, pos: int, limit: int) -> tuple[bytes, int]:
     """Return the decompressed data of the blocks at offset ``pos``, and the offset after the last block.
 
-    Raises StuckError for a block that a node refuses, and as soon as the data has more than ``limit`` bytes.
+    Raises StuckError for an invalid block, and as soon as the data has more than ``limit`` bytes.
     """
     if data[pos : pos + 1] == b"\0":  # in a quiet cluster most streams are empty
         return b"", pos + 1

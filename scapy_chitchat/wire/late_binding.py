@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Binds the layers as soon as Scapy has its UDP layer, without importing Scapy.
 
-An import of this package must bind them, as that of any Scapy module does. But loading Scapy takes longer than reading
-most captures. So if Scapy comes later, a finder waits for it.
+Importing this package has to bind the layers, as importing any Scapy module does. But loading Scapy takes longer than
+reading most captures, so if Scapy isn't loaded yet, we install an import hook (a finder) that waits for it.
 
 The finder runs while its thread holds the import lock of Scapy's UDP module. It must therefore import nothing that
 imports that module, or it would deadlock with another thread.
@@ -32,7 +32,7 @@ def bind_with_scapy() -> None:
     """Bind the layers now if Scapy's UDP layer is loaded, and otherwise right after it has been loaded."""
     if _UDP_MODULE in sys.modules:
         bind_now()
-    else:  # it stays there: removing a finder makes an import in another thread skip the next one
+    else:  # The finder is never removed: that would make an import in another thread skip the next finder.
         sys.meta_path.insert(0, _Finder())
 
 
@@ -57,7 +57,7 @@ class _Finder(threading.local):
 
 
 class _Loader:
-    """Stands for the loader of Scapy's UDP module, and binds the layers after that has run the module."""
+    """Wraps the loader of Scapy's UDP module, and binds the layers once the module has run."""
 
     def __init__(self, loader: Any) -> None:
         self._loader = loader

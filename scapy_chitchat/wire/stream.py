@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Compresses and decompresses blocks with the same two calls of zstd as a chitchat node.
+"""Compresses and decompresses blocks with the same two zstd calls as a chitchat node.
 
 A node compresses with ``ZSTD_compress2`` into a buffer as long as the block. If that fails, the block stays as it is.
 zstd needs spare room in the buffer, so the sizes alone do not show whether it fails. A node decompresses with
-``ZSTD_decompressDCtx`` into 65,535 bytes. Other functions of zstd read special frames in another way.
+``ZSTD_decompressDCtx`` into 65,535 bytes. Other zstd functions treat unusual frames differently.
 
 The cffi bindings of python-zstandard have both calls. Its version 0.25 has the libzstd of the nodes, 1.5.7. With 0.26,
 some crafted blocks are rejected that nodes accept; the blocks that nodes write are read the same.
@@ -31,7 +31,7 @@ class UnpackError(ValueError):
 
 
 class UnpackerMissing(UnpackError):
-    """A package is missing that could decompress a block; the message says what to install."""
+    """The optional package that could decompress a block is not installed; the message says what to install."""
 
 
 class _Contexts(threading.local):
@@ -49,7 +49,7 @@ _write = lib.ZSTD_compress2
 
 
 def decompress_block(data: bytes) -> bytes:
-    """Return the decompressed data of a block: up to 65,535 bytes. Raises UnpackError if a node would refuse it."""
+    """Return the decompressed data of a block: up to 65,535 bytes. Raises UnpackError if a node would fail too."""
     mine = _contexts
     size = _read(mine.reader, mine.output, MAX_BLOCK_OUTPUT, data, len(data))
     if size > MAX_BLOCK_OUTPUT:  # libzstd's error codes are the highest values of size_t
@@ -60,13 +60,13 @@ def decompress_block(data: bytes) -> bytes:
 
 
 DISPUTED_ERROR = "Data corruption detected"
-"""The error of libzstd for the blocks that its releases disagree about, so that a node may read them after all."""
+"""libzstd's error for the blocks that its releases disagree about. A node may be able to read such a block."""
 
 _LEGACY_MAGIC = re.compile(rb"[\x1e\x22-\x27]\xb5\x2f\xfd")
 
 
 def _decompress_legacy(data: bytes) -> bytes:
-    """Return the decompressed data of a block in a format of zstd before 0.8. Nodes read these formats, too.
+    """Return the decompressed data of a block in a zstd format older than 0.8. Nodes read these formats, too.
 
     This needs the optional package cramjam. Raises UnpackerMissing without it, and UnpackError for damaged data.
     """
@@ -105,7 +105,7 @@ _FRAME = re.compile(rb"\xb5\x2f\xfd(?:\x20(.)|\x60(..))?", re.DOTALL)
 
 
 def unpacked_size(data: bytes) -> int:
-    """Return the most bytes that a datagram's blocks can have when decompressed: 65,535 for a block without a size."""
+    """Return an upper bound on the decompressed size of a datagram's blocks, without decompressing them."""
     return sum(
         short[0] if short else 256 + int.from_bytes(long, "little") if long else MAX_BLOCK_OUTPUT
         for short, long in _FRAME.findall(data)

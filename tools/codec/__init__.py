@@ -2,13 +2,13 @@
 """Writes the fast readers and writers from the Scapy layers. ``python -m tools.regenerate`` runs it first.
 
 Scapy reads a packet field by field, which is far too slow for a digest of a thousand nodes. One ``struct`` call can
-read a string and all numbers behind it, but such code would state the format a second time. So it is generated:
+read a string and all the numbers after it, but such code would state the format a second time. So it is generated:
 
     wire/layers.py  ->  values.py  ->  statements.py  ->  packets.py  ->  wire/generated.py
                                                       ->  records.py  ->  records/generated.py
 
-- values.py sorts the fields of a layer into *values*, such as a text with its length. It refuses what the others
-  cannot handle, and says what to do.
+- values.py sorts the fields of a layer into *values*, such as a string with its length. It rejects what the
+  other modules cannot handle, and says what to do.
 - statements.py turns a list of values into the lines that read, skip or write them.
 - packets.py and records.py put these lines into functions, which make Scapy packets or records.
 
