@@ -50,7 +50,7 @@ def register(ext: ScapyExt) -> None:
     )
 
 
-def _make_known() -> list[type[Packet]]:
+def _register_contrib() -> list[type[Packet]]:
     """Register the module ``scapy.contrib.chitchat`` in Scapy. Return the layers that ``explore()`` then lists."""
     extension = ScapyExt()  # type: ignore[no-untyped-call]
     register(extension)
@@ -61,5 +61,5 @@ def _make_known() -> list[type[Packet]]:
     return [layer for layers in own for layer in layers if "_name" in vars(layer)]  # the others are bases
 
 
-LAYERS = _make_known()
+LAYERS = _register_contrib()
 """The layers that ``explore("chitchat")`` lists."""

@@ -18,23 +18,23 @@ from scapy_chitchat.wire.protocol import FIRST_VERSIONS
 
 def checksum(layers: Iterable[type[WirePacket]]) -> int:
     """Return a checksum of the layers' fields: their names, classes, sizes, conditions and known values."""
-    described = [(layer.__name__, *map(_described, layer.fields_desc)) for layer in layers]
+    described = [(layer.__name__, *map(_describe, layer.fields_desc)) for layer in layers]
     return zlib.crc32(repr([*described, *FIRST_VERSIONS.items()]).encode())
 
 
-def _described(field: Any) -> tuple[object, ...]:
+def _describe(field: Any) -> tuple[object, ...]:
     bare, condition = inner(field), getattr(field, "cond", None)
     when = condition and (type(condition).__name__, int(getattr(condition, "equals", 0)))
     tag = int(bare.default) if isinstance(bare, TagField) else None
     return bare.name, type(bare).__name__, bare.fmt, when, tag, getattr(bare, "i2s", None)
 
 
-def use_generated(of_layers: int, lists: Iterable[ItemsField]) -> None:
+def use_generated(layers_checksum: int, lists: Iterable[ItemsField]) -> None:
     """Make the lists use the generated code, provided that it matches the layers' checksum.
 
     If it doesn't, creating a packet raises. The import has to succeed, because the generator needs the layers too.
     """
-    if of_layers != generated.CHECKSUM:
+    if layers_checksum != generated.CHECKSUM:
         WirePacket.unusable = "wire/layers.py has changed, but not the generated code: run python -m tools.regenerate"
         return
     for items in lists:

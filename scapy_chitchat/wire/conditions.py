@@ -94,12 +94,12 @@ def inner(field: AnyField) -> BareField:
     return field.fld if isinstance(field, ConditionalField) else field  # type: ignore[return-value]
 
 
-def is_in(field: AnyField, pkt: Packet) -> bool:
+def is_on_wire(field: AnyField, pkt: Packet) -> bool:
     """Return whether a field is on the wire in this packet."""
     return not isinstance(field, ConditionalField) or bool(field.cond(pkt))
 
 
-def is_drawn(pkt: Packet, name: str) -> bool:
+def has_random_condition(pkt: Packet, name: str) -> bool:
     """Return whether the condition of the field ``name`` depends on a random value."""
     field: Any = pkt.fieldtype[name]
     return isinstance(value_around(pkt, getattr(field.cond, "field", "")), VolatileValue)

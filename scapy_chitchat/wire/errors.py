@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import struct
 
-UNFIT = (ValueError, TypeError, AttributeError, struct.error)
+ENCODING_ERRORS = (ValueError, TypeError, AttributeError, struct.error)
 """The errors that fields raise for a value that they cannot encode."""
 
 ERRORS_OF_MISSING_BYTES = frozenset({"too-short", "bad-type", "string-short", "field-short", "block-short"})
@@ -17,7 +17,7 @@ INCOMPLETE = FIRST_FRAGMENT, CUT = "first-fragment", "cut"
 TOO_LARGE = "stream-limit"
 """The code for a message that exceeds one of our own limits. Nodes have no such limits."""
 
-NO_FAULTS = (TOO_LARGE, *INCOMPLETE)
+MAY_BE_VALID = (TOO_LARGE, *INCOMPLETE)
 """The codes that stop us from dissecting a message that may well be valid."""
 
 

@@ -9,9 +9,9 @@ from scapy_chitchat.net.packets import UDP_HEADER_SIZE
 from scapy_chitchat.wire.errors import CUT, ERRORS_OF_MISSING_BYTES, FIRST_FRAGMENT, BreakOff
 
 
-def explain_missing_bytes(trouble: BreakOff, layer: Packet) -> None:
+def explain_missing_bytes(error: BreakOff, layer: Packet) -> None:
     """If an error is due to bytes that the UDP header announces but the packet is missing, make it say so."""
-    if trouble.code not in ERRORS_OF_MISSING_BYTES or (trouble.code == "bad-type" and trouble.left):
+    if error.code not in ERRORS_OF_MISSING_BYTES or (error.code == "bad-type" and error.left):
         return
     while getattr(type(layer.underlayer), "is_described", False):
         layer = layer.underlayer  # type: ignore[assignment]
@@ -22,7 +22,7 @@ def explain_missing_bytes(trouble: BreakOff, layer: Packet) -> None:
     if size > present:
         below = udp.underlayer.fields if udp.underlayer else {}
         if int(below.get("flags", 0)) & 1 or below.get("m"):  # "more fragments" of IPv4 and of IPv6
-            trouble.code = FIRST_FRAGMENT
-            trouble.reason = f"first IP fragment, {present:,} of {size:,} bytes: use session=ChitchatSession"
+            error.code = FIRST_FRAGMENT
+            error.reason = f"first IP fragment, {present:,} of {size:,} bytes: use session=ChitchatSession"
         else:
-            trouble.code, trouble.reason = CUT, f"the packet has only {present:,} of the message's {size:,} bytes"
+            error.code, error.reason = CUT, f"the packet has only {present:,} of the message's {size:,} bytes"

@@ -50,13 +50,13 @@ _write = lib.ZSTD_compress2
 
 def decompress_block(data: bytes) -> bytes:
     """Return the decompressed data of a block: up to 65,535 bytes. Raises UnpackError if a node would fail too."""
-    mine = _contexts
-    size = _read(mine.reader, mine.output, MAX_BLOCK_OUTPUT, data, len(data))
+    contexts = _contexts
+    size = _read(contexts.reader, contexts.output, MAX_BLOCK_OUTPUT, data, len(data))
     if size > MAX_BLOCK_OUTPUT:  # libzstd's error codes are the highest values of size_t
         if _LEGACY_MAGIC.search(data):
             return _decompress_legacy(data)
         raise UnpackError(ffi.string(lib.ZSTD_getErrorName(size)).decode())
-    return mine.view[:size]  # type: ignore[no-any-return]
+    return contexts.view[:size]  # type: ignore[no-any-return]
 
 
 DISPUTED_ERROR = "Data corruption detected"
@@ -87,11 +87,11 @@ def _decompress_legacy(data: bytes) -> bytes:
 
 def compress_block(data: bytes) -> tuple[BlockType, bytes]:
     """Return type and data of a block as a node writes it: uncompressed if zstd needs a buffer longer than ``data``."""
-    mine = _contexts
-    size = _write(mine.writer, mine.output, len(data), data, len(data))
+    contexts = _contexts
+    size = _write(contexts.writer, contexts.output, len(data), data, len(data))
     if size > len(data):
         return BlockType.Uncompressed, data
-    return BlockType.Compressed, mine.view[:size]
+    return BlockType.Compressed, contexts.view[:size]
 
 
 def frame_start(size: int, packed: int) -> bytes:

@@ -340,7 +340,7 @@ def test_new_blocks_of_one_list_keep_those_of_the_other():
 def chance(monkeypatch):
     """Seeds the choices of ``fuzz()`` about lists, and leaves out odd items."""
     monkeypatch.setattr(fuzzing, "random", random.Random(1))
-    monkeypatch.setattr(fuzzing, "_ODD_LISTS", 0)
+    monkeypatch.setattr(fuzzing, "_ODD_LIST_CHANCE", 0)
 
 
 def test_a_random_delta_begins_with_a_section_and_mostly_has_rising_versions(chance):
@@ -357,7 +357,7 @@ def test_a_random_digest_names_most_nodes_of_the_delta_once_unless_it_is_empty(c
     ids = [{"node_id": str(number), "generation_id": 1, "ip": "::1", "port": 9} for number in range(40)]
     empty, digest = [], [NodeDigest(**each) for each in ids[:10]]
     for each in (empty, digest):
-        fuzzing._introduce(each, [*(NodeOp(**each) for each in ids), *[KeyValueOp()] * 9], NodeDigest)
+        fuzzing._introduce_nodes(each, [*(NodeOp(**each) for each in ids), *[KeyValueOp()] * 9], NodeDigest)
     assert not empty
     assert 25 < len({entry.node_id for entry in digest}) == len(digest) < 40
 
@@ -370,7 +370,7 @@ def test_fuzz_keeps_a_list_that_was_emptied_or_filled():
 
 
 def test_fuzz_falsifies_only_lengths_that_are_sent_and_not_set(monkeypatch):
-    monkeypatch.setattr(fuzzing, "ODD_SHARE", 1)
+    monkeypatch.setattr(fuzzing, "ODD_ONE_IN", 1)
     drawn = next(iter(fuzz(ChitchatSyn(digest=[], cluster_id_len=7)))).fields
     assert (drawn["cluster_id_len"], "digest_count" in drawn, "digest_blocks" in drawn) == (7, True, False)
 

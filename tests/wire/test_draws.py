@@ -21,7 +21,7 @@ from scapy_chitchat import (
     UnbuildableError,
     decode,
 )
-from scapy_chitchat.wire.conditions import is_in
+from scapy_chitchat.wire.conditions import is_on_wire
 from scapy_chitchat.wire.fields import StringField
 
 TEXTS = [RandString(RandNum(1, 30)), RandChoice("a", "bb", "ccc")]
@@ -37,7 +37,7 @@ FIELDS = [
     pytest.param(layer, field.name, value, id=f"{layer.__name__}.{field.name}={type(value).__name__}")
     for layer in LAYERS
     for field in layer.fields_desc
-    if not field.islist and is_in(field, layer())
+    if not field.islist and is_on_wire(field, layer())
     for value in RANDOM.get(field.name, TEXTS if isinstance(field, StringField) else [RandNum(0, 3)])
 ]
 

@@ -31,7 +31,7 @@ from scapy_chitchat.wire import layers
 from scapy_chitchat.wire.conditions import OnlyIf, Unless, inner
 from scapy_chitchat.wire.errors import BreakOff
 from scapy_chitchat.wire.fields import (
-    ODD_SHARE,
+    ODD_ONE_IN,
     AddressField,
     KnownByteField,
     PackedField,
@@ -253,7 +253,7 @@ def test_the_first_refusal_is_kept() -> None:
 def test_a_random_value_is_mostly_good_and_sometimes_odd(field: Any, is_good: Callable[[Any], bool]) -> None:
     random.seed(1)
     good = sum(is_good(field.randval()._fix()) for _ in range(1000))
-    assert 1000 - 2 * 1000 / ODD_SHARE < good < 1000
+    assert 1000 - 2 * 1000 / ODD_ONE_IN < good < 1000
 
 
 def test_random_values_have_the_lengths_of_what_goes_out() -> None:
