@@ -47,6 +47,10 @@ class BreakOff(ValueError):
             self.offset, self.stream = end - self.left, stream
         return self
 
+    def leftover(self, data: bytes) -> bytes:
+        """Return the bytes from the position of the error to the end of ``data``."""
+        return data[len(data) - self.left :]  # not data[-self.left :], which is everything when nothing is left
+
     def place(self) -> str:
         """Return the finding code and the place of the error as text, such as ``bad-tag at byte 9``."""
         where = f" of the decompressed {self.stream}" if self.stream else ""

@@ -1,0 +1,97 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Makes draws and copies of a WirePacket.
+
+Scapy duplicates a packet in two ways. ``copy()`` is deep, and is what ``/`` and ``fuzz()`` work on. ``clone_with()`` is
+shallow, and Scapy calls it once per draw, with the outcomes that it drew for the layer's own fields. It doesn't look
+inside lists, so the items and blocks are drawn here.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from scapy.packet import Packet
+from scapy.volatile import VolatileValue
+
+from scapy_chitchat.wire.computed import save_entry
+from scapy_chitchat.wire.conditions import versioned_fields
+from scapy_chitchat.wire.contract import holds_items
+from scapy_chitchat.wire.draws import draw_items, has_random_values
+from scapy_chitchat.wire.edits import KeptBlocks, check_blocks_guards, renew_blocks_guards
+from scapy_chitchat.wire.fuzzing import FuzzableDefaults, fuzzed_clone, is_fuzzed
+from scapy_chitchat.wire.nesting import adopt, adopt_all
+
+if TYPE_CHECKING:
+    from scapy_chitchat.wire.packet import WirePacket
+
+
+def complete_copy(original: WirePacket, copy: WirePacket) -> None:
+    """Give Scapy's copy of a packet what it needs to build to the same bytes, and to be fuzzed."""
+    as_read = original.as_read
+    if as_read:
+        # Blocks can be edited in place, so the copy needs its own.
+        as_read = {name: (original.fieldtype[name].do_copy(value), basis) for name, (value, basis) in as_read.items()}
+    copy.as_read = as_read
+    copy.trouble = original.trouble
+    copy.guards = original.guards
+
+    if copy.packetfields or versioned_fields(type(copy)):
+        copy.default_fields = FuzzableDefaults(copy)
+        adopt_all(copy)
+
+
+def draw(pkt: WirePacket, payload: Packet | None, values: dict[str, Any]) -> WirePacket:
+    """Return a draw of ``pkt``, given the ``payload`` and the field ``values`` that Scapy has already drawn."""
+    # Scapy doesn't normalize what it draws, which may be the name of an enum value, or bytes for a string.
+    for name, value in pkt.fields.items():
+        if isinstance(value, VolatileValue) and name in values:
+            values[name] = pkt.fieldtype[name].any2i(None, values[name])
+
+    if is_fuzzed(pkt):
+        clone = fuzzed_clone(pkt, values, partial(pkt._shallow_clone, payload))
+    else:
+        clone = pkt._shallow_clone(payload, **values)
+
+    if clone.packetfields:
+        _draw_lists(clone, share_fixed_items=False)
+    return clone
+
+
+def draw_for_build(pkt: WirePacket) -> WirePacket:
+    """Return a draw of the lists of one layer. It shares items with ``pkt``, so build it and then throw it away."""
+    clone = pkt._shallow_clone(None, **pkt.fields)
+    _draw_lists(clone, share_fixed_items=True)
+    return clone
+
+
+def _draw_lists(clone: WirePacket, share_fixed_items: bool) -> None:
+    """In a shallow clone, replace each list that has random values with a draw of it. The original keeps its lists."""
+    for name, items in clone.fields.items():
+        if has_random_values(items):
+            # To a BlocksGuard, drawing looks like an edit. So check for real edits first, and renew it afterwards.
+            check_blocks_guards(clone)
+            clone.fields[name] = _draw_list(clone, name, share_fixed_items)
+            renew_blocks_guards(clone)
+
+    if not clone.as_read:
+        return
+    # The user may also have put random values into dissected blocks.
+    for name, (blocks, basis) in clone.as_read.items():
+        if name not in clone.fields and has_random_values(blocks):
+            drawn = KeptBlocks(draw_items(blocks))
+            drawn.wire = blocks.wire  # so that they still count as edited
+            save_entry(clone, name, drawn, basis)
+
+
+def _draw_list(clone: WirePacket, name: str, share_fixed_items: bool) -> list[Any]:
+    items = clone.fields[name]
+    field = clone.fieldtype[name]
+    # Building adopts items that have conditional fields, which would take shared ones away from the original.
+    items_need_parent = holds_items(field) and field.has_conditions
+    if share_fixed_items and not items_need_parent:
+        return draw_items(items, share=True)
+
+    drawn = draw_items(items)
+    adopt(clone, [item for item in drawn if isinstance(item, Packet)])
+    return drawn
