@@ -48,7 +48,7 @@ The modules
 
 - The format: layers.py and protocol.py. headers.py, stream.py and items.py work on bytes, and don't need Scapy.
 - Packets: packet.py, whose docstring lists the modules that do its work.
-- Fields: fields.py, conditions.py and lists.py.
+- Fields: fields.py, conditions.py, lists.py (items) and blocks.py. The last two share elements.py.
 - Speed: generated.py reads and writes well-formed items in one go, and checksum.py makes sure that it is up to date.
 - Hooks into Scapy: binding.py, late_binding.py, pairing.py (``sr()``), fuzzing.py (``fuzz()``) and pickling.py.
 """

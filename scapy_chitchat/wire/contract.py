@@ -9,7 +9,7 @@ with a protocol, and a base class would miss fields inside one of Scapy's wrappe
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Protocol, TypeGuard
+from typing import TYPE_CHECKING, Any, Protocol, TypeGuard
 
 from scapy.packet import Packet
 
@@ -17,8 +17,8 @@ from scapy_chitchat.wire.conditions import inner
 from scapy_chitchat.wire.errors import BreakOff
 
 if TYPE_CHECKING:
-    from typing import Any
-
+    from scapy_chitchat.wire.blocks import BlocksField
+    from scapy_chitchat.wire.lists import ItemsField
     from scapy_chitchat.wire.packet import UnreadBytes, WirePacket
 
 
@@ -91,3 +91,9 @@ def blocks_field(pkt: Packet, name: str) -> HoldsBlocks | None:
 def truncation_code(field: object) -> str:
     """Return the finding code for a message that ends inside this field. A field can choose it with ``short_as``."""
     return getattr(field, "short_as", "field-short")
+
+
+if TYPE_CHECKING:
+    # These make mypy check that our own fields keep to the contract.
+    _items: type[HoldsItems] = ItemsField
+    _blocks: type[HoldsBlocks] = BlocksField

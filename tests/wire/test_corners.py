@@ -307,13 +307,13 @@ def test_a_cut_neither_hides_a_fault_nor_is_hidden_by_one():
 
 
 def test_a_limit_does_not_hide_a_later_fault(monkeypatch):
-    monkeypatch.setattr(lists, "DISSECTION_LIMIT", 5)
+    monkeypatch.setattr("scapy_chitchat.wire.blocks.DISSECTION_LIMIT", 5)
     body = Chitchat(ACK[:-1] + b"\x63").payload
     assert (body.delta[-1].code, body.delta_blocks[-1].code) == ("stream-limit", "bad-block-type")
 
 
 def test_a_limit_does_not_hide_an_earlier_fault(monkeypatch):
-    monkeypatch.setattr(lists, "DISSECTION_LIMIT", 5)
+    monkeypatch.setattr("scapy_chitchat.wire.blocks.DISSECTION_LIMIT", 5)
     assert Chitchat(in_blocks(b"\x63" * 9)).delta[-1].code == "bad-tag"
 
 

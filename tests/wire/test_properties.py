@@ -151,7 +151,7 @@ def test_a_stream_is_kept_with_the_bytes_of_its_items(data: bytes) -> None:
     body = Chitchat(data).payload
     for field in map(inner, body.fields_desc):
         if isinstance(field, BlocksField) and field.name in (getattr(body, "as_read", None) or ()):
-            assert body.as_read[field.name][1] == field._contents(body)
+            assert body.as_read[field.name][1] == field._current_basis(body)
 
 
 def read_whole(data: bytes) -> Any:

@@ -30,7 +30,6 @@ from scapy_chitchat import (
     UnbuildableError,
     decode,
 )
-from scapy_chitchat.wire import lists
 
 BELOW = IP(src="127.0.0.1", dst="127.0.0.1") / UDP(sport=7280, dport=7280)
 BUILDS = [
@@ -81,7 +80,9 @@ def test_an_edit_beyond_a_limit_has_its_usual_effect_or_raises(limit, version, m
             if limit == "items":
                 patch.setitem(conf.contribs["chitchat"], "max_items", chance.randint(3, 12))
             else:
-                patch.setattr(lists, "DISSECTION_LIMIT", chance.choice([43, 59, 86, chance.randint(43, 200)]))
+                patch.setattr(
+                    "scapy_chitchat.wire.blocks.DISSECTION_LIMIT", chance.choice([43, 59, 86, chance.randint(43, 200)])
+                )
             part = Chitchat(data)
         whole, build = Chitchat(data), chance.choice(BUILDS)
         assert build(part) == data

@@ -26,7 +26,6 @@ from scapy_chitchat import (
     UnbuildableError,
     decode,
 )
-from scapy_chitchat.wire import lists
 
 BELOW = IP(src="127.0.0.1", dst="127.0.0.1") / UDP(sport=7281, dport=7280)
 UNREAD = (NotDissected, Malformed)
@@ -84,7 +83,7 @@ def partly_dissected(kind, chance, monkeypatch):
         if kind == "too many items":
             patch.setitem(conf.contribs["chitchat"], "max_items", chance.randint(1, 20))
         if kind == "too many bytes":
-            patch.setattr(lists, "DISSECTION_LIMIT", chance.choice([49, 98, size // 2]))
+            patch.setattr("scapy_chitchat.wire.blocks.DISSECTION_LIMIT", chance.choice([49, 98, size // 2]))
         return Chitchat(data[:size] if kind == "too short" else data)
 
 
