@@ -14,24 +14,37 @@ from scapy.packet import NoPayload, Packet
 from scapy.volatile import VolatileValue
 
 
+def outcome(value: Any) -> Any:
+    """Return one outcome of a random value. Any other value is returned as it is."""
+    return value._fix() if isinstance(value, VolatileValue) else value
+
+
 def has_random_values(items: object) -> bool:
     """Return whether ``items`` is a list with a random item, or with a packet that has a random value in any layer."""
     if not isinstance(items, list) or not items:
         return False
     # Every build asks this about up to thousands of items, so test each distinct type once instead of each object.
-    kinds = set(map(type, items))
-    if not all(issubclass(kind, Packet) for kind in kinds):
-        if any(issubclass(kind, VolatileValue) for kind in kinds):
+    item_types = set(map(type, items))
+    if not all(issubclass(item_type, Packet) for item_type in item_types):
+        if _has_random_type(item_types):
             return True
         items = [item for item in items if isinstance(item, Packet)]
-    if packets := [item for item in items if not item.explicit]:
-        values: list[object] = []
-        for packet in packets:
+
+    # Scapy marks a packet as explicit if it was dissected or drawn, and hasn't been edited since.
+    values: list[object] = []
+    for packet in items:
+        if not packet.explicit:
             values += packet.fields.values()
             values += packet.default_fields.values()
-        if any(issubclass(kind, VolatileValue) for kind in set(map(type, values))):
-            return True
-    return has_random_values([item.payload for item in items if type(item.payload) is not NoPayload])
+    if values and _has_random_type(set(map(type, values))):
+        return True
+
+    payloads = [item.payload for item in items if type(item.payload) is not NoPayload]
+    return has_random_values(payloads)
+
+
+def _has_random_type(types: set[type]) -> bool:
+    return any(issubclass(value_type, VolatileValue) for value_type in types)
 
 
 def draw_items(items: Iterable[Any], share: bool = False) -> list[Any]:
@@ -44,8 +57,10 @@ def draw_items(items: Iterable[Any], share: bool = False) -> list[Any]:
         if isinstance(item, VolatileValue):
             result = item._fix()
             drawn += draw_items(result if isinstance(result, list) else [result])
-        elif isinstance(item, Packet) and not (share and item.explicit and not item.payload):
-            drawn.append(next(iter(item)))
-        else:
-            drawn.append(item)
+            continue
+        if isinstance(item, Packet):
+            can_share = share and item.explicit and not item.payload
+            if not can_share:
+                item = next(iter(item))
+        drawn.append(item)
     return drawn

@@ -1,8 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Keeps the Chitchat layer of a frame through pickling, also on a UDP port that is not bound.
+"""Lets a pickled frame keep its Chitchat layer, even if its UDP port is not bound.
 
-Scapy pickles a frame as its bytes, and dissects them again by their ports. So the pickle also says where the message
-begins. Frames without a message are pickled as Scapy does it.
+Scapy pickles a frame as its bytes, and dissects them again on loading. A message that ChitchatSession found on port
+4711 would then come back as Raw, because nothing binds that port to chitchat. So for a frame like
+``Ether() / IP() / UDP() / Chitchat() / ...``, we also pickle the classes ``[Ether, IP, UDP, Chitchat]``, and use them
+to dissect the UDP payload again.
+
+Frames without a message are pickled exactly as Scapy does it, so they can be loaded without this package. For a packet
+that starts with a chitchat layer, see packet_state.py.
 """
 
 from __future__ import annotations
@@ -19,15 +24,16 @@ from scapy_chitchat.wire.layers import Chitchat
 
 
 def keep_messages() -> None:
-    """Let frames keep their message if they begin with UDP, IP, IPv6 or a link layer that Scapy has loaded."""
+    """Take over the pickling of frames that begin with UDP, IP, IPv6 or a link layer that Scapy has loaded."""
+    # Pickle only asks the outermost layer, whose class belongs to Scapy. With copyreg we don't have to patch it.
     first_layers: list[type[Packet]] = [UDP, *conf.l2types.layer2num]
     for layer in first_layers:
-        if layer not in copyreg.dispatch_table:  # a program may pickle them its own way
+        if layer not in copyreg.dispatch_table:  # the program may have registered its own function
             copyreg.pickle(layer, _reduce)
 
 
 def _reduce(frame: Packet) -> tuple[Any, ...]:
-    """Return what Scapy pickles of a frame. If it has a message, add the classes of its layers up to the header."""
+    """Return Scapy's recipe for unpickling a frame, wrapped in a call to ``_restore`` if the frame has a message."""
     make, arguments, *state = frame.__reduce__()
     classes = []
     for layer in frame.iterpayloads():
@@ -38,18 +44,28 @@ def _reduce(frame: Packet) -> tuple[Any, ...]:
 
 
 def _restore(make: Callable[..., Packet], arguments: tuple[Any, ...], classes: list[type[Packet]]) -> Packet:
-    """Return the frame that Scapy unpickles, with its message dissected as on a bound port."""
+    """Unpickle a frame as Scapy would, and then dissect its message. Pickles refer to this function by name."""
     frame = make(*arguments)
-    *below, header = classes
-    layers = list(frame.iterpayloads())[: len(below)]
-    udp = layers[-1]
-    if [type(layer) for layer in layers] != below or isinstance(udp.payload, header):
-        return frame
+    *classes_below, header_class = classes
+    # Go by position, because a tunnel has more than one UDP layer.
+    layers_below = list(frame.iterpayloads())[: len(classes_below)]
+    if [type(layer) for layer in layers_below] != classes_below:
+        return frame  # Scapy has dissected the lower layers differently, so we can't tell where the message is
+    udp = layers_below[-1]
+    if not isinstance(udp.payload, header_class):
+        _dissect_payload_as(header_class, udp)
+    return frame
+
+
+def _dissect_payload_as(header_class: type[Packet], udp: Packet) -> None:
     data, padding = udp.extract_padding(bytes(udp.payload))
     udp.remove_payload()
     if data:
-        message = header(data, _underlayer=udp, _internal=1)
-        udp.add_payload(message if isinstance(message, header) else header(data))  # a bad header looks foreign
+        # With the UDP layer below it, the message can tell whether the capture has truncated it.
+        message = header_class(data, _underlayer=udp, _internal=1)
+        if not isinstance(message, header_class):
+            # Chitchat.dispatch_hook took an invalid header for another protocol. Without an underlayer, it never does.
+            message = header_class(data)
+        udp.add_payload(message)
     if padding:
         udp.add_payload(conf.padding_layer(padding))
-    return frame
