@@ -56,9 +56,14 @@ def _register_contrib() -> list[type[Packet]]:
     register(extension)
     name = "scapy.contrib.chitchat"
     conf.exts.all_specs.setdefault(name, extension.specs[name])
-    listed = conf.layers.ldict  # where the graphical explore() fails for modules outside Scapy's own package
-    own = [listed.pop(name) for name in list(listed) if name.startswith("scapy_chitchat.")]
-    return [layer for layers in own for layer in layers if "_name" in vars(layer)]  # the others are bases
+
+    # The graphical explore() fails for modules outside Scapy's own package, so take ours out of its list.
+    layers_by_module = conf.layers.ldict
+    our_layers = []
+    for module in list(layers_by_module):
+        if module.startswith("scapy_chitchat."):
+            our_layers += layers_by_module.pop(module)
+    return [layer for layer in our_layers if "_name" in vars(layer)]  # those without a name are base classes
 
 
 LAYERS = _register_contrib()

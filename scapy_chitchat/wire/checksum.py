@@ -23,10 +23,12 @@ def checksum(layers: Iterable[type[WirePacket]]) -> int:
 
 
 def _describe(field: Any) -> tuple[object, ...]:
-    bare, condition = inner(field), getattr(field, "cond", None)
-    when = condition and (type(condition).__name__, int(getattr(condition, "equals", 0)))
+    bare = inner(field)
+    condition = getattr(field, "cond", None)
+    if condition:
+        condition = (type(condition).__name__, int(getattr(condition, "equals", 0)))
     tag = int(bare.default) if isinstance(bare, TagField) else None
-    return bare.name, type(bare).__name__, bare.fmt, when, tag, getattr(bare, "i2s", None)
+    return bare.name, type(bare).__name__, bare.fmt, condition, tag, getattr(bare, "i2s", None)
 
 
 def use_generated(layers_checksum: int, lists: Iterable[ItemsField]) -> None:

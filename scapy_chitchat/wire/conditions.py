@@ -59,7 +59,9 @@ class OnlyIf:
 
     def holds(self, value: object) -> bool:
         """Return whether the condition is true if its field has this value."""
-        return bool((self.assumed if value is None or value is ABSENT else value) == self.equals)
+        if value is None or value is ABSENT:
+            value = self.assumed
+        return bool(value == self.equals)
 
     def __call__(self, pkt: Packet) -> bool:
         return self.holds(value_around(pkt, self.field))
@@ -72,12 +74,20 @@ def value_around(pkt: Packet, name: str) -> Any:
     own fields for that, because the ``version`` of a KeyValueOp is the version of its key.
     """
     layer: Packet | None = pkt
-    if name == VERSION and (pkt.parent is not None or getattr(type(pkt), "_is_item", False)):
-        layer = (pkt if pkt.underlayer is None else pkt.firstlayer()).parent  # a stack of items has one parent
-    while layer is not None and name not in layer.fieldtype:
-        below = layer.underlayer  # IP has a version, too
-        layer = below if getattr(type(below), "is_described", False) else None
-    return None if layer is None else layer.getfieldval(name)
+    if name == VERSION:
+        is_item = pkt.parent is not None or getattr(type(pkt), "_is_item", False)
+        if is_item:
+            # In a stack of items, only the first one has a parent.
+            first = pkt if pkt.underlayer is None else pkt.firstlayer()
+            layer = first.parent
+
+    while layer is not None:
+        if name in layer.fieldtype:
+            return layer.getfieldval(name)
+        layer = layer.underlayer
+        if not getattr(type(layer), "is_described", False):
+            break  # only look in WirePackets, because IP has a version too
+    return None
 
 
 @dataclass(frozen=True)

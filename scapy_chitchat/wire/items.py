@@ -71,19 +71,20 @@ def read_blocks(data: bytes, pos: int, limit: int) -> tuple[bytes, int]:
     if data[pos : pos + 1] == b"\0":  # in a quiet cluster most streams are empty
         return b"", pos + 1
     parts: list[bytes] = []
-    packed = unpacked = b""
+    last_compressed = last_decompressed = b""
     end = len(data)
     try:
         while kind := data[pos]:
-            start = pos + 3
+            start = pos + 3  # after the type and the length
             stop = start + _U16.unpack_from(data, pos + 1)[0]
             if stop > end:
                 raise ValueError
             part = data[start:stop]
             if kind == BlockType.Compressed:
-                if part != packed:  # hostile messages repeat one block thousands of times
-                    packed, unpacked = part, decompress_block(part)
-                part = unpacked
+                if part != last_compressed:  # hostile messages repeat one block thousands of times
+                    last_decompressed = decompress_block(part)
+                    last_compressed = part
+                part = last_decompressed
             elif kind != BlockType.Uncompressed:
                 raise ValueError
             limit -= len(part)

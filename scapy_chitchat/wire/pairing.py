@@ -3,6 +3,10 @@
 
 Gossip has no transaction ids, so all we can compare is the message type and the protocol version. The body is ignored,
 because a node may well respond to a request that we consider invalid, and the user needs to see that.
+
+Two cases need to know about the other requests of the same ``sr()``. If it sends an invalid message and then a Syn, the
+SynAck belongs to the Syn, although the invalid message was first and matches anything. And on loopback, ``sr()`` also
+receives its own requests, which must not count as responses.
 """
 
 from __future__ import annotations
@@ -10,7 +14,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from scapy.packet import Packet, Raw
 from scapy.volatile import VolatileValue
@@ -20,6 +24,8 @@ from scapy_chitchat.wire.errors import UnbuildableError
 from scapy_chitchat.wire.headers import ANSWERED_BY, VERSION_AT, looks_like_message, stated_type, version_of
 from scapy_chitchat.wire.packet import WirePacket
 from scapy_chitchat.wire.protocol import MAGIC, MessageType, ProtocolVersion
+
+_Enum = TypeVar("_Enum", MessageType, ProtocolVersion)
 
 _TYPES = {int(kind): kind for kind in MessageType}
 _VERSIONS = {int(version): version for version in ProtocolVersion}
@@ -40,9 +46,13 @@ class Header(NamedTuple):
         versions = {self.version, request.version} - {None}
         if len(versions) > 1:
             return False
-        asked = ANSWERED_BY if request.type is None else [request.type]
-        expected = [kind for question in asked for kind in ANSWERED_BY.get(question, ())]
-        return bool(expected) if self.type is None else self.type in expected
+        request_types = list(ANSWERED_BY) if request.type is None else [request.type]
+        expected: list[MessageType] = []
+        for request_type in request_types:
+            expected += ANSWERED_BY.get(request_type, ())
+        if self.type is None:
+            return bool(expected)
+        return self.type in expected
 
 
 class Exchange(NamedTuple):
@@ -55,10 +65,13 @@ class Exchange(NamedTuple):
 
 def is_response(response: Packet, request: Packet) -> bool:
     """Return whether the Chitchat layer ``response`` may answer ``request``, the UDP payload of a sent packet."""
-    ours, theirs = _header_of(response), _header_of(request)
-    if not ours.may_answer(theirs):
+    response_header = _header_of(response)
+    request_header = _header_of(request)
+    if not response_header.may_answer(request_header):
         return False
-    if ours.is_known and not theirs.is_known and _has_exact_match(response):
+    # A request with an unknown header matches anything, so it must not take a response that another one fits exactly.
+    is_loose_match = response_header.is_known and not request_header.is_known
+    if is_loose_match and _has_exact_match(response):
         return False
     return not _is_own_request(response, request)
 
@@ -66,21 +79,35 @@ def is_response(response: Packet, request: Packet) -> bool:
 def _header_of(message: Packet) -> Header:
     """Return the header of a Chitchat layer or of Raw bytes, without drawing any random value."""
     if _is_header_layer(message):
-        kind, version, magic = (message.getfieldval(name) for name in ("type", "version", "magic"))
-        has_magic = not isinstance(magic, int) or magic == MAGIC
-        kind, version = (0 if value is None else value for value in (kind, version))  # as they are built
-    elif isinstance(message, Raw) and isinstance(load := message.getfieldval("load"), bytes):
-        has_magic = looks_like_message(load, at_home=True)
-        kind = stated_type(load)
-        version = version_of(load) if len(load) > VERSION_AT else None
-    else:
-        return Header(None, None)
-    if not has_magic:
+        return _header_from_fields(message)
+    if isinstance(message, Raw):
+        load = message.getfieldval("load")
+        if isinstance(load, bytes):
+            return _header_from_bytes(load)
+    return Header(None, None)
+
+
+def _header_from_fields(message: Packet) -> Header:
+    message_type = _known_value(message.getfieldval("type"), _TYPES)
+    version = _known_value(message.getfieldval("version"), _VERSIONS)
+    magic = message.getfieldval("magic")
+    if isinstance(magic, int) and magic != MAGIC:
         version = None  # it isn't a message of any protocol version
-    return Header(
-        _TYPES.get(kind) if isinstance(kind, int) else None,
-        _VERSIONS.get(version) if isinstance(version, int) else None,
-    )
+    return Header(message_type, version)
+
+
+def _known_value(value: object, known: dict[int, _Enum]) -> _Enum | None:
+    """Return the enum member that a header field is sent as, or None if its value is unknown or random."""
+    if value is None:
+        value = 0  # that is how Scapy builds it
+    return known.get(value) if isinstance(value, int) else None
+
+
+def _header_from_bytes(data: bytes) -> Header:
+    message_type = _TYPES.get(stated_type(data))
+    has_version = looks_like_message(data, at_home=True) and len(data) > VERSION_AT
+    version = _VERSIONS.get(version_of(data)) if has_version else None
+    return Header(message_type, version)
 
 
 def _is_header_layer(layer: Packet) -> bool:
@@ -107,7 +134,9 @@ def _running_exchange(response: Packet) -> Exchange | None:
     if frame is None:
         return None
     with suppress(KeyError, AttributeError):  # if Scapy renames these, the oldest request that fits wins
-        handler, received, unanswered = (frame.f_locals[name] for name in ("self", "r", "hlst"))
+        handler = frame.f_locals["self"]
+        received = frame.f_locals["r"]
+        unanswered = frame.f_locals["hlst"]
         if any(layer is response for layer in received.iterpayloads()):
             return Exchange(received, unanswered, [pair.query for pair in handler.ans])
     return None
@@ -119,9 +148,11 @@ def _has_exact_match(response: Packet) -> bool:
     if exchange is None:
         return False
     # Scapy asks again for every odd request. Searching each time would make sr() fall behind and miss responses.
-    if "_has_exact_match" not in vars(response):
-        vars(response)["_has_exact_match"] = any(map(exchange.received.answers, _exact_candidates(response, exchange)))
-    return bool(vars(response)["_has_exact_match"])
+    memo = vars(response)
+    if "_has_exact_match" not in memo:
+        candidates = _exact_candidates(response, exchange)
+        memo["_has_exact_match"] = any(map(exchange.received.answers, candidates))
+    return bool(memo["_has_exact_match"])
 
 
 def _exact_candidates(response: Packet, exchange: Exchange) -> Iterator[Packet]:
@@ -168,7 +199,8 @@ def _destination(message: Packet) -> tuple[object, object] | None:
 
 def _is_copy(received: Packet, request: Packet) -> bool:
     """Return whether ``received`` has the bytes of ``request``, or may be what a random ``request`` was sent as."""
-    received_type, sent_type = _header_of(received).type, _header_of(request).type
+    received_type = _header_of(received).type
+    sent_type = _header_of(request).type
     if sent_type is not None and sent_type != received_type:
         return False
     if _is_random(request):
@@ -185,8 +217,9 @@ def _is_copy(received: Packet, request: Packet) -> bool:
 
 def _is_random(message: Packet) -> bool:
     """Return whether any layer of a message has a random value, either in a field or in an item of a list."""
-    values = (value for layer in message.iterpayloads() for value in layer.fields.values())
-    return has_random_values([message]) or any(map(has_random_values, values))
+    if has_random_values([message]):
+        return True
+    return any(any(map(has_random_values, layer.fields.values())) for layer in message.iterpayloads())
 
 
 def _with_header_values(request: Packet, received: Packet) -> Packet:

@@ -96,9 +96,11 @@ def compress_block(data: bytes) -> tuple[BlockType, bytes]:
 
 def frame_start(size: int, packed: int) -> bytes:
     """Return the headers at the start of data that a node compressed from ``size`` to ``packed`` bytes (RFC 8878)."""
+    # The frame header is a descriptor byte followed by the content size. A two-byte size counts from 256.
     header = b"\x20%c" % size if size < 256 else b"\x60" + (size - 256).to_bytes(2, "little")
-    rest = max(packed - len(header) - 7, 0)
-    return b"\x28\xb5\x2f\xfd" + header + (rest << 3 | 0b101).to_bytes(3, "little")
+    block_size = max(packed - len(header) - 7, 0)  # without the magic number (4 bytes) and the block header (3)
+    block_header = block_size << 3 | 0b101  # the frame's last block, compressed
+    return b"\x28\xb5\x2f\xfd" + header + block_header.to_bytes(3, "little")
 
 
 _FRAME = re.compile(rb"\xb5\x2f\xfd(?:\x20(.)|\x60(..))?", re.DOTALL)
@@ -106,10 +108,15 @@ _FRAME = re.compile(rb"\xb5\x2f\xfd(?:\x20(.)|\x60(..))?", re.DOTALL)
 
 def unpacked_size(data: bytes) -> int:
     """Return an upper bound on the decompressed size of a datagram's blocks, without decompressing them."""
-    return sum(
-        short[0] if short else 256 + int.from_bytes(long, "little") if long else MAX_BLOCK_OUTPUT
-        for short, long in _FRAME.findall(data)
-    )
+    total = 0
+    for one_byte_size, two_byte_size in _FRAME.findall(data):
+        if one_byte_size:
+            total += one_byte_size[0]
+        elif two_byte_size:
+            total += 256 + int.from_bytes(two_byte_size, "little")
+        else:
+            total += MAX_BLOCK_OUTPUT  # the frame doesn't state its size the way a node would
+    return total
 
 
 def split_stream(stream: bytes) -> list[tuple[BlockType, bytes]]:
@@ -121,7 +128,9 @@ def split_stream(stream: bytes) -> list[tuple[BlockType, bytes]]:
 
 def block_bytes(kind: int, data: bytes = b"") -> bytes:
     """Return the bytes of one block, given its type and its data. The last block of a stream has no data."""
-    return b"\0" if kind == BlockType.NoMoreBlocks else b"%c" % kind + len(data).to_bytes(2, "little") + data
+    if kind == BlockType.NoMoreBlocks:
+        return b"\0"
+    return b"%c" % kind + len(data).to_bytes(2, "little") + data
 
 
 def stream_bytes(stream: bytes) -> bytes:
