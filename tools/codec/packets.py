@@ -50,7 +50,8 @@ def reading_item(items: Any, layer: Any, values: list[Value]) -> Lines:
     ...
     items.append(blank(layers[1], {"key": text(key), "value": text(value), "version": version, ...}))
     """
-    lines, fields = reading(values), {}
+    lines = reading(values)
+    fields = {}
     for value in values:
         name = variable(value.name)
         if value.kind == "address":
@@ -59,15 +60,18 @@ def reading_item(items: Any, layer: Any, values: list[Value]) -> Lines:
             fields |= {ip: ip, port: port}
         elif value.kind == "choice":
             fields[value.name] = f"{name} if leniently else _{value.fields[0].enum.__name__}_known[{name}]"
+        elif value.kind == "text":
+            fields[value.name] = f"text({name})"
         elif value.kind != "tag":
-            fields[value.name] = f"text({name})" if value.kind == "text" else name
+            fields[value.name] = name
     pairs = ", ".join(f'"{name}": {expression}' for name, expression in fields.items())
     return [*lines, f"items.append(blank(layers[{items.layers.index(layer)}], {{{pairs}}}))"]
 
 
 def reader(items: Any) -> str:
     """Return ``read_digest`` or ``read_delta``."""
-    parameters, setup = "most: int, layers: Any, leniently: bool", ["text = utf8_text if leniently else bytes.decode"]
+    parameters = "most: int, layers: Any, leniently: bool"
+    setup = ["text = utf8_text if leniently else bytes.decode"]
     return list_reader(items, parameters, setup, lambda layer: by_protocol(layer, partial(reading_item, items, layer)))
 
 
@@ -80,18 +84,29 @@ def source(value: Value) -> str:
     return variable(value.name)
 
 
+def writer_parameters(layer: Any) -> list[str]:
+    """Return a writer's keyword parameters: the layer's fields, apart from its tag and the computed ones."""
+    defaults = {}
+    for _protocols, values in variants(layer):
+        for value in values:
+            if value.kind == "tag":
+                continue
+            # If a value has several fields, the first is its length or IP version.
+            for field in value.fields[1:] or value.fields:
+                defaults[variable(field.name)] = f" = {field.default!r}" if value.is_conditional else ""
+    return [f"{name}: Any{default}" for name, default in defaults.items()]
+
+
 def writer(layer: Any) -> str:
     """Return the function that writes an item.
 
     def write_set_max_version_op(item: Any, *, max_version: Any) -> bytes:
         return _write_BQ(2, max_version)
     """
-    parameters = {}
-    for value in (value for _, values in variants(layer) for value in values if value.kind != "tag"):
-        for field in value.fields[1:] or value.fields:
-            parameters[variable(field.name)] = f" = {field.default!r}" if value.is_conditional else ""
-    signature = ", ".join(f"{name}: Any{default}" for name, default in parameters.items())
-    signature = f"item: Any, *, {signature}" if signature else "item: Any"
+    signature = "item: Any"
+    parameters = writer_parameters(layer)
+    if parameters:
+        signature += ", *, " + ", ".join(parameters)
     lines = [f'"""Return the bytes of a {layer.__name__}."""']
     if len(variants(layer)) > 1:
         lines += [block("for guard in item.guards:", ["guard.check(item)"]), "protocol = item.protocol_version()"]
