@@ -1,42 +1,41 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Sends hostile messages to a node, watches whether it survives, and reduces what makes it fail.
+"""Sends hostile messages to a node, watches whether it survives, and reduces whatever makes it fail.
 
-Read workflows/campaign.py first. Each folder imports only from the lines above it:
+Start with workflows/campaign.py. Each of these only imports from the ones listed above it:
 
-    process.py, log.py   run a program, and read the panics in its log
-    watchdog.py          stop that program if the fuzzer dies
-    strategies/          make cases
+    process.py, log.py   run a program, and find panics in its log
+    watchdog.py          stops that program if the fuzzer dies
+    strategies/          generates cases
     failures/            lists the ways in which a target can fail
     targets/             starts and probes the node, and notices when it stops working
-    oracles/             find faults in a node that still answers
-    findings/            stores a failure with its case, tries it again and reduces it
+    oracles/             finds faults in a node that still answers
+    findings/            stores a failure with its case, replays it and reduces it
     coverage/            keeps the cases that reach new code
     search/              chooses what to send next, and finds the culprit of a failure
     workflows/           does the work of ``fuzz run``, ``reproduce``, ``minimize`` and ``generate``
     reports/             writes the result as JSON, JUnit XML and SARIF
 
-All of them use these terms:
+They share these terms:
 
-- A **case** is one message or a short sequence. It follows from its strategy, a seed, its number and its **context**,
-  which is what is known of the receiver: the same four give the same bytes on every machine.
+- A **case** is one message or a short sequence. It is determined by its strategy, a seed, its number and its
+  **context**, which is what we know about the receiver. Those four produce the same bytes on every machine.
 - A **block** is a piece of a delta, or of a digest in V1. It has a type, a length, and data, which may be compressed.
-- An **item** is an entry of a digest, or an operation of a delta.
-- A **strategy** makes cases. The strategy ``keys`` attacks the application, and all others attack chitchat.
-- A **target** is the node under test. Its **neighbours** are nodes of its cluster that get no cases.
+- An **item** is an entry in a digest, or an operation in a delta.
+- A **strategy** generates cases. The ``keys`` strategy attacks the application, and all the others attack chitchat.
+- A **target** is the node under test. Its **neighbours** are other nodes in its cluster, which aren't sent any cases.
 - A **fake node** is a made-up member of the cluster. Most cases are about one or more of them.
 - A **lie** is what a section claims about a node: changes, last_gc_version and from_version_excluded.
-- A **generation** is a node from one start to the next. Each has a generation_id of its own.
-- A **probe** is a Syn that asks the target for all that it holds. The answer also shows that the target lives.
+- A **generation** is one run of a node, from its start to its exit. Each has its own generation_id.
+- A **probe** is a Syn that asks the target for everything it knows. The answer also shows that the target is alive.
 - **patience** is the number of seconds without an answer after which a target counts as dead.
 - An **oracle** finds faults in a target that still answers.
-- A **campaign** divides a run between the application and chitchat itself.
-- A **group** has all failures of one kind. Its name is the place of a panic, or the symptom if there was no panic.
-- **wanted**, a parameter of oracles, is a function that gets the name of a group. It returns True if the oracle should
-  look for failures of this group. For other groups, the oracle can skip slow checks.
-- The **corpus** has cases that reached new code in a target. Other cases are made from them.
-- A **finding** is one way in which the target fails, with the smallest case that still has this effect.
+- A **campaign** is one fuzzing run. It divides its time between the application and chitchat itself.
+- A **group** collects failures that look the same. It is named after the panic's location, or else the symptom.
+- **wanted** is a function that tells an oracle which groups we care about, so it can skip slow checks for the others.
+- The **corpus** holds the cases that reached new code in a target. Further cases are derived from them.
+- A **finding** is one way in which the target fails, together with the smallest case that triggers it.
 
-From Python, a campaign against a node that is started for it:
+To run a campaign from Python, against a node that the fuzzer starts:
 
     target = watched_target("127.0.0.1:7280", "my-node --listen {listen}")
     campaign = Campaign(target, Plan(seconds=60), Path("findings"))
@@ -44,7 +43,7 @@ From Python, a campaign against a node that is started for it:
     for finding in campaign.progress.findings:
         print(finding.kind, finding.group, finding.folder)
 
-``Report.of(campaign)`` has the whole result for programs, and ``cases`` yields cases without sending them.
+``Report.of(campaign)`` returns the full result in machine-readable form. ``cases`` yields cases without sending them.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Reads the log of a target: its panics, and why it has crashed or did not start."""
+"""Searches a node's log for panics, and for the reason why it crashed or didn't start."""
 
 from __future__ import annotations
 
@@ -10,16 +10,16 @@ import time
 from typing import IO, NamedTuple
 
 MAX_LOG = 64 * 1024
-"""Bytes of a log that a finding keeps. One panic, with its message, is assumed to take no more."""
+"""How many bytes of the log a finding keeps. We assume that a panic and its message fit into this."""
 
 CHUNK = 1024 * 1024
-"""Bytes of a log that are searched at a time."""
+"""How many bytes of the log are searched at a time."""
 
 _COLOUR = re.compile(r"(?:\x1b|\\{1,2}x1b|\\u001b)\[[0-9;]*m")
-"""A colour code, also as tracing-subscriber spells it out, and as JSON does."""
+"""An ANSI colour code, either raw or escaped by tracing-subscriber or JSON."""
 
 _PLACE = r"(?P<file>[^\s:\"']+|/[^\n:\"']+?\.rs):(?P<line>\d+)"
-"""A file and a line. Only an absolute path may have spaces: the folders of Cargo are outside the project."""
+"""A file and a line. Only absolute paths may contain spaces, as Cargo's folders outside the project sometimes do."""
 _BREAK = r"(?:\n|\\n)"
 _PANICS = (
     # Rust before 1.73, and the crate log-panics
@@ -35,14 +35,14 @@ _PANICS = (
     ),
     re.compile(r"panicked at (?P<text>.*)"),
 )
-"""The forms in which a panic is logged. Of those that match the same line, the first counts."""
+"""The formats in which panics are logged. If several match on the same line, the first one wins."""
 
 
 class Panic(NamedTuple):
     """A panic of a Rust program: its place in the source code, and its text."""
 
     path: str
-    """The source file as the log has it; empty if the log names none."""
+    """The source file as it appears in the log, or empty if there is none."""
     line: int
     text: str
 
@@ -125,7 +125,7 @@ def last_words(log: str) -> str:
 
 
 class NodeLog:
-    """A temporary file for both output streams of a process. It is searched as it grows, however large it gets."""
+    """A temporary file for a process's stdout and stderr. It is searched incrementally, so its size doesn't matter."""
 
     def __init__(self) -> None:
         self.file: IO[bytes] = tempfile.TemporaryFile()  # noqa: SIM115
@@ -163,7 +163,7 @@ class NodeLog:
         return self._panic_chunk is not None
 
     def text(self) -> str:
-        """Return the part of the log that a finding keeps: that around the test's first panic, or else its end."""
+        """Return the part of the log that a finding keeps: the part around the test's first panic, or else the end."""
         if self.has_panic():
             return excerpt(self._read(self._panic_chunk or 0, CHUNK + 2 * MAX_LOG), MAX_LOG)
         return self._read(max(self._size() - MAX_LOG, self._test_start or 0), MAX_LOG)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Starts the process of a target, reads its costs, and ends it with all processes that it started."""
+"""Starts a node's process, measures its resource usage, and stops it along with all its descendants."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class TargetDownError(Exception):
 
 
 def describe_exit(code: int) -> str:
-    """Return an exit code in words. A negative code stands for the signal that ended the process."""
+    """Describe an exit code in words. A negative code is the signal that killed the process."""
     if code >= 0:
         return f"exit code {code}"
     try:
@@ -48,15 +48,17 @@ def fill_placeholders(command: str, listen: str, node_id: str, seed: str) -> str
 
 _QUOTED = re.compile(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*\"""")
 _SHELL_SYNTAX = re.compile(r"^\s*(?:[A-Za-z_]\w*=|~|cd\s|exec\s)|&&|\|\||[;&|](?:\s|$)|\s[\d&]?[<>]")
+"""Variable assignments, builtins, operators and redirections, none of which work without a shell."""
 
 
 def require_startable(command: str, whose: str = "the node's command") -> None:
-    """Raise TargetDownError if the system cannot run commands for nodes, or if only a shell understands this one."""
+    """Raise TargetDownError if this system can't start nodes, or if the command would only work in a shell."""
     if not hasattr(os, "killpg"):
         raise TargetDownError(
             "the fuzzer can only start nodes on Linux and macOS: start the node yourself, and omit --spawn and --check"
         )
-    if found := _SHELL_SYNTAX.search(_QUOTED.sub("''", command)):  # "rm a && ./node" would remove the node
+    # Passing shell syntax on as arguments can do damage: "rm a && ./node" would delete the node.
+    if found := _SHELL_SYNTAX.search(_QUOTED.sub("''", command)):
         raise TargetDownError(
             f"{whose} is not run by a shell, so {found[0].strip()!r} does not work in it; use this instead: "
             f"sh -c {printable(shlex.quote(command))}"
@@ -64,14 +66,14 @@ def require_startable(command: str, whose: str = "the node's command") -> None:
 
 
 class Usage(NamedTuple):
-    """The memory and the processor time that a process has used."""
+    """The memory and CPU time that a process has used."""
 
     memory: int
-    """Bytes that the process uses now."""
+    """The current resident size, in bytes."""
     peak: int
-    """The most bytes that the process used since ``forget_peak``."""
+    """The highest resident size since ``forget_peak``."""
     seconds: float
-    """Time of the processor."""
+    """CPU time, user and system combined."""
 
 
 def _children(pid: int) -> list[int]:
@@ -100,7 +102,7 @@ def _usage(pid: int) -> Usage | None:
 _SIZE = re.compile(r"^Vm(RSS|HWM):\s+(\d+) kB$", re.MULTILINE)
 
 MARK = "SCAPY_CHITCHAT_NODE"
-"""An environment variable by which the descendants of a command are found, even if they have left its process group."""
+"""An environment variable that lets us find a command's descendants, even if they have left its process group."""
 
 
 class _Watchdog:
@@ -141,7 +143,7 @@ class _Watchdog:
 
 
 class Process:
-    """A process that runs the command of a target. It ends together with all processes that it started."""
+    """A running command. Stopping it also stops every process that it has started."""
 
     def __init__(self, command: str, environment: Mapping[str, str] | None = None) -> None:
         """Start the process, with additional environment variables. Raises TargetDownError if this is impossible."""
@@ -170,7 +172,7 @@ class Process:
             raise TargetDownError(f"cannot start {command!r}: {error.strerror}") from None
         self._watchdog.watch(self.pid)
         self.is_wrapper = True
-        """False once it is known that the process is the node itself, and has started no other."""
+        """Whether this may be a wrapper, such as a shell. False once we know it is the node and has no children."""
 
     @property
     def pid(self) -> int:
@@ -183,7 +185,7 @@ class Process:
         return self._process.poll()
 
     def stderr(self) -> str:
-        """Return what the process wrote to both streams: the part around a panic, or else the end."""
+        """Return the relevant part of the output, including stdout: the part around a panic, or else the end."""
         return self.log.text()
 
     def wait(self, seconds: float) -> None:
@@ -196,7 +198,7 @@ class Process:
         return bool(_children(self.pid))
 
     def usage(self) -> Usage | None:
-        """Return the memory and processor time that the node has used, or None if the system does not report them."""
+        """Return the memory and CPU time that the node has used, or None if the system does not report them."""
         return _usage(self._node_pid)
 
     def wants_cpu(self) -> bool:
@@ -208,13 +210,13 @@ class Process:
         return False
 
     def forget_peak(self) -> None:
-        """Measure the peak of the node's memory from now on, and forget higher values from before."""
+        """Reset the node's peak memory to its current usage."""
         with suppress(OSError):
-            Path(f"/proc/{self._node_pid}/clear_refs").write_text("5")
+            Path(f"/proc/{self._node_pid}/clear_refs").write_text("5")  # see proc(5)
 
     @cached_property
     def _node_pid(self) -> int:
-        """The process id of the node: of all processes of the command, such as shells, the one with the most memory."""
+        """The node's process ID. Among the command's processes, we assume it is the one that uses the most memory."""
         pids = [self._process.pid, *_children(self._process.pid)]
         return max(pids, key=lambda pid: (_usage(pid) or Usage(0, 0, 0.0)).memory)
 
@@ -229,12 +231,12 @@ class Process:
         return {int(link[8:-1]) for link in links if link.startswith("socket:[")}
 
     def terminate(self, seconds: float) -> None:
-        """Send SIGTERM, which a wrapper can pass on to its node, and wait for the end for at most ``seconds``."""
+        """Send SIGTERM, which a wrapper can pass on to its node, and wait up to ``seconds`` for the process to exit."""
         self._signal_group(signal.SIGTERM)
         self.wait(seconds)
 
     def end(self, seconds: float = 0.0) -> None:
-        """Kill the process and all that it started. A wrapper first gets SIGTERM, and ``seconds`` to clean up.
+        """Kill the process and its descendants. A wrapper first gets SIGTERM, and ``seconds`` to clean up.
 
         The node itself gets no SIGTERM, because an orderly shutdown would slow every restart.
         """
@@ -257,7 +259,7 @@ class Process:
             self.log.file.close()
 
     def _reap(self, descendants: list[int], killed: list[int]) -> None:
-        """Collect the killed descendants. As the first process of a container, the fuzzer has inherited them."""
+        """Wait for the killed descendants. If we are PID 1 in a container, they would otherwise stay zombies."""
         with suppress(ChildProcessError):
             while os.waitpid(-self.pid, 0):
                 continue
@@ -272,7 +274,7 @@ class Process:
 
 
 def run_check(command: str, seconds: float, meanwhile: Callable[[], None]) -> str:
-    """Run a user's check for at most ``seconds``. Return why it has failed, or an empty text if it has passed."""
+    """Run the user's check for at most ``seconds``. Return why it failed, or an empty string if it passed."""
     process = Process(command)
     process.is_wrapper = False
     try:

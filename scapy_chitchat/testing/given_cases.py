@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Reads the cases that a test gives, in any of their forms, and keeps their pauses."""
+"""Converts the cases that a test passes in, in any of the accepted forms, into Cases and findings."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ GivenItem: TypeAlias = bytes | SupportsBytes | float
 GivenCases: TypeAlias = CampaignFinding | Case | Iterable[CampaignFinding | Case | Iterable[GivenItem] | GivenItem]
 
 GIVEN = "given"
-"""Stands for the strategy of a case that a test has put together."""
+"""The strategy name for cases that a test has put together itself."""
 
 _MESSAGE = (bytes, bytearray, memoryview, SupportsBytes)
 _ITEM = (*_MESSAGE, int, float)
@@ -32,9 +32,9 @@ _LONGEST_PAUSE = 86_400
 
 
 def read_cases(cases: GivenCases) -> Iterable[CampaignFinding | Case]:
-    """Return the argument ``cases`` as findings and cases. Raises TypeError or ValueError, for a list at once.
+    """Convert the ``cases`` argument. Raises TypeError or ValueError, though for an iterator only as it is consumed.
 
-    In a flat list, each message is a case. If the list has pauses or played members, it is one case as a whole.
+    In a flat list, each message is a separate case, unless the list has pauses or simulated members. Then it is one.
     """
     if isinstance(cases, (CampaignFinding, Case)):
         return [cases]
@@ -111,7 +111,7 @@ def _without_pulse(messages: CaseMessages) -> Iterator[bytes]:
 
 
 def _with_guessed_pauses(messages: CaseMessages) -> Iterator[bytes]:
-    """Yield a case that has lost its pauses with one after each row of heartbeats, and warn about it."""
+    """Warn that a case has lost its pauses, and yield it with a pause after each series of heartbeats."""
     warnings.warn(
         "the case has live members but no pauses, so the pauses are guessed: pass the result of read_finding, or use "
         "CASE from case.py instead of MESSAGES",

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A node that a test starts, and the hostile messages that it has to survive."""
+"""Starts a node for a test, and asserts that it survives hostile messages."""
 
 from __future__ import annotations
 
@@ -184,7 +184,7 @@ class NodeUnderTest:
             yield Case(GIVEN, 0, 0, with_longer_pauses(as_new_generations(messages, known, self.context.receiver)))
 
     def _try_stored(self, finding: CampaignFinding) -> Failure | None:
-        """Try a finding on fresh nodes in place of the running one, and return the first failure."""
+        """Stop the running node, replay a finding on fresh ones, and return the first failure."""
         own = self._target
         if finding.check and not own.check:
             raise ValueError(f"the finding needs check= or --chitchat-check; its check was: {printable(finding.check)}")
@@ -203,7 +203,7 @@ class NodeUnderTest:
         return None
 
     def _assert_passes(self, finding: CampaignFinding, campaign: Campaign, failure: Failure | None) -> None:
-        """Count the try of a finding, leave a running node, and raise AssertionError for a failure that is new."""
+        """Count a replayed finding, leave a usable node running, and raise AssertionError for an unexpected failure."""
         campaign.progress.cases += 1
         campaign.progress.messages += count_messages(finding.messages)
         if failure or self._target.oracles or not self._target.process:
@@ -259,5 +259,5 @@ def _describe(finding: CampaignFinding) -> str:
 
 
 def _has_steps(messages: CaseMessages) -> bool:
-    """Return True if a case has a pause, and something besides it."""
+    """Return True if a case has a pause, and isn't just that pause."""
     return len(messages) > 1 and pause_seconds(messages) > 0

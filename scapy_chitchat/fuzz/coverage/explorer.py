@@ -15,17 +15,17 @@ from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.records.codec import encode
 
 ORDINARY = 300
-"""Number of ordinary messages whose coverage the report compares with that of hostile cases."""
+"""How many well-behaved messages to send as a baseline, against which the report compares the fuzzer's coverage."""
 
 MAX_SECONDS = 0.05
-"""Processor time of the target above which a case is not kept: hundreds of cases made from it would cost as much."""
+"""A case that costs more CPU time than this isn't kept, because hundreds of cases derived from it would be as slow."""
 
 
 class Explorer:
     """Keeps the cases of a campaign that reach new code."""
 
     varied = 5
-    """Factor for the weight of the strategy ``variation``, which changes the kept cases."""
+    """The factor by which to boost the ``variation`` strategy, which derives new cases from the kept ones."""
 
     def __init__(self, target: Target, coverage: CodeCoverage, corpus: Corpus) -> None:
         self.corpus = corpus
@@ -43,7 +43,7 @@ class Explorer:
         draw = Draw(1, self._target.context)
         messages = [encode(ordinary_message(draw)) for _ in range(ORDINARY)]
         self._target.send([message for message in messages if self._target.may_send((message,))])
-        self._target.failure()
+        self._target.failure()  # only to wait until the node has read them all
         self.coverage.take_new()
         self.ordinary_lines = self.coverage.lines()
         start()
@@ -61,13 +61,13 @@ class Explorer:
         return bool(self.coverage.take_new())
 
     def has_new_code(self) -> bool:
-        """Return True if the target's present generation has reached code that no earlier one reached."""
+        """Return True if the running node has reached code that we haven't recorded yet."""
         return bool(self.coverage.new())
 
     def keep(self, cases: Sequence[CaseMessages], start: Callable[[], None]) -> CaseMessages:
-        """Send the cases of a batch once more, one by one, and add those that reached new code to the corpus.
+        """Replay a batch one case at a time on a fresh node, and add the cases that reach new code to the corpus.
 
-        ``start``: restarts the target. Return the messages since its last start: a later failure may depend on them.
+        ``start``: restarts the target. Return the messages sent since then, because a later failure may depend on them.
         """
         wanted = self.coverage.take_new()
         start()

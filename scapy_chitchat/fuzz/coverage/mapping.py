@@ -1,8 +1,18 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Reads from an instrumented program which source code its counters belong to.
+"""Reads LLVM's coverage mapping from an executable, to find out which source code each counter stands for.
 
-The compiler leaves a record of each function in the program: regions of source code, and for each region a counter, or
-counters that are added and subtracted. All numbers in a record are LEB128. A region has run if its sum is above zero.
+The mapping is in two ELF sections. ``__llvm_covmap`` has lists of source files. ``__llvm_covfun`` has one record per
+function, which divides its code into *regions*. To save counters, not every region has its own: an ``else`` branch may
+be counted as the function's counter minus that of the ``if`` branch. Such a formula is an *expression*.
+
+A record is a series of LEB128 numbers. This one describes a function on lines 10 to 13, counted by its counter 0::
+
+    1  0             one file: number 0 in the file list
+    0                no expressions (each would be a pair of references)
+    1                that file has one region:
+    1  10  1  3  2   reference, lines since the previous region, column, additional lines, end column
+
+See "LLVM Code Coverage Mapping Format" in LLVM's documentation for the details.
 """
 
 from __future__ import annotations
@@ -30,18 +40,18 @@ _CODE, _GAP = 0, 1 << 31
 
 
 class Sum(NamedTuple):
-    """A formula for how often a region ran: add the counters with the indexes ``plus``, subtract those of ``minus``."""
+    """How often a region ran: the total of the counters at the indexes ``plus``, less those at ``minus``."""
 
     plus: tuple[int, ...]
     minus: tuple[int, ...]
 
     def shifted(self, first: int) -> Sum:
-        """Return the sum with indexes for the whole program. ``first``: the index of the function's first counter."""
+        """Convert from a function's counter indexes to the program's. ``first``: the function's first counter."""
         return Sum(tuple(first + index for index in self.plus), tuple(first + index for index in self.minus))
 
 
 class Place(NamedTuple):
-    """A region of source code whose runs are counted. Start and end are a line and a column, which count from 1."""
+    """A region of source code. ``start`` and ``end`` are (line, column), both counted from 1."""
 
     file: str
     start: tuple[int, int]

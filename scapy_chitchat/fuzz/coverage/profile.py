@@ -23,7 +23,7 @@ class _ProfileLayout(NamedTuple):
     header: struct.Struct
     """BinaryIdsSize, NumData, PaddingBytesBeforeCounters, NumCounters and CountersDelta."""
     record: struct.Struct
-    """Of each function: NameRef (a checksum of its name), CounterPtr and NumCounters."""
+    """One per function: NameRef (a hash of its name), CounterPtr and NumCounters."""
 
 
 _LAYOUTS = {
@@ -35,7 +35,7 @@ RUST_RELEASES = "1.82 to 1.100"
 """The releases of Rust that are known to write one of these versions."""
 
 _START = struct.Struct("<QI")
-"""The magic number and the version. The upper half of the version's 64 bits has flags."""
+"""The magic number and the version. The version has 64 bits, but the upper half holds flags."""
 
 
 class ProfileError(Exception):
@@ -46,7 +46,7 @@ class Profile:
     """The counters of an instrumented program, which can be read while the program runs."""
 
     def __init__(self, path: Path) -> None:
-        """Open the file with the counters. Raises OSError, and ProfileError if it is no profile of a known version."""
+        """Map the profile into memory. Raises OSError, or ProfileError if it isn't a profile of a known version."""
         with path.open("rb") as file:
             self._data = mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
         if len(self._data) < _START.size:
@@ -68,7 +68,7 @@ class Profile:
         self._counters = slice(start, start + counters * 8)
 
     def counters(self) -> memoryview:
-        """Return the present values of all counters of the program."""
+        """Return a snapshot of all the program's counters."""
         return memoryview(self._data[self._counters]).cast("Q")
 
     def first_counters(self) -> dict[int, list[int]]:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Collects which of chitchat's source code a target has reached, in all its generations."""
+"""Keeps track of which parts of chitchat's source code a node has reached, across restarts."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from scapy_chitchat.fuzz.coverage.profile import Profile, ProfileError
 
 
 class Lines(NamedTuple):
-    """The line numbers of a source file: of all lines with code, and of the lines that ran."""
+    """The numbers of a source file's lines that contain code, and of those that ran."""
 
     code: frozenset[int]
     reached: frozenset[int]
@@ -45,7 +45,7 @@ HOW_TO_BUILD = "build it with -C instrument-coverage -C llvm-args=-runtime-count
 
 
 class CodeCoverage:
-    """Reads which code of chitchat a target reaches, while it runs. Start the target with ``environment``.
+    """Reads a node's coverage while it runs. The node must be started with the variables in ``environment``.
 
     The counters are in a temporary folder, which ``close`` removes. If a program contains several versions of chitchat,
     only those that run are counted.
@@ -56,6 +56,7 @@ class CodeCoverage:
         self.environment = {"LLVM_PROFILE_FILE": f"{self._folder.name}/%p%c.profraw"}
         self.reached: set[Place] = set()
         self._counters_of: dict[Place, list[Sum]] = {}
+        """How to count each place. There is one sum for each copy of its code in the program."""
         self._unreached: dict[Place, list[Sum]] = {}
         """The places that no generation of the target has reached yet."""
         self._profile: Profile | None = None
@@ -68,15 +69,16 @@ class CodeCoverage:
     def begin(self) -> None:
         """Open the profile of a target that was just started. Raises ProfileError if there is none that can be read."""
         self._close_profile()
-        # without the relocation of its counters, a program leaves an empty file
+        # A program that was built without counter relocation leaves an empty file.
         profiles = [path for path in Path(self._folder.name).iterdir() if path.stat().st_size]
         if not profiles:
             raise ProfileError(f"the node does not write coverage data: {HOW_TO_BUILD}")
         newest = max(profiles, key=lambda path: path.stat().st_mtime_ns)
         self._profile = Profile(newest)
         if not self._counters_of:
+            # the file is named after the node's process ID
             self._read_regions(self._profile, Path(f"/proc/{newest.stem}/exe"))
-        for path in profiles:
+        for path in profiles:  # both processes have the file mapped, so they no longer need its name
             path.unlink()
 
     def _read_regions(self, profile: Profile, program: Path) -> None:
@@ -114,7 +116,7 @@ class CodeCoverage:
         return places and places & _ran({place: self._unreached[place] for place in places}, self._profile.counters())
 
     def take_new(self) -> set[Place]:
-        """Return the same places as ``new``, and remember them as reached: ``new`` does not return them again."""
+        """Return the same places as ``new``, and add them to ``reached`` so that they aren't returned again."""
         places = self.new()
         self.reached |= places
         for place in places:

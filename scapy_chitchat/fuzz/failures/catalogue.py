@@ -1,13 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The ways in which a target can fail, each with all that reports, ``--known`` and the manual say about it.
+"""Lists the ways in which a target can fail, with everything that reports, ``--known`` and the manual need.
 
-To add one, define it here, and report it where it shows: an oracle yields it if the node still answers (oracles/), and
-targets/classifier.py returns it if not. Then run ``python -m tools.regenerate``: it lists the failure in
-docs/reference/fuzzing.md, with the string below its definition as the meaning.
+To add one, define it here, and report it from the code that can detect it: an oracle (oracles/) if the node still
+answers, or targets/classifier.py if it doesn't. Then run ``python -m tools.regenerate``, which adds the failure to
+docs/reference/fuzzing.md, using the string below its definition as the explanation.
 
-A panic with a place in the source code and an exit have no entry, because the place or the exit code names them. Nor
-has a new reason for a crash: add its words to ``_CRASHES`` in fuzz/log.py. Users who accept a group with ``--known``
-also accept its new reasons, but not a new entry.
+Panics with a location and exits don't need an entry, because they are named after the location or the exit code. Nor
+does a new reason for a crash: add that to ``_CRASHES`` in fuzz/log.py. Users who accept a group with ``--known``
+automatically accept any new reasons for it, but not a new entry.
 """
 
 from __future__ import annotations

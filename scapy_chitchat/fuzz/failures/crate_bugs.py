@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The known failures of the published chitchat crate, 0.9 to 0.13, which the author of an application cannot fix.
+"""The known bugs in the published chitchat crate (0.9 to 0.13), which an application's author can't fix.
 
-A panic counts only at its exact line in a published release. So a panic in the application, or in a patched copy of
-the crate, is never taken for one of them. ``python -m tools.fuzz_versions`` checks the list against real nodes.
+A panic only counts at its exact line in a published release, so that a panic in the application or in a patched copy of
+the crate is never mistaken for one of these. ``python -m tools.fuzz_versions`` checks the list against real nodes.
 """
 
 from __future__ import annotations
@@ -18,9 +18,10 @@ UNKNOWN_RELEASE = "if this is a vendored chitchat, its version is unknown: add t
 """The hint for a panic in a folder `chitchat` without a version in its name."""
 
 TOO_LARGE = "its answer does not fit into a datagram"
-"""Why a node is silent that still answers a Syn of another cluster."""
+"""The reason given when a node doesn't answer probes, but still rejects a Syn from another cluster."""
 
 _RELEASES = ("0.9.0", "0.10.0", "0.10.1", "0.11.0", "0.11.1", "0.11.2", "0.12.0", "0.13.0")
+# Each row has one panic's line number in each of those releases, or None if the release doesn't have the bug.
 _LINES = (
     # a key that begins with a character of several bytes
     ("listener.rs", (110, 110, 110, 110, 110, 110, 110, 110)),

@@ -22,10 +22,10 @@ Kind = Literal[
     "amplification",
     "check",
 ]
-"""What went wrong: the target died or fell silent, its state or its costs are wrong, or the user's check fails."""
+"""What went wrong: the node died or hung, its state is corrupt, it uses too many resources, or its check fails."""
 
 FATAL_KINDS = ("panic", "exit", "silence")
-"""The kinds after which no node is left."""
+"""The kinds of failure that leave no working node behind."""
 
 COST_KINDS = ("growth", "slow")
 """The kinds that are measured in the memory and CPU time of the node's process."""
@@ -42,7 +42,7 @@ class Failure:
     stderr: str = ""
     kind: Kind = "silence"
     by_design: bool = False
-    """True if anybody can cause the failure, because chitchat has no authentication: it is no fault of this target."""
+    """True if this isn't the node's fault: chitchat has no authentication, so anybody can cause it."""
     shown_by: CaseMessages = ()
     """Messages that make the failure visible after the case, such as a question whose answer is too large."""
     path: str = ""
@@ -52,7 +52,7 @@ class Failure:
 
     @property
     def has_own_place(self) -> bool:
-        """True if the group identifies one bug. Otherwise different keys may meet different bugs in one group."""
+        """True if the location identifies a single bug. Otherwise, different bugs may share this group."""
         return bool(self.place) and not is_in_rusts_library(self.path)
 
     @property

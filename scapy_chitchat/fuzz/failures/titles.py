@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The titles of findings, for people. Programs and files identify a finding by its group, which never changes."""
+"""Human-readable titles for findings. Programs and files identify a finding by its group instead."""
 
 from __future__ import annotations
 
@@ -8,24 +8,24 @@ import re
 from scapy_chitchat.fuzz.failures.catalogue import ENTRIES
 
 TITLES = {group: entry.title for group, entry in ENTRIES.items()}
-"""The title for each group that is a fixed text."""
+"""The title of each group in the catalogue."""
 
 CAUSE_UNKNOWN = "cause unknown"
-"""Stands in the title of a finding of the strategy ``keys`` in place of its subject."""
+"""Replaces the subject in the title of a ``keys`` finding whose cause hasn't been proven."""
 
 
 def with_reason(group: str, reason: str) -> str:
-    """Return the group of those failures of ``group`` that have this reason, such as a stack overflow."""
+    """Return the name of the subgroup for one reason, such as a stack overflow."""
     return f"{group}: {reason}" if reason else group
 
 
 def without_reason(group: str) -> str:
-    """Return a group without its reason. In lists of known findings and stored findings, it stands for any reason."""
+    """Strip the reason from a group. In ``--known`` files and stored findings, the result matches any reason."""
     return group.partition(": ")[0]
 
 
 def with_subject(title: str, subject: str) -> str:
-    """Return the title of a finding that shares its group with others, and differs in the subject of its cause."""
+    """Add the subject to a title, to tell apart findings that share a group."""
     return f"{title} ({subject})" if subject else title
 
 

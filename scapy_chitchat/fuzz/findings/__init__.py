@@ -1,6 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Findings: failures together with the cases that cause them.
+"""Turns a failure into a *finding*: the smallest case that reliably triggers it, saved in a folder.
 
-Read finding.py first: it has the record and its folder. trial.py tries a case on fresh targets, and gets smaller cases
-from reducer.py and amplifiers.py. known.py reads the user's list of accepted findings.
+A campaign sends cases in batches, so when the node fails we only know that one of many messages was to blame, and the
+failure may have been a coincidence. We therefore replay the messages on fresh nodes, remove whatever isn't needed, and
+count how often the result still fails. Each try costs a restart, so all of this runs against a deadline. A finding that
+runs out of time is saved as ``unfinished``, and ``fuzz minimize`` can continue from there.
+
+Start with finding.py, which defines the record and its folder. trial.py replays a case, and gets smaller candidates
+from reducer.py and amplifiers.py. script.py writes a case as Python, and known.py reads the user's ``--known`` list.
 """

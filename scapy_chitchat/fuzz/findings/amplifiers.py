@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Small messages that make a node's answers large: some bytes go in, and thousands come out.
+"""Builds small messages that make a node's answers thousands of bytes long.
 
-A node repeats what it holds to everybody who asks. Compressed data that goes in comes out uncompressed, or compressed
-less: how much differs from version to version.
+A node repeats what it knows to anyone who asks. Data that we send highly compressed comes back uncompressed, or less
+well compressed. By how much depends on the chitchat version, so several messages have to be tried.
 """
 
 from __future__ import annotations

@@ -1,8 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Findings, and the folder that the fuzzer writes for each.
+"""Defines a finding, and reads and writes its folder:
 
-``case.pcapng`` and ``case.py`` have the messages, as packets and as the layers that build them; ``stderr.txt`` is the
-target's log; ``finding.json`` has all that ``fuzz reproduce`` and ``fuzz minimize`` need.
+    finding.json   the fields of CampaignFinding, for ``fuzz reproduce`` and ``fuzz minimize``
+    case.pcapng    the messages, with their pauses as gaps between the timestamps
+    case.py        the same messages as Scapy layers, for people to read and edit
+    stderr.txt     the node's log
+    README.txt     a summary, and how to reproduce the failure
+
+Only the first two are ever read back. The field names are part of the file format, so they can't be changed.
 """
 
 from __future__ import annotations
@@ -42,14 +47,14 @@ FORMAT = Format("scapy-chitchat.finding", 1)
 """The format of a finding's folder, as in finding.json. A file without a format is of version 1."""
 
 MAX_CULPRITS = 2
-"""The most members that one cause names."""
+"""The maximum number of members that can be blamed together as the cause of a failure."""
 
 CASE_PORT = 7281
 """The source port of the packets in ``case.pcapng``."""
 
 
 Section = Literal["", "crate", "known", "allowed"]
-"""The lists of a report: new findings, those of the crate, those listed as known, and what the protocol allows."""
+"""Where a report lists a finding: as new (empty), as a crate bug, as known, or as allowed by the protocol."""
 
 
 class CampaignFinding(msgspec.Struct):
@@ -58,7 +63,7 @@ class CampaignFinding(msgspec.Struct):
     group: str
     symptom: str
     strategy: str
-    """The strategy of the batch that made the target fail, and ``first_case`` the number of its first case."""
+    """The strategy of the batch that made the target fail. ``first_case`` is the number of that batch's first case."""
     seed: int
     first_case: int
     to: str
@@ -67,17 +72,17 @@ class CampaignFinding(msgspec.Struct):
     """The command that starts the target, with its placeholders."""
     cluster_id: str
     receiver: ChitchatId
-    """The target's id when the case was made. Like those of ``members``, it is replaced for another target."""
+    """The target's ID when the case was made. This and ``members`` are replaced when the case is replayed."""
     members: tuple[ChitchatId, ...] = ()
     """The other real members of the target's cluster."""
     nodes: int = 1
     """Number of nodes that ran, including the target."""
     messages: CaseMessages = ()
     reproduced: int = 0
-    """How often the case failed on a fresh target, of ``tries``."""
+    """In how many of the ``tries`` the case made a fresh node fail."""
     tries: int = 0
     waits: float = 0.0
-    """Seconds to wait after the case: some targets only fail when they next write."""
+    """Seconds to wait after the case, because some nodes only fail the next time they write."""
     seen: int = 1
     """How often the fuzzer saw this failure."""
     after_seconds: float = 0.0
@@ -92,21 +97,21 @@ class CampaignFinding(msgspec.Struct):
     unfinished: bool = False
     """True if the time for reducing the case ran out. ``fuzz minimize`` continues from ``messages``."""
     path: str = ""
-    """The source file of a panic, as the log has it."""
+    """The source file of a panic, as it appears in the log."""
     deviations: dict[str, str] = {}
-    """For a case of the strategy ``keys``: what each of its members does, by node_id."""
+    """A description of each simulated member, by node_id. Only findings from the ``keys`` strategy have these."""
     subject: str = ""
-    """What its cause is about, if the group does not tell one bug from another, as with a panic in Rust's library."""
+    """The key or behaviour involved. It tells apart bugs that share a group, such as panics in Rust's library."""
     node_keys: dict[str, str] = {}
-    """For a case of ``keys``: the node's own keys. Ids in them are replaced by those of another start."""
+    """For a ``keys`` finding, the node's own keys at the time. They show which IDs to replace after a restart."""
     startup: Startup = msgspec.field(default_factory=Startup)
-    """What a fresh node has to show before it gets the case."""
+    """What to wait for before sending the case to a fresh node."""
     check: str = ""
-    """The command that says whether the application works, with its placeholder."""
+    """The user's health check command, with its placeholder."""
     release: str = ""
-    """The release of chitchat, if the panic is in a vendored copy of it, whose path has no version."""
+    """The chitchat release, if the panic is in a vendored copy, whose path doesn't include the version."""
     timeout: float = 0.0
-    """The seconds without an answer that were a failure; 0 for the default."""
+    """How many seconds without an answer counted as a failure, or 0 for the default."""
 
     @property
     def context(self) -> Context:
@@ -277,7 +282,7 @@ def write_finding(finding: CampaignFinding, folder: Path) -> None:
 
 
 def _text_files(finding: CampaignFinding, folder: Path) -> dict[str, bytes]:
-    """Return the contents of the files in a finding's folder by their names, except for the capture."""
+    """Return the contents of every file in a finding's folder except the capture, by file name."""
     fields = msgspec.to_builtins(msgspec.structs.replace(finding, messages=()))
     del fields["messages"], fields["stderr"], fields["folder"]
     for name in ("unfinished", "path", "deviations", "subject", "node_keys", "startup", "check", "release", "timeout"):
@@ -339,7 +344,7 @@ def read_finding(folder: str | Path) -> CampaignFinding:
 
 
 def is_case_capture(path: Path) -> bool:
-    """Return True if a file is the ``case.pcapng`` of a finding, or a copy: by the comment of its first packet."""
+    """Return True if a file is a finding's ``case.pcapng`` or a copy of one, judging by its packet comments."""
     if not path.is_file():
         return False
     with path.open("rb") as file:

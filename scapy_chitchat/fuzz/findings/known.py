@@ -13,7 +13,7 @@ from scapy_chitchat.util.arguments import check_type
 from scapy_chitchat.util.file_formats import Format
 
 FORMAT = Format("scapy-chitchat.known", 1)
-"""The format of a list of known findings, which a comment may name. A list that names none is of version 1."""
+"""The format of a ``--known`` file. A comment can specify the version, which is 1 otherwise."""
 
 CRATE = "crate"
 """The word that stands for the known failures of the published crate."""
@@ -80,12 +80,12 @@ class Known:
 
 
 def _matches(text: str, pattern: str) -> bool:
-    """Return True if a text fits a pattern. Brackets, as in a panic's message, stand for themselves or for a set."""
+    """Match a wildcard pattern. Panic messages often contain brackets, so these are also tried literally."""
     return text == pattern or fnmatchcase(text, pattern) or fnmatchcase(text, pattern.replace("[", "[[]"))
 
 
 def _strip(line: str) -> str:
-    """Return a line without blanks, and without the quotes and separators that a spreadsheet adds."""
+    """Strip whitespace from a line, along with the quotes and separators that a spreadsheet adds."""
     text = line.strip().rstrip(",;").rstrip()
     if len(text) > 1 and text[0] == text[-1] == '"':
         text = text[1:-1].replace('""', '"').strip()

@@ -1,7 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Finds the smallest case that still fails: the fewest messages, then operations, then the shortest values.
+"""Shrinks a failing case, by making one simplification at a time and keeping it if the node still fails.
 
-This module sends nothing: ``fails`` tells whether a fresh target fails in the same way with the given messages.
+It works from coarse to fine: first whole messages, then the items in each message, and then the values in each item.
+For example, a batch becomes one SynAck, the SynAck loses all but one key-value, and its version 9000 becomes 2.
+
+This module doesn't send anything. The caller passes a ``fails`` function, which usually restarts a node, so the aim
+throughout is to call it as rarely as possible.
 """
 
 from __future__ import annotations
@@ -24,7 +28,7 @@ from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 T = TypeVar("T")
 
 LARGEST_NARROWED = 2**20
-"""Bytes of a stream above which the values of a message are not changed: each try would take a node seconds."""
+"""Messages that decompress to more bytes than this aren't edited, because each try would take a node seconds."""
 
 MAX_PARTS = 12
 """The number of operations or digest entries whose values are simplified."""
@@ -43,16 +47,12 @@ MessageFails: TypeAlias = Callable[[Message], bool]
 
 
 class Reducer:
-    """Reduces a case as long as the target still fails. ``steps`` has the case after each stage, the smallest last."""
+    """Reduces one case. ``messages`` is the best result so far, and ``steps`` has the result of each stage."""
 
     def __init__(
         self, messages: CaseMessages, fails: Fails, go_on: Callable[[], bool], *, writes: bool = False
     ) -> None:
-        """``fails``: returns True if a fresh target fails in the same way with the given messages.
-
-        ``go_on``: returns False when the time is up. ``writes``: True if the target may keep writing keys. Its versions
-        then soon exceed any low version in a case, so HIGH_VERSIONS are tried instead of low ones.
-        """
+        """``keep_going``: returns False when time is up. ``writes``: the node may keep writing (see HIGH_VERSIONS)."""
         self.messages = messages
         self.steps = [messages]
         self._fails = fails
@@ -108,13 +108,10 @@ class Reducer:
                 if not self._try((*self.messages[:index], shorter, *self.messages[index + 1 :])):
                     break
 
-    # --- records ---
+    # --- the contents of a message ---
 
     def _change_each(self, change: Callable[[Message, MessageFails], None]) -> None:
-        """Call ``change`` for each message that can be decoded, from the last to the first.
-
-        ``change``: gets the message, and a function that tries a smaller one and keeps it if the target still fails.
-        """
+        """Apply a simplification to each message that can be decoded, from last to first."""
         for index in reversed(range(len(self.messages))):
             try:
                 message = decode(self.messages[index], limit=LARGEST_NARROWED)
@@ -172,7 +169,7 @@ class Reducer:
 
 
 def grows(data: bytes, limit: int = LARGEST_NARROWED) -> bool:
-    """Return True if a message grows to more than ``limit`` bytes when its blocks are unpacked."""
+    """Return True if a message decompresses to more than ``limit`` bytes."""
     try:
         decode(data, limit=limit)
     except DecodeError as error:
@@ -189,18 +186,18 @@ def _with(message: Message, **lists: Iterable[Item]) -> Message:
 
 
 def _encoded_fields(item: Item) -> tuple[str, ...]:
-    """Return the names of the item's fields that are part of an encoded message.
+    """Return the names of the item's fields that are sent on the wire.
 
-    Leave out the node's id in a KeyValueOp or SetMaxVersionOp: a message only has it in the NodeOp before them.
+    A KeyValueOp or SetMaxVersionOp also has its node's ID as a record, but on the wire that is only in the NodeOp.
     """
     has_identity = isinstance(item, (NodeDigest, NodeOp))
     return tuple(name for name in item.__struct_fields__ if has_identity or name not in ChitchatId._fields)
 
 
 def _with_value(message: Message, list_name: str, index: int, field: str, value: str | int) -> Message:
-    """Return the message with another value in one field of one item. ``list_name``: ``digest`` or ``delta``.
+    """Return the message with one field of one item changed. ``list_name`` is ``digest`` or ``delta``.
 
-    If the field belongs to the id of a node, this id is changed in the whole message.
+    A change to a node's ID is applied to the whole message, so that the digest and the delta still agree.
     """
     items = list(getattr(message, list_name))
     item = items[index]
@@ -236,9 +233,9 @@ def simpler(value: str | int, field: str) -> Iterator[str | int]:
 def fewest(
     items: Sequence[T], fails: Callable[[Sequence[T]], bool], go_on: Callable[[], bool] = lambda: True
 ) -> list[T]:
-    """Return as few items as possible, in their order, for which ``fails`` is still True.
+    """Return as few of the items as possible for which ``fails`` is still True, in their original order.
 
-    Pieces of the list are left out, first large and then smaller ones. ``go_on``: returns False when the time is up.
+    This is delta debugging: try to remove chunks of the list, halving the chunk size after each pass.
     """
     kept = list(items)
     size = len(kept)

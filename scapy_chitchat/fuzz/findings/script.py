@@ -134,9 +134,9 @@ def _comment(lines: tuple[str, ...]) -> str:
 
 
 def _python_item(message: bytes, *, as_layers: bool) -> str:
-    """Return a message as an item of a Python list: as layers, or as bytes if it is too large or odd for layers.
+    """Return a message or pause as an item of a Python list.
 
-    ``as_layers``: False to always write bytes, which takes less time. A pause becomes its seconds.
+    A message is written as layers only if those rebuild exactly the same bytes, and as hex otherwise.
     """
     if isinstance(message, Pause):
         return f"{message.seconds},  # {message.seconds} s later:"

@@ -1,5 +1,20 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tries the case of a finding on fresh targets: again as it is, or smaller and smaller."""
+"""Replays a finding's case on fresh nodes, to confirm it, to reduce it, or to check that its bug is fixed.
+
+One *try* starts a node, sends it some messages, waits, and looks for a failure. A ``Trial`` runs the tries for one
+finding. The rest of the module builds on that:
+
+- ``narrow_finding`` finds messages that reproduce the failure, reduces them, and confirms the result. For example, a
+  batch panics at state.rs:237. It does so again on a fresh node, the Reducer shrinks it to a single message, and that
+  message panics in five more tries. The finding now reads "reproduced 5 of 5".
+- ``confirm_finding`` only does the counting at the end.
+- ``patient_trials`` and ``failing_form`` wait long enough for a slow application, so that a pass means something.
+
+A finding with ``deviations`` comes from the ``keys`` strategy, and tests the application rather than chitchat. Its case
+simulates cluster members, which have to be kept alive with heartbeats while we wait.
+
+Throughout, ``patience`` is how many seconds a node may go without answering a probe before that counts as a failure.
+"""
 
 from __future__ import annotations
 
@@ -148,10 +163,10 @@ def with_members(finding: CampaignFinding, node_ids: Collection[str]) -> Campaig
 
 
 def patient_trials(target: Target, finding: CampaignFinding) -> Iterator[Trial]:
-    """Yield the trials that a finding has to pass to count as fixed: they give its bug all the time it may need.
+    """Yield the trials that a node has to pass before the finding counts as fixed.
 
-    The first keeps the times of the case, and only waits longer at its end. In the second, the node is older and each
-    pause is long enough for a timer.
+    The first keeps the case's timing, and only waits longer at the end. A ``keys`` finding gets a second one, in which
+    the node has been running for longer, and every pause is long enough for the application's timers to fire.
     """
     if finding.deviations or finding.kind in (*FATAL_KINDS, "check"):
         finding = structs.replace(finding, waits=longer(finding.waits, after_death=ends_lives(finding.messages)))
@@ -162,7 +177,7 @@ def patient_trials(target: Target, finding: CampaignFinding) -> Iterator[Trial]:
 
 
 def require_reproduced(finding: CampaignFinding) -> None:
-    """Raise TargetDownError unless a fresh node that passes the case of a finding shows that its bug is fixed."""
+    """Raise TargetDownError if the case has never failed on a fresh node, because then a pass proves nothing."""
     if not finding.reproduced:
         raise TargetDownError(
             "this case has never failed on a fresh node, so a pass doesn't prove that the bug is fixed; "
@@ -233,7 +248,7 @@ def _candidates(finding: CampaignFinding, history: CaseMessages) -> Iterator[Cas
 
 
 class Trial:
-    """Tries cases of a finding: sends them to fresh targets, and checks whether these fail in the same way."""
+    """Sends cases to fresh nodes, and checks whether they fail in the same way as ``finding``."""
 
     def __init__(self, target: Target, finding: CampaignFinding, deadline: float = math.inf) -> None:
         """``deadline``: the value of ``time.monotonic`` by which the last start must be over."""
@@ -266,13 +281,13 @@ class Trial:
 
     @property
     def seconds(self) -> float:
-        """About how long a try of the finding's own case takes if the target passes."""
+        """Roughly how long one try of the finding's case takes if the node passes."""
         start = max(self.target.start_seconds, self.finding.startup.least_age)
         return start + pause_seconds(self.finding.messages) + self.waits
 
     @property
     def _checks_state(self) -> bool:
-        """False if the application is tested, which must not meet the members of the state checks."""
+        """Whether to use the oracles. They are off for ``keys`` findings, so the application never sees the witness."""
         return not (self.finding.deviations and self.target.command)
 
     def start(self) -> None:
@@ -289,7 +304,7 @@ class Trial:
             target.backtraces, target.startup = usual
 
     def require_check(self) -> None:
-        """Raise TargetDownError if the running target could fail like the finding without that being seen."""
+        """Raise TargetDownError if this setup can't detect the finding's failure, which makes a pass meaningless."""
         if why := self._why_unchecked():
             raise TargetDownError(f"the finding could not be checked: {why}")
 
@@ -315,7 +330,7 @@ class Trial:
         return ""
 
     def fails(self, messages: CaseMessages, patience: float) -> bool:
-        """Return True if a fresh target fails after these messages in the same way as the finding."""
+        """Run one try, and return True if the node fails in the same way as the finding."""
         failure = self.failure(messages, patience)
         if failure is None:
             return False
@@ -326,12 +341,12 @@ class Trial:
         return True
 
     def fails_alone(self, seconds: float, tries: int = 1) -> bool:
-        """Return True if a fresh target also fails without any messages within ``seconds``, in one of the tries."""
+        """Run a control: return True if the failure occurs within ``seconds`` even without messages, in any try."""
         self.waits = seconds
         return any(self.fails((), self.target.patience) for _ in range(tries))
 
     def failure(self, messages: CaseMessages, patience: float | None = None) -> Failure | None:
-        """Send the messages to a fresh target, and return how it fails, or None if it does not."""
+        """Run one try, and return how the node failed, or None. Raises TimeUpError and TargetDownError."""
         if not self.has_time:
             raise TimeUpError
         self.target.waiter.require_time()
@@ -396,7 +411,7 @@ class Trial:
         return failure
 
     def _for_this_node(self, messages: CaseMessages) -> CaseMessages:
-        """Return messages with the identity of the running node, and with the ids in its present keys."""
+        """Adapt a stored case to the running node, whose identity and keys may change with every start."""
         finding, target = self.finding, self.target
         messages = readdress(messages, finding.context, target.context)
         if finding.node_keys:

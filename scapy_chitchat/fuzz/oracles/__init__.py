@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Finds faults in a target that still answers: in its state, and in what messages cost it.
+"""Finds faults in a node that still answers: corrupted state, excessive resource use, and damage to other nodes.
 
-Read costs.py first, the shortest oracle. Each has the methods ``begin`` and ``check``, yields failures from
-failures/catalogue.py, and is listed in ``all_oracles`` below. delayed_failures.py waits for an application that fails
-only some time after the messages.
+An *oracle* records a baseline in ``begin``. After each batch of cases, ``check`` compares the node with that baseline,
+and yields failures from failures/catalogue.py. For example, if the node's own max_version jumps from 7 to 2^63, it
+can't have got there by writing keys, so the OwnGeneration oracle yields OWN_VERSION.
+
+Start with costs.py, the shortest oracle. A new one has to be listed in ``all_oracles`` below. delayed_failures.py is
+not an oracle: it waits for applications that only fail some time after the messages.
 """
 
 from __future__ import annotations
@@ -22,7 +25,7 @@ __all__ = ["all_oracles", "watched_target"]
 
 
 def all_oracles() -> tuple[Oracle, ...]:
-    """Return an oracle of each kind. They remember what they have seen, so every target needs oracles of its own."""
+    """Return one oracle of each kind. They are stateful, so every target needs its own."""
     return (Witness(), OwnGeneration(), Strangers(), Amplification(), Costs(), Neighbours())
 
 

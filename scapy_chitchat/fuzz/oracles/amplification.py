@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Compares the size of answers with that of questions: the sender of a datagram can be forged, and gets the answer."""
+"""Looks for answers that are far larger than the request. An attacker can aim those at a victim by forging a sender."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ PATIENCE, TRIES = 0.3, 3
 
 
 class Amplification:
-    """Finds answers that are far larger than their question. What real nodes write themselves does not count."""
+    """Finds oversized answers. Keys that the real nodes have written since the baseline don't count."""
 
     def __init__(self) -> None:
         self._written_before = 0

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Measures what messages cost the node: memory at the peak, memory for good, and time of the processor.
+"""Measures what messages cost the node in peak memory, retained memory and CPU time.
 
-This needs Linux and a target that the fuzzer started. A node reads one message at a time and then frees its memory, so
-the peak is in fact that of the worst message since the last check.
+This needs Linux, and a node that the fuzzer started. A node handles one message at a time and then frees its memory, so
+the peak is that of the worst single message since the last check.
 """
 
 from __future__ import annotations
@@ -29,19 +29,19 @@ WORK, WORK_EACH = 0.5, 0.001
 
 
 class Costs:
-    """Finds messages that take too much of the target's memory or processor time."""
+    """Finds messages that take too much of the target's memory or CPU time."""
 
     def __init__(self) -> None:
         self._start = self._before = Usage(0, 0, 0.0)
 
     def begin(self, target: Target) -> None:
-        """Remember how much memory and processor time the target has used until now."""
+        """Remember how much memory and CPU time the target has used until now."""
         if target.process:
             target.process.forget_peak()
             self._start = self._before = target.process.usage() or self._start
 
     def check(self, target: Target, wanted: Wanted) -> Iterator[Failure]:
-        """Yield a failure if the messages since the last check took too much memory or processor time."""
+        """Yield a failure if the messages since the last check took too much memory or CPU time."""
         now = target.process.usage() if target.process else None
         if now is None or target.process is None:
             return
@@ -51,13 +51,13 @@ class Costs:
             yield TAKES_GIGABYTE
         elif rise > PEAK:
             yield TAKES_MUCH
-        if rise > 2**20:
+        if rise > 2**20:  # otherwise the next check would see the same peak
             target.process.forget_peak()
         if now.seconds - before.seconds > WORK + WORK_EACH * len(target.recent):
             yield SLOW
         allowed = self._start.memory + KEPT + KEPT_FOR_STATE * target.view.size
         if now.memory > allowed and wanted(KEEPS_MUCH.group):
-            time.sleep(1.0)
+            time.sleep(1.0)  # give the node time to free it
             later = target.process.usage()
             if later and later.memory > allowed:
                 yield KEEPS_MUCH

@@ -1,5 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Gives an application time to fail after some messages, and judges it: in a campaign and in each further try alike."""
+"""Waits for an application to react to simulated members, which may take until one of its timers fires.
+
+Campaigns and replays both use these functions, so that a finding is judged the same way each time.
+"""
 
 from __future__ import annotations
 
@@ -51,7 +54,7 @@ def await_round(target: Target, patience: float | None = None) -> Failure | None
 
 
 def await_failure(target: Target, seconds: float, patience: float | None = None) -> Failure | None:
-    """Wait for so many seconds, or until the node has panicked or ended. Then return how it has failed, if it has."""
+    """Wait for ``seconds``, or until the node crashes. Then probe it, and return the failure if there is one."""
     target.waiter.sleep(seconds)
     return target.failure(patience)
 
@@ -62,7 +65,7 @@ def longer(seconds: float, *, after_death: bool = False) -> float:
 
 
 def with_longer_pauses(messages: CaseMessages) -> CaseMessages:
-    """Return a case in which the slowest application sees each step."""
+    """Return the case with its pauses stretched, so that even the slowest application sees every step."""
     slow: list[bytes] = []
     for step, seconds in steps_of(messages):
         slow += step

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Checks the generations that a node knows: its own, which only it may change, and those of forged members.
+"""Checks that cases haven't changed a node's own state, or made it believe in members that don't exist.
 
-A node under load writes all the time, so a change alone proves nothing. It comes from a case if the case claimed
-exactly this value, or if the version is one that no node reaches by writing.
+A busy node writes keys all the time, so a change alone proves nothing. We only blame a case if it contained exactly
+the new value, or if the new version is too high for the node to have reached by writing.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ from scapy_chitchat.replay.remote_addresses import LARGEST_DECODED, named_nodes
 from scapy_chitchat.wire.protocol import DeletionStatus
 
 FAR = 2**32
-"""How far a number must be above the owner's last one, so that the owner itself cannot have reached it."""
+"""A version or heartbeat that jumps by more than this must be forged. No real node counts that far during a run."""
 
 
 def named_in(messages: Iterable[bytes]) -> set[ChitchatId]:
-    """Return all generations that the messages name."""
+    """Return all generations that the messages mention."""
     return {generation for message in _read(messages) for generation in named_nodes(message)}
 
 
@@ -62,10 +62,7 @@ class OwnGeneration:
 
 
 def _is_restarted(generation: ChitchatId, before: View, after: View) -> bool:
-    """Return True if the node was restarted between two views of it. ``generation``: the node's id in the first view.
-
-    If its heartbeat fell but its last_gc_version rose, it did not restart: a message has reset the node's own data.
-    """
+    """Return True if the node restarted between two views. ``generation``: its ID in the first one."""
     old, new = before.generations.get(generation), after.generations.get(generation)
     if new is None:
         return any(other.node_id == generation.node_id for other in after.generations)
@@ -73,7 +70,7 @@ def _is_restarted(generation: ChitchatId, before: View, after: View) -> bool:
 
 
 Planted = set[tuple[str, str, int]]
-"""Key, value and version of everything in a node's own state that comes from messages. Losing these is no failure."""
+"""The (key, value, version) entries that cases have planted in a node's own state. Losing these isn't a failure."""
 
 
 def changed_from_outside(
@@ -109,7 +106,7 @@ def changed_from_outside(
 
 
 class Strangers:
-    """Finds members that the target only knows because a case named them."""
+    """Finds members that the target only knows because a case mentioned them."""
 
     def __init__(self) -> None:
         self._newest_generations: dict[str, int] = {}
@@ -123,7 +120,7 @@ class Strangers:
             )
 
     def check(self, target: Target, wanted: Wanted) -> Iterator[Failure]:
-        """Yield a failure if the target knows a generation that only a case has named."""
+        """Yield a failure if the target has learned a new member, or a newer generation of one, from a case."""
         if not (wanted(catalogue.MADE_UP.group) or wanted(catalogue.OTHER_GENERATION.group)):
             return
         new = [

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Finds damage that spreads from the target to nodes that got no case.
+"""Finds damage that spreads from the target to nodes that were never sent a case.
 
-This oracle carries the gossip itself, to save waiting for the next round: it asks the target with a neighbour's own
-digest, and gives the neighbour the answer. Both are real messages of nodes.
+Instead of waiting for the next gossip round, this oracle relays the gossip itself: it sends the target a neighbour's
+digest, and passes the answer on to that neighbour. So the neighbour only receives what the target really would send.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ SPREADS = {
     catalogue.OWN_COLLECTED.group: catalogue.SPREADS_COLLECTED,
     catalogue.OWN_DROPPED.group: catalogue.SPREADS_DROPPED,
 }
-"""For the group of a failure of a node's own generation: the same failure at a neighbour."""
+"""Maps the group of a failure in a node's own state to the failure that we report when it happens to a neighbour."""
 
 
 class Neighbours:
@@ -67,8 +67,7 @@ def _check_neighbour(
 ) -> Iterator[Failure]:
     """Yield the failures that ``messages`` to the target have caused at a neighbour.
 
-    ``before``: what the neighbour held before. ``planted``: the key-values in the neighbours' own state that came from
-    messages. New ones are added.
+    ``before``: the neighbour's state before the messages. ``planted``: updated with any newly planted key-values.
     """
     if panic := neighbour.seen_panic():
         group = with_reason(catalogue.SPREADS_PANIC.group, panic.place)

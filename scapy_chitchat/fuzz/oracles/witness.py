@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Plays an honest member, and checks what the target holds of it: the fuzzer knows all that this member has written.
+"""Simulates one honest member, the *witness*, and checks the target's copy of its state.
 
-The member has a few keys and a heartbeat, and cases name it. If the target's copy is wrong, the member gossips a few
-more times, as a real node would. Only what this does not correct is a failure.
+We know exactly what the witness has written, so any difference in the copy must come from a case that mentioned it. A
+real member would repair some of that damage just by gossiping. So the witness gossips a few more times too, and we only
+report the differences that remain.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ INTRODUCTIONS, ROUNDS = 8, 8
 
 
 class Witness:
-    """An honest member that the fuzzer plays, to check the target's copy of this member."""
+    """An honest member that the fuzzer simulates, in order to check the target's copy of it."""
 
     def __init__(self) -> None:
         self._generation_id = 0
@@ -43,11 +44,7 @@ class Witness:
         self._is_known = False
 
     def begin(self, target: Target) -> None:
-        """Let the member join the cluster.
-
-        Its generation_id is 1 if the fuzzer has started the target. Otherwise it rises with each call, because the
-        target may still know the member.
-        """
+        """Join the target's cluster. A node that we can't restart may still know us, so it gets a new generation."""
         self._generation_id = 1 if target.process else self._generation_id + 1
         self._id = ChitchatId(NODE_ID, self._generation_id, ADDRESS)
         self._heartbeat, self._version, self._keys = 0, 0, {}
@@ -58,12 +55,12 @@ class Witness:
         self._is_known = any(self._is_known_correctly(target) for _ in range(INTRODUCTIONS))
 
     def write(self, key: str) -> None:
-        """Write a key of the member with the next version, without telling other nodes yet."""
+        """Write one of the witness's keys with the next version, without gossiping it yet."""
         self._version += 1
         self._keys[key] = KeyValueOp(key, _value_of(self._version), self._version, "Set")
 
     def _gossip(self, target: Target) -> None:
-        """Send the target the member's next heartbeat, and the key-values that the target lacks."""
+        """Send the target the next heartbeat and the key-values that it is missing, and then refresh its view."""
         self._heartbeat += 1
         held = target.view.generations.get(self._id)
         since = held.max_version if held else 0
@@ -82,7 +79,7 @@ class Witness:
             return
         differences = {failure for failure in self._differences(target, wanted) if wanted(failure.group)}
         by_design = {failure for failure in differences if failure.by_design}
-        yield from by_design
+        yield from by_design  # these count even if gossip would repair them
         lasting = differences - by_design
         for _ in range(ROUNDS):
             if not lasting:
@@ -93,7 +90,7 @@ class Witness:
         yield from lasting
 
     def _differences(self, target: Target, wanted: Wanted = lambda group: True) -> Iterator[Failure]:
-        """Yield a failure for each error in the target's copy of the member. A missing copy is no error."""
+        """Yield a failure for each error in the target's copy of the witness. Having no copy isn't an error."""
         held = target.view.generations.get(self._id)
         if held is None:
             return
@@ -116,5 +113,5 @@ class Witness:
 
 
 def _value_of(version: int) -> str:
-    """Return the value that the member writes with this version. It shows whether a copy is outdated."""
+    """Return the value that the witness writes at this version, so that we can tell an old value from a forged one."""
     return f"{NODE_ID} {version}"

@@ -150,7 +150,7 @@ def why_accepted(finding: ReportedFinding) -> str:
 
 
 def describe_finding(finding: ReportedFinding, *, has_command: bool) -> str:
-    """Return the lines that tell a person about a finding. ``has_command``: the fuzzer can start the node."""
+    """Describe a finding in a few lines for people. ``has_command``: the fuzzer can start the node."""
     lines = [": ".join(filter(None, (finding.title, finding.details)))]
     found = f"found by the {finding.strategy} strategy; the case is in {finding.folder}"
     if not finding.fails:

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes the result of a campaign as SARIF 2.1.0, which code hosts show beside the code.
+"""Writes a campaign's result as SARIF 2.1.0, which code hosts display next to the code.
 
-A panic is at its line of source code. GitHub needs a path for every result, and opens a new alert whenever the path
-changes. Any other finding is therefore at the constant path NO_FILE.
+A panic is reported at its source line. GitHub needs a path for every result, and opens a new alert whenever the path
+changes, so all other findings get the constant path NO_FILE.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ def as_sarif(report: Report) -> bytes:
 
 
 def _message(text: str) -> JsonObject:
-    """Return a text as a SARIF message. Braces are doubled, because single ones are placeholders (SARIF 3.11.5)."""
+    """Return a string as a SARIF message. Braces are doubled, because single ones are placeholders (SARIF 3.11.5)."""
     return {"text": text.replace("{", "{{").replace("}", "}}")}
 
 
@@ -100,9 +100,10 @@ def _result(finding: ReportedFinding, rule: int, spawn: str) -> JsonObject:
 
 
 def _path_in_repository(finding: ReportedFinding, spawn: str) -> str:
-    """Return the source file of a panic, relative to the root of the user's repository; empty if it is not in there.
+    """Return a panic's source file relative to the root of the user's repository, or "" if it isn't in there.
 
-    Cargo logs such a file relative to its workspace. That is this folder, or one above a file in the command ``spawn``.
+    Cargo logs paths relative to the workspace, which we don't know. So we try every folder above the paths in the
+    ``spawn`` command, and then the current folder and its parents.
     """
     if not finding.file or finding.crate_version:
         return ""

@@ -1,7 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Makes the cases. Nothing here sends, and the same seed always gives the same bytes.
+"""Generates the test cases. Nothing in this package sends anything.
 
-Read registry.py first, and then lives.py, a short strategy. The others are in structured.py, malformed.py, liar.py,
-traps.py, variation.py, new_versions.py and keys.py. They build on draw.py (random values), messages.py, pause.py and
-wrong_values.py, which uses encodings.py and field_order.py.
+A *strategy* is a function that takes a seeded random generator (a Draw) and returns the messages of one case. The same
+seed must produce the same bytes in every release, so the order of the ``draw`` calls matters: adding, removing or
+moving one changes every value after it.
+
+Start with registry.py, and then lives.py, which is a short strategy. The others are in structured.py, malformed.py,
+liar.py, traps.py, variation.py, new_versions.py and keys.py. They build on draw.py, messages.py, pause.py and
+wrong_values.py, which in turn uses encodings.py and field_order.py.
 """

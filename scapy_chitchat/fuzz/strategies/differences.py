@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Says in which place a wrong value differs from the real one."""
+"""Describes where a wrong value differs from the real one, for the cause of a finding."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ _MISSING = object()
 
 
 def quoted(text: str, most: int = LONGEST) -> str:
-    """Return a text in quotes. One of more than ``most`` characters loses its middle, and gets its size."""
+    """Quote a string. If it is too long, cut out the middle and add its size."""
     quote = "'" if '"' in text else '"'
     size = f" ({len(text.encode()):,} bytes)" if len(text) > most else ""
     return f"{quote}{without_middle(text, most)}{quote}{size}"
 
 
 def difference(real: str, wrong: str) -> str:
-    """Return a clause such as ``.disk.slots is 0 instead of 4``; empty if the whole value says as much."""
+    """Return a clause such as ``.disk.slots is 0 instead of 4``, or "" if showing the whole value is just as clear."""
     try:
         path, old, new = _changed_field(json.loads(real), json.loads(wrong))
     except (ValueError, RecursionError):
@@ -38,13 +38,12 @@ def difference(real: str, wrong: str) -> str:
 
 
 def _equal_length(one: str, other: str) -> int:
-    """Return the number of characters with which both texts begin."""
     length = min(len(one), len(other))
     return next((index for index in range(length) if one[index] != other[index]), length)
 
 
 def _changed_field(old: Any, new: Any, path: str = "") -> tuple[str, Any, Any]:
-    """Return the path of the smallest part that has all differences, as jq writes it, and both of its values."""
+    """Return the jq path of the smallest part that contains all the differences, and its old and new values."""
     parts = []
     if isinstance(old, dict) and isinstance(new, dict):
         for name in {**old, **new}:

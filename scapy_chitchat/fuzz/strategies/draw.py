@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The source of all random values in cases: a seeded generator, and what it likes to draw.
+"""The source of all random values in cases: a seeded generator that favours values likely to trigger bugs.
 
-The same seed gives the same values in every Python: only ``getrandbits`` is used, whose results are fixed, and nothing
-depends on ``hash`` or on the order of a set.
+The same seed gives the same values in every Python version, because we only use ``getrandbits``, whose results are
+stable, and nothing depends on ``hash`` or on the order of a set.
 """
 
 from __future__ import annotations
@@ -77,7 +77,8 @@ FAKE_NODES = tuple(
     for name in range(4)
     for generation in (1, 2)
 )
-"""The nodes that most cases are about: few, so that cases meet earlier state. No program is at their addresses."""
+"""The nodes that most cases are about. There are only a few, so that a case runs into the state left by earlier ones.
+Nothing listens on their addresses."""
 
 
 _ASCII = bytes(32 + byte % 95 for byte in range(256))
@@ -98,6 +99,7 @@ class Draw:
 
         ``number``: the number of this case. ``cases``: how many cases get the same values.
         """
+        # The case number is the lowest part of the seed (see registry.case). The high bit keeps these seeds distinct.
         return Draw((1 << 160) + self._seed - number + number // cases, self.context)
 
     def below(self, end: int) -> int:
@@ -157,14 +159,14 @@ class Draw:
             return min(max(number + self.between(-2, 3), 0), MAX_U64)
         return self.number() if kind == 8 else self.below(8)
 
-    # --- texts ---
+    # --- strings ---
 
     def word(self) -> str:
-        """Return a short ordinary text, and rarely an odd one."""
+        """Return a short ordinary string, or occasionally an unusual one."""
         return self.pick(EDGE_TEXTS) if self.below(400) == 0 else self.pick(WORDS)
 
     def text(self) -> str:
-        """Return a random text of less than 300 characters that programs may handle wrongly."""
+        """Return a random string of the kind that programs often mishandle."""
         kind = self.below(10)
         if kind < 3:
             return self.pick(EDGE_TEXTS)
@@ -175,7 +177,7 @@ class Draw:
         return self.pick((*WORDS, "é", "日", "\0")) * self.between(1, 100)
 
     def long_text(self) -> str:
-        """Return a text of up to 65,535 bytes. Its length is at or just below a boundary, such as 255 or 16,384."""
+        """Return a string of up to 65,535 bytes, whose length is at or just below a boundary such as 255 or 16,384."""
         size = max(self.pick(LENGTHS) - self.pick((0, 0, 0, 1, 60, 100)), 0)
         unit = self.pick(("a", "a", "é", "日", "\U0001f600", self.characters(200)))
         return unit * (size // len(unit.encode()))

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A peer that lies about what the receiver has told it.
+"""Simulates a peer that contradicts what the receiver has told it.
 
-What the receiver holds of each node is in the context, from its last digest. So each case still follows from its
-strategy, seed, number and context alone, and its messages are enough to repeat it.
+The receiver's last digest is part of the context. So a case is still determined by its strategy, seed, number and
+context, and its messages are all you need to replay it.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ Lie = tuple[list[Change], int, int]
 """The contents of a section about a node: changes, last_gc_version and from_version_excluded."""
 
 MAX_SUBJECTS = 3
-"""The most nodes that a case lies about."""
+"""The maximum number of nodes that one case lies about."""
 
 
 def _plus(version: int, step: int = 1) -> int:
@@ -60,7 +60,7 @@ def _reset(draw: Draw, replica: NodeDigest) -> Lie:
 
 
 def _leave_gap(draw: Draw, replica: NodeDigest) -> Lie:
-    """Return a section that the receiver must ignore, because the receiver lacks the versions before it."""
+    """Return a section that the receiver must ignore, because it doesn't have the versions that come before it."""
     if draw.chance(50):
         since = _plus(replica.max_version, draw.between(1, 3))
         return key_values(draw, 2, since), replica.last_gc_version, since

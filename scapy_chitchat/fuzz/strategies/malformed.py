@@ -77,7 +77,7 @@ def scapy_fuzz(draw: Draw, case_number: int) -> CaseMessages:
 
 
 _LOCAL_ADDRESS: dict[str, Any] = {"ip": "127.66.1.1", "port": 9}
-"""The address of all drawn nodes: a message with addresses of other machines would not be sent."""
+"""The address of every random node. Messages that contain other machines' addresses wouldn't be sent."""
 
 
 def _random_fields(layer: type[WirePacket]) -> dict[str, Any]:
@@ -92,7 +92,7 @@ _RANDOM_FIELDS: dict[type[WirePacket], dict[str, Any]] = {
     layer: _random_fields(layer)
     for layer in (layers.NodeDigest, layers.KeyValueOp, layers.SetMaxVersionOp, layers.NodeOp)
 }
-"""Scapy's random values for the fields of each item. Making them in a case would use up random numbers."""
+"""Scapy's random values for each item's fields. Creating them inside a case would consume random numbers."""
 
 
 def _random_item(layer: type[WirePacket]) -> bytes:
@@ -102,7 +102,7 @@ def _random_item(layer: type[WirePacket]) -> bytes:
     return layer(**values).item_bytes()
 
 
-# --- lies ---
+# --- wrong lengths ---
 
 
 @strategy(share=3)
@@ -170,7 +170,7 @@ def truncation(draw: Draw, case_number: int) -> CaseMessages:
 
 
 CUTS = 256
-"""The number of cases that cut the same message. A longer message is cut at this many of its bytes."""
+"""How many consecutive cases truncate the same message. That covers every byte, unless the message is longer."""
 
 
 # --- blocks ---

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Builds messages of drawn values as records. Most strategies start from these."""
+"""Building blocks for the strategies: message records, with given or random contents."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def ack(delta: Iterable[DeltaItem], version: int = 0) -> Ack:
 
 
 def key_values(draw: Draw, most: int, after: int = 0) -> list[Change]:
-    """Return up to ``most`` key-values with rising versions above ``after``, as nodes send them."""
+    """Return up to ``max_count`` key-values with increasing versions above ``after``, as a real node would."""
     changes: list[Change] = []
     version = after
     for _ in range(draw.below(most + 1)):
@@ -63,10 +63,9 @@ def key_values(draw: Draw, most: int, after: int = 0) -> list[Change]:
 
 
 def jumping_key_values(draw: Draw, most: int, after: int = 0) -> list[Change]:
-    """Return up to ``most`` changes whose versions rise from ``after``, and at times jump to a lower or higher one.
+    """Return up to ``max_count`` changes whose versions mostly increase from ``after``, but sometimes jump.
 
-    A node may ignore a section that ends below its highest version. So one more change with at least this version is
-    often added.
+    A node may ignore a section that ends below its highest version, so we usually add a final change that reaches it.
     """
     changes: list[Change] = []
     version = highest = after

@@ -39,7 +39,7 @@ def count_messages(messages: Iterable[bytes]) -> int:
 
 
 def steps_of(messages: Iterable[bytes]) -> Iterator[tuple[CaseMessages, float]]:
-    """Yield each row of messages without a pause, and the seconds until the next one."""
+    """Split a case at its pauses. Yield each run of messages, and the seconds to wait after it."""
     step: list[bytes] = []
     seconds = 0.0
     for message in messages:

@@ -136,7 +136,7 @@ def sequences(draw: Draw, case_number: int) -> CaseMessages:
     """Send several messages about one node, with versions and resets that contradict each other."""
     version = draw_version(draw)
     identities = draw.identities(3)
-    held = dict.fromkeys(identities, 0)
+    held = dict.fromkeys(identities, 0)  # the highest version that we have sent for each node
     digest = [entry(node, 1) for node in identities]
     messages: list[Message] = [syn(draw, digest, version)] if draw.chance(30) else [syn_ack(digest, (), version)]
     for step in range(draw.between(1, 5)):
@@ -196,7 +196,7 @@ def room(draw: Draw, case_number: int) -> CaseMessages:
         values = [KeyValueOp(f"{held + more}", draw.characters(1500), held + more, "Set") for more in range(1, 11)]
         messages.append(ack(section(owner, values, from_version_excluded=held)))
         held += len(values)
-    # a node of 0.13 plans the size of an answer for its own protocol version, even if it answers in the other
+    # A 0.13 node budgets the size of its answer for its own protocol version, even if it answers in the other one.
     return as_case(*messages, syn(draw, (), 0), syn(draw, (), 1))
 
 

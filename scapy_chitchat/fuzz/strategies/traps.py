@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Messages that made real nodes fail, or that should by the protocol's rules, each as a case with a name.
+"""Named cases that have made real nodes fail, or that test a corner of the protocol's rules.
 
-Other strategies find most of these by chance. Here case N is always trap N, and the next round has other values. Two
-more are in malformed.py: messages cut at every byte, and blocks that grow as much as possible.
+The other strategies would find most of these by chance. Here, case N is always trap N, and each further round uses new
+random values. Two more traps are in malformed.py: messages truncated at every byte, and decompression bombs.
 """
 
 from __future__ import annotations
@@ -93,7 +93,7 @@ def _older_behind_newer(draw: Draw, fake_node: ChitchatId) -> Iterable[Message]:
     yield _writes(fake_node, new, SetMaxVersionOp(1), old, SetMaxVersionOp(5))
 
 
-# --- texts and sizes ---
+# --- strings and sizes ---
 
 
 @_trap
@@ -120,10 +120,10 @@ def _giant_node_id_in_a_question(draw: Draw, fake_node: ChitchatId) -> Iterable[
 def _giant_operation_without_room(draw: Draw, fake_node: ChitchatId) -> Iterable[Message]:
     """Yield an operation with a giant value, then a node with a giant node_id, and then a Syn that asks for both.
 
-    The node_id makes the digest of the answer longer than a datagram. So the room for the value is below zero, which is
-    a huge number to a node that calculates without signs.
+    The node_id makes the answer's digest longer than a datagram. The room left for the value is then negative, which
+    wraps around to a huge number in unsigned arithmetic.
     """
-    owner = fake_node._replace(node_id=draw.characters(8))  # of whom nobody has higher versions
+    owner = fake_node._replace(node_id=draw.characters(8))  # a new name, so the receiver has no higher versions
     yield _writes(owner, KeyValueOp("k", "v" * LONGEST, 1, "Set"))
     yield _introduction(fake_node._replace(node_id="n" * (LONGEST - 100)))
     yield syn(draw, ())

@@ -1,5 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Changes whole cases: the order and time of their messages, versions, and the nodes in them. A strategy does so."""
+"""Transforms whole cases: the order and timing of their messages, their versions, and the nodes they mention.
+
+The ``variation`` strategy applies these changes at random. The public functions are also used to adapt a stored case
+to a different node.
+"""
 
 from __future__ import annotations
 
@@ -33,13 +37,13 @@ Variation = Callable[[Draw, list[bytes]], list[bytes]]
 """Changes one thing in a sequence of messages."""
 
 LONGEST = 24
-"""The most messages of a changed sequence."""
+"""The maximum number of messages in a varied case."""
 
 CAPTURED = 6
-"""The most messages in a row that are taken from a capture: two handshakes."""
+"""The maximum number of consecutive messages to take from a capture, which is two handshakes."""
 
 MAX_READ = 64 * 1024
-"""Messages with longer streams are not changed as records."""
+"""By default, messages that decompress to more bytes than this are left unchanged."""
 
 NUMBERED: dict[type[Item], tuple[str, ...]] = {
     NodeDigest: ("heartbeat", "last_gc_version", "max_version"),
@@ -82,16 +86,16 @@ def _insert_pause(draw: Draw, messages: list[bytes]) -> list[bytes]:
     return messages
 
 
-# --- who and when, in all messages from one on ---
+# --- identities and numbers ---
 
 
 def _change_records(
     change: Callable[[Message], Message], messages: Sequence[bytes], first: int = 0, limit: int = MAX_READ
 ) -> list[bytes]:
-    """Decode the messages from index ``first`` on, and change each with ``change``. Return all messages, encoded.
+    """Decode, change and re-encode each message from index ``first`` on, and return the whole list.
 
-    Some messages stay as they are: those that cannot be decoded, those whose digest or delta has more than ``limit``
-    bytes when it is unpacked, and those that would become too long for a datagram.
+    A message is left as it is if it can't be decoded, if its digest or delta decompresses to more than ``limit`` bytes,
+    or if the result would be too large for a datagram.
     """
     changed = list(messages)
     for place in range(first, len(messages)):
@@ -165,9 +169,9 @@ def _change_numbers(message: Message, new: Callable[[int], int]) -> Message:
 
 
 def readdress(messages: Sequence[bytes], origin: Context, context: Context) -> CaseMessages:
-    """Return messages that were made for one target, changed for another one.
+    """Adapt messages that were made for the node in ``origin`` to the node in ``context``.
 
-    The ids of the cluster and its nodes in ``origin``, for which the messages were made, become those in ``context``.
+    This replaces the cluster ID, and the IDs of the receiver and the other real members.
     """
     members = {member.node_id: member for member in context.members}
     nodes = {old.node_id: (old, members.get(old.node_id, old)) for old in origin.members}
@@ -179,7 +183,7 @@ def readdress(messages: Sequence[bytes], origin: Context, context: Context) -> C
         if node.node_id not in nodes:
             return node
         old, new = nodes[node.node_id]
-        # another generation of the node, or one at another address, stays different in the same way
+        # If the case used a different generation or address than the real node's, preserve that difference.
         generation_id = min(max(node.generation_id + new.generation_id - old.generation_id, 0), MAX_U64)
         has_own_address = node.gossip_advertise_addr == old.gossip_advertise_addr
         address = new.gossip_advertise_addr if has_own_address else node.gossip_advertise_addr
@@ -194,7 +198,7 @@ def readdress(messages: Sequence[bytes], origin: Context, context: Context) -> C
 
 
 def only_members(messages: Sequence[bytes], node_ids: Collection[str]) -> CaseMessages:
-    """Return SynAcks without the members of other names, and without the SynAcks that are then empty."""
+    """Remove all members but these from a series of SynAcks, and drop any SynAck that ends up empty."""
     empty = SynAck()
 
     def reduced(message: Message) -> Message:

@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Makes wrong values from a real one, by what it looks like: JSON, a list, an address, a number or a word.
+"""Derives wrong values from a real one, based on what it looks like: JSON, a list, an address, a number or a word.
 
-A value that has parts is also made wrong in each part. What replaces a host is never a valid host name, so that an
-application cannot connect to it.
+If a value has parts, each part is made wrong in turn, recursively. For example, ``4,north`` yields ``4`` (a part is
+absent), ``0,north`` (part ``/0`` is small) and ``4,NORTH`` (part ``/1`` is something else), among many others.
+
+A host is only replaced with a loopback address or an invalid name, so the application can't connect to another machine.
+The order of the values determines the cases for a seed, so new ones must be marked ``is_extra``.
 """
 
 from __future__ import annotations
@@ -30,7 +33,7 @@ LARGE_NUMBERS = (2**64 - 1, 100, 101, 255, 256, 65535, 65536, 2**31 - 1, 2**31, 
 """Boundaries of integer types and of percentages."""
 
 GARBAGE = "?"
-"""A text that is valid for no type, and no host name."""
+"""A string that isn't valid for any type, or as a host name."""
 
 _NUMBER = re.compile(r"-?\d{1,20}(\.\d+)?", re.ASCII)
 _ADDRESS = re.compile(r"(?P<scheme>\w+://)?(?P<host>\[[^]]*\]|[\w.-]+)(?::(?P<port>\d+))?(?P<path>/.*)?", re.ASCII)
@@ -96,7 +99,7 @@ def _number(value: str) -> Iterator[Wrong]:
 
 
 def _not_ascii(value: str) -> tuple[str, ...]:
-    """Return texts that are no host names. Cutting after any number of bytes splits a character of one of them."""
+    """Return invalid host names. Slicing at almost any byte offset splits a character in one of them."""
     wide = "é" * max(len(value), 20)
     return f"{GARBAGE}{wide}", f"{GARBAGE * 2}{wide}", f"é{GARBAGE}"
 
@@ -159,6 +162,7 @@ def _json(value: Any, depth: int) -> Iterator[Wrong]:
     if isinstance(value, bool):
         yield from _all("other", _dumps(not value))
     elif isinstance(value, int | float):
+        # "NaN" and "inf" aren't valid JSON
         yield from (wrong for wrong in _number(str(value)) if wrong.text[-1].isdigit())
     elif isinstance(value, str):
         yield from (wrong._replace(text=_dumps(wrong.text)) for wrong in wrong_values(value, depth + 1))

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Decides whether a target has stopped working, and how: it has panicked, ended, fallen silent or failed its check.
+"""Decides whether a node has stopped working, and how: a panic, an exit, a hang, or a failing health check.
 
-The faults of a node that still works are for the oracles to find. failures/catalogue.py names the failures of both.
+Faults in a node that still works are left to the oracles. failures/catalogue.py lists both kinds.
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ from scapy_chitchat.fuzz.targets.launcher import CHECK_AGAIN, Launcher
 from scapy_chitchat.fuzz.targets.prober import Prober
 
 PANIC_SECONDS = 0.02
-"""Seconds to wait for the rest of a panic's text, which comes in several writes."""
+"""Seconds to wait for the rest of a panic message, which is logged in several writes."""
 
 BACKTRACE_SECONDS = 2.0
-"""The most seconds to wait for a backtrace."""
+"""The maximum number of seconds to wait for a backtrace."""
 
 
 class Classifier:
@@ -66,7 +66,7 @@ class Classifier:
         return None
 
     def request_failure(self) -> Failure | None:
-        """Run the user's check once, only as a request. Return how the node has failed, whatever the check says."""
+        """Run the user's check just to send the application a request. Ignore its result, and probe the node."""
         if self._launcher.check:
             self._launcher.run_check(self._prober.patience)
         return self.failure()
@@ -87,7 +87,7 @@ class Classifier:
         return self._silence(log)
 
     def _await_panic_text(self, process: Process) -> None:
-        """Wait until the log has the whole panic. Rust takes a while from the heading of a backtrace to its frames."""
+        """Wait until the whole panic is in the log. Rust pauses between a backtrace's heading and its frames."""
         process.wait(PANIC_SECONDS)
         if self._launcher.backtraces and process.exit_code is None:
             until = time.monotonic() + BACKTRACE_SECONDS

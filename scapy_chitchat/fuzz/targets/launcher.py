@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Runs the user's commands for a target: one process of the node after the other, and the check. Nothing is sent."""
+"""Runs the user's commands: the one that starts the node, and the health check. This module sends nothing."""
 
 from __future__ import annotations
 
@@ -20,17 +20,17 @@ from scapy_chitchat.net.addresses import join_address
 from scapy_chitchat.net.udp import Address
 
 START_SECONDS = 20.0
-"""The longest time that a started node may take to answer, by default."""
+"""The default time limit for a node's first answer."""
 
 CHECK_AGAIN = 0.1
-"""Seconds between two runs of a check that fails."""
+"""Seconds to wait before repeating a failed check."""
 
 
 class Launcher:
-    """Owns the process of the node at ``address``. Without a ``command``, the node runs already, and there is none."""
+    """Owns the process of the node at ``address``. An empty ``command`` means that the user started the node."""
 
     def __init__(self, address: Address, command: str, name: str, meanwhile: Callable[[], None] = lambda: None) -> None:
-        """``meanwhile``: is called again and again while the check runs."""
+        """``meanwhile``: called repeatedly while the check runs."""
         self._meanwhile = meanwhile
         self.address = address
         self.command = command
@@ -39,11 +39,11 @@ class Launcher:
         self.environment: Mapping[str, str] = {}
         """Additional environment variables for the process."""
         self.start_timeout = START_SECONDS
-        """The longest time that a started node may take to answer."""
+        """The time limit for a node's first answer, in seconds."""
         self.check = ""
-        """A command that exits with 0 if the application is ready and works; ``{listen}`` stands for its address."""
+        """A command that exits with 0 if the application at ``{listen}`` is ready and working."""
         self.backtraces = True
-        """False to suppress the backtraces of panics: each takes a tenth of a second."""
+        """False to turn off backtraces, which take a tenth of a second per panic."""
         self.process: Process | None = None
         """The process, if the fuzzer started the target."""
         self.early_panic: Panic | None = None
@@ -55,7 +55,7 @@ class Launcher:
         """The address as HOST:PORT."""
         return join_address(*self.address[:2])
 
-    # --- the life of a process, in its order ---
+    # --- the process, from launch to exit ---
 
     def launch(self, seed: str) -> None:
         """Run the command, if there is one. ``seed``: the address of a node to join. Raises TargetDownError."""
@@ -66,7 +66,7 @@ class Launcher:
             self.process = Process(command, {**self._backtrace_settings(), **self.environment})
 
     def _backtrace_settings(self) -> dict[str, str]:
-        """Return the node's variables for backtraces. RUST_BACKTRACE is always set: human-panic hides panics if not."""
+        """Return the environment variables for backtraces. Without RUST_BACKTRACE, human-panic would hide panics."""
         if not self.backtraces:
             return {"RUST_BACKTRACE": "0"}
         if os.environ.get("RUST_BACKTRACE"):
@@ -74,19 +74,19 @@ class Launcher:
         return {"RUST_BACKTRACE": "1", "RUST_LIB_BACKTRACE": "0"}  # errors with backtraces would slow the node down
 
     def require_running(self, before: str = "it answered") -> None:
-        """Raise TargetDownError if the process that was just started has ended."""
+        """Raise TargetDownError if the process has already exited. ``before``: what we were waiting for."""
         if self.process and (code := self.process.exit_code) is not None:
             why = last_words(self.process.stderr())
             raise TargetDownError(f"the node exited before {before}, with {describe_exit(code)}: {why}")
 
     def require_listening(self) -> None:
-        """Raise TargetDownError unless the first answer came from the process, and this still runs."""
+        """Raise TargetDownError unless the first answer came from our process, and that process is still running."""
         if self.process:
             self._port.require_owner(self.process)
             self.require_running()
 
     def begin_test(self) -> None:
-        """Count panics as failures from now on. One that is in the log already becomes the ``early_panic``."""
+        """Count panics as failures from now on. A panic that is already in the log becomes the ``early_panic``."""
         if self.process:
             self.early_panic = self.early_panic or find_panic(self.process.log.text())
             self.process.log.begin_test()
@@ -100,17 +100,17 @@ class Launcher:
         return self.process is not None and self.process.log.has_panic()
 
     def require_no_stray_listener(self) -> None:
-        """Raise TargetDownError if a wrapper has ended and the listener stays: it never was this command's node."""
+        """Raise TargetDownError if a wrapper has exited but the port is still in use: the listener wasn't our node."""
         if self._port.is_indirect and self.process and self.process.exit_code is not None:
             self._port.require_free()
 
     def end(self) -> None:
-        """End the process, if there is one."""
+        """Stop the process, if there is one."""
         if self.process:
             process, self.process = self.process, None
             process.end(RELEASE_SECONDS)
 
-    # --- its log, its costs and its check ---
+    # --- log, resource usage and health check ---
 
     def log_text(self) -> str:
         """Return the part of the log that a finding keeps; empty without a process."""
@@ -127,6 +127,6 @@ class Launcher:
         return usage.seconds if usage else 0.0
 
     def run_check(self, seconds: float) -> str:
-        """Run the check once, for at most ``seconds``. Return why it has failed, or an empty text if it has passed."""
+        """Run the check once, for at most ``seconds``. Return why it failed, or an empty string if it passed."""
         command = fill_placeholders(self.check, self.address_text, self.name, self.address_text)
         return run_check(command, seconds, self._meanwhile)

@@ -1,5 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""A node's UDP port: finds a free one, and checks that its listener is the node that was started. Nothing is sent."""
+"""Makes sure that whatever listens on the target's UDP port is the node we started, so we never fuzz someone else's.
+
+The port must be free before each start. After the node's first answer, the listening socket should belong to our
+process or one of its descendants. If it never has, we assume that a proxy listens for the node, as with Docker.
+"""
 
 from __future__ import annotations
 
@@ -21,16 +25,16 @@ RELEASE_SECONDS = 5.0
 
 
 class NodePort:
-    """The UDP port at which nodes are started, one after the other."""
+    """The UDP port on which one node after another is started."""
 
     def __init__(self, address: Address) -> None:
         self.is_indirect = False
-        """True if a process that is no descendant of the command listens for the node, as with ``docker run -p``."""
+        """True if the listener isn't a descendant of the command, as with ``docker run -p``."""
         self._address = address
         self._was_direct = False
         self._was_used = False
         self._unrelated: set[int] = set()
-        """Sockets with the same port number that get nothing for this address, such as those for IPv6 only."""
+        """Sockets that share the port number but don't receive for this address, such as IPv6-only ones."""
 
     def require_free(self) -> None:
         """Raise TargetDownError if the port is in use. A node that was just ended gets time to release it."""
@@ -89,7 +93,7 @@ def checked_address(address: Address | str, *, allow_remote: bool) -> Address:
 
 
 def free_address(address: Address) -> Address:
-    """Return an address of the same host with an unused port."""
+    """Return an address on the same host with an unused port."""
     with socket.socket(socket.AF_INET6 if ":" in address[0] else socket.AF_INET, socket.SOCK_DGRAM) as unused:
         unused.bind((address[0], 0, *address[2:]))
         free: Address = unused.getsockname()

@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Probes a target, and keeps what its answers show: its cluster, its identity and its state.
+"""Probes a node, and remembers what the answers reveal: its cluster, its identity and its state.
 
-A probe is a Syn of the node's own cluster with an empty digest: it asks for everything that the node holds. A slow node
-is not dead: a probe is repeated until the patience is over, or until the node panics or ends. Each time it has the
-other protocol version, because some nodes answer one only: before 0.12 V0, and a full node of 0.13 that is set to V1
-does not answer V0.
+A probe is a Syn with an empty digest, so the node answers with everything it knows. To avoid mistaking a slow node for
+a dead one, we repeat the probe until the patience runs out or the node crashes. The repeats alternate between protocol
+versions, because some nodes only answer one: V0 before 0.12, and V1 for a full 0.13 node that is configured for V1.
+
+A node only answers with its state if the probe has the right cluster ID. If the user didn't give one, and our guess is
+rejected, ``learn_cluster_id`` gets the node to reveal it.
 """
 
 from __future__ import annotations
@@ -74,9 +76,9 @@ class Prober:
         self.patience = patience
         """Seconds without an answer that are a failure."""
         self.allow_remote = allow_remote
-        """True if the node may know addresses of other machines, to which it then sends gossip."""
+        """True to accept a node that knows members on other machines, and would gossip our cases to them."""
         self.probe_digest: Sequence[NodeDigest] = ()
-        """The digest of probes. Answers lack the keys that it claims to have, and so stay small."""
+        """The digest to send in probes. The node leaves out the keys that it lists, which keeps answers small."""
         own = DEFAULT_RECEIVER._replace(gossip_advertise_addr=self._address_text)
         self.context = Context(Context().cluster_id if cluster_id is None else cluster_id, own)
         """The ids of the cluster, the node and its real members, for which cases are made."""
@@ -118,12 +120,12 @@ class Prober:
         return None
 
     def ask_all(self) -> View:
-        """Ask the node for everything that it holds. If it does not answer, return its last answer."""
+        """Refresh ``view`` and return it. If the node doesn't answer, you get the previous view."""
         self.ask(self.patience)
         return self.view
 
     def answer_to(self, digest: Iterable[NodeDigest]) -> bytes:
-        """Return the node's answer to a Syn with this digest, or no bytes if there is none. ``view`` stays as it is."""
+        """Return the node's answer to a Syn with this digest, or b"" if there is none. This doesn't update ``view``."""
         question = requests.syn(self._version, self.context.cluster_id, digest)
         with suppress(OSError):
             for times in range(1, ANSWER_TRIES + 1):
@@ -140,7 +142,10 @@ class Prober:
         return not self.is_node or type_of(data) in kinds
 
     def is_answer_too_large(self) -> bool:
-        """Return True if the node answers no probe, but still rejects a Syn of another cluster with a short message."""
+        """Return True if the node is only silent because its answer to a probe doesn't fit in a datagram.
+
+        Such a node still rejects a Syn from another cluster, since a rejection is short.
+        """
         if not self.knows_cluster:
             return False
         rejection = answer_to(self._sockets.address, other_than(self.context.cluster_id), 1, ASK_AGAIN)
@@ -155,16 +160,16 @@ class Prober:
         return own.heartbeat if own else 0
 
     def own_keys(self) -> dict[str, str]:
-        """Return the node's own keys and values, by its last answer to a probe."""
+        """Return the node's own keys and values, according to its last answer to a probe."""
         ops = self.view.keys(self.context.receiver).values()
         return {op.key: op.value for op in ops if op.status != "Delete"}
 
     # --- who the node is ---
 
     def identify(self, answer: bytes) -> bool:
-        """Learn from the very first answer whether the target is a chitchat node, and if so, its cluster_id.
+        """Learn from the very first answer whether the target is a chitchat node, and if so, its cluster ID.
 
-        Return True if that took a made-up member, which the node now holds.
+        Return True if we had to simulate a member to do so. The node's state then includes that member.
         """
         self.is_node = type_of(answer) in ANSWERED_BY[MessageType.Syn]
         if not self.is_node:
@@ -180,12 +185,12 @@ class Prober:
         return needs_member
 
     def join_cluster(self, context: Context) -> None:
-        """Take the cluster from the ``context`` of another node, so that it need not be learned."""
+        """Copy the cluster ID from another node's ``context``, so that it doesn't have to be learned."""
         self.context = context
         self._is_cluster_given = True
 
     def members_joined(self, members: Iterable[ChitchatId]) -> None:
-        """Take these as the other real members of the node's cluster."""
+        """Record the other real members of the node's cluster."""
         self.context = replace(self.context, members=tuple(members))
 
     def learn_receiver(self, *, is_spawned: bool) -> None:
@@ -207,9 +212,10 @@ class Prober:
             )
 
     def _own_ids(self) -> list[ChitchatId]:
-        """Return the ids in the node's digest that may be its own.
+        """Return the IDs in the node's digest that may be its own.
 
-        A node that listens at 0.0.0.0 advertises another address. Its heartbeat shows it then, which each probe raises.
+        Usually the address gives it away, but a node that listens on 0.0.0.0 advertises a different one. In that case
+        we probe again and see whose heartbeat has increased, because a node increments its own for every message.
         """
         before = self.view.generations
         own = [member for member in before if member.gossip_advertise_addr == self._address_text]
@@ -219,9 +225,10 @@ class Prober:
 
 
 def learn_cluster_id(node: Address, local_address: Address) -> str | None:
-    """Return the cluster_id of the node, or None if the node sends no Syn. Only Syns contain the cluster_id.
+    """Return the node's cluster ID, or None if it can't be learned.
 
-    To get a Syn, the fuzzer plays a member at ``local_address``, which the node must be able to reach.
+    Only a Syn contains the cluster ID, so we have to make the node send us one. A SynAck is accepted without a cluster
+    ID, so we use it to introduce a member at ``local_address``, and wait for the node to gossip with that member.
     """
     host, _, *zone = local_address
     with udp_socket(socket.AF_INET6 if zone else socket.AF_INET) as member_socket:
@@ -229,7 +236,8 @@ def learn_cluster_id(node: Address, local_address: Address) -> str | None:
         member_socket.bind((host, 0, *zone))
         member = ChitchatId(OBSERVER, time.time_ns(), join_address(host, member_socket.getsockname()[1]))
         for step in range(1, MAX_HEARTBEATS + 1):
-            # A lone node also gossips with a dead member. A live one without keys might crash its application.
+            # Start out dead. A lone node gossips with dead members too, and a live member without any keys might crash
+            # the application.
             heartbeat = max(step - DEAD_STEPS + 1, 1)
             with suppress(ConnectionRefusedError):
                 member_socket.sendto(encode(syn_ack([entry(member, heartbeat)], ())), node)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Keeps played members alive: sends their heartbeats through every wait, until their case ends their lives."""
+"""Keeps simulated members alive while the fuzzer waits, by sending their heartbeats until their case lets them die."""
 
 from __future__ import annotations
 
@@ -12,18 +12,18 @@ from scapy_chitchat.records.identity import ChitchatId
 
 
 class Pulse:
-    """The live members of the present node. ``tell``: sends a datagram to it. ``known``: returns its digest."""
+    """Tracks which simulated members are live. ``tell``: sends the node a datagram. ``known``: returns its digest."""
 
     def __init__(self, tell: Callable[[bytes], None], known: Callable[[], Mapping[ChitchatId, NodeDigest]]) -> None:
         self.live: tuple[ChitchatId, ...] = ()
         self.heartbeat = 1
-        """The last heartbeat that any member had. It rises by one for each message with heartbeats."""
+        """The latest heartbeat. All members share this counter, which increases by one per heartbeat message."""
         self._tell = tell
         self._known = known
         self._due = 0.0
 
     def follow(self, messages: Sequence[bytes]) -> Iterator[bytes]:
-        """Yield the messages of a case to send, with current heartbeats, and note whose lives they begin and end."""
+        """Yield a case's messages with up-to-date heartbeats, and keep track of which members they leave live."""
         for item in with_grouped_heartbeats(messages):
             if isinstance(item, Heartbeats):
                 self.live = item.live_after(self.live)
@@ -32,13 +32,13 @@ class Pulse:
                 yield item
 
     def beat(self) -> None:
-        """Send a heartbeat of the live members if one is due. Call this often during every wait."""
+        """Send a heartbeat for the live members if one is due. Call this frequently during every wait."""
         if self.live and time.monotonic() >= self._due:
             self._due = time.monotonic() + PULSE
             self._tell(self._next_message(self.live))
 
     def stop(self) -> None:
-        """Forget all members, because their node has ended."""
+        """Forget all members, because the node has been stopped."""
         self.live = ()
 
     def _next_message(self, members: Sequence[ChitchatId]) -> bytes:

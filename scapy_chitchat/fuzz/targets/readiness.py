@@ -1,8 +1,17 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Tells from a node's own keys when it has finished starting, and what differs between its starts.
+"""Works out from a node's own keys when its application has finished starting.
 
-Many applications gossip long before they read the keys of other members. They set further keys when they are ready, so
-the keys of a node that has run for a while show what to wait for after each further start.
+Many applications gossip long before they look at other members, and a test that runs too early proves nothing. But they
+usually set more keys once they are ready. So ``StartupWatch`` notes which keys appear late on a running node, and
+``Startup`` waits for those after each restart.
+
+IDs, ports and counters differ between starts, so we compare the *shape* of a key-value, in which these are masked::
+
+    at 0.0 s   grpc=127.0.0.1:7281    has the shape   grpc=0
+    at 2.5 s   task:01hx4k9z=ready    has the shape   task:0=ready
+
+Here ``late_keys`` becomes ``{"task:0=ready": 2.5}``. The same masking lets ``translator`` update a stored case that
+mentions ``01hx4k9z`` to the ID that the node has chosen this time.
 """
 
 from __future__ import annotations
@@ -29,7 +38,7 @@ _SHORTEST_ID = 8
 
 
 def shapes(keys: Keys) -> list[str]:
-    """Return what the key-values look like at every start, without numbers, ids, addresses and field order."""
+    """Return each key-value in a form that is the same on every start: masked, and with its JSON fields sorted."""
     return [with_sorted_fields(_masked(f"{key}={value}")) for key, value in keys.items()]
 
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The two UDP sockets to a target. Probes have their own, so that an answer to a case is not mistaken for theirs."""
+"""The two UDP sockets to a target. Probes have their own, so an answer to a case is never taken for a probe's."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ SEND_TRIES = 3
 """The number of attempts to send a datagram of a case."""
 
 BUFFER_WAIT = 0.1
-"""The most seconds to wait for room in the send buffer."""
+"""The maximum number of seconds to wait for room in the send buffer."""
 
 
 class TargetSockets:
@@ -59,7 +59,7 @@ class TargetSockets:
         return requests.ask(self._probe_line, probe, seconds, accept, give_up=give_up)
 
     def discard_answers(self) -> None:
-        """Drop the datagrams that wait in both sockets."""
+        """Discard any datagrams that are waiting in either socket."""
         while True:
             try:
                 self._case_socket.recv(MAX_DATAGRAM)
@@ -72,7 +72,7 @@ class TargetSockets:
                 continue
 
     def change_probe_port(self) -> None:
-        """Send the next probes from another port, where no late answer to an earlier probe arrives."""
+        """Switch to a new source port, so that a late answer to an earlier probe can't be taken for a new one."""
         self._probe_line.close()
         self._probe_line = Line(self.address)
 

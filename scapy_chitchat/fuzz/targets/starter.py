@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Brings a target up, and waits until it is ready for cases.
 
-A start has these steps, as far as they apply: the node answers, its neighbours join it, its check passes, and its
-application has set its keys. Each of the first three raises TargetDownError if it does not succeed in time.
+We wait for the node to answer, for its neighbours to join it, for its health check to pass, and for its application to
+set its keys, skipping any step that doesn't apply. The first three raise TargetDownError if they take too long.
 """
 
 from __future__ import annotations
@@ -37,27 +37,27 @@ class Starter:
         self._prober = prober
         self._first_answered = time.monotonic()
         self.startup = Startup()
-        """What a fresh node has to show before ``await_application`` returns."""
+        """What ``await_application`` waits for."""
         self.ready_age = 0.0
-        """The node's ``age`` when its start was over."""
+        """The node's ``age`` when it became ready."""
         self.while_starting: Callable[[], None] = lambda: None
-        """Called again and again while a node starts, to show progress."""
+        """Called repeatedly while a node starts, to show progress."""
         self.starts = 0
         self.start_seconds = 0.0
-        """Seconds that the last start took, with the neighbours."""
+        """How long the last start took, including the neighbours."""
         self.is_fresh = True
-        """False if the target was sent a made-up member, to learn its cluster_id."""
+        """False if the node knows the member that we simulated to learn its cluster ID."""
 
     @property
     def age(self) -> float:
-        """Seconds since the present node first answered."""
+        """Seconds since the current node first answered."""
         return time.monotonic() - self._first_answered
 
     def start_node(self, seed: str) -> None:
         """Launch the node, wait until it answers, and learn its identity. ``seed``: the address of a node to join."""
         launcher, prober = self._launcher, self._prober
         launcher.end()
-        self._sockets.discard_answers()  # a late one would be about the generation before
+        self._sockets.discard_answers()  # a late answer would describe the previous node
         launcher.launch(seed)
         self.starts += 1
         self.is_fresh = True
@@ -148,12 +148,12 @@ class Starter:
         self._prober.ask_all()
 
     def became_ready(self, started: float) -> None:
-        """Finish the start that began at this time of the monotonic clock."""
+        """Record how long the start took. ``started``: the ``time.monotonic`` value when it began."""
         self.start_seconds = time.monotonic() - started
         self.ready_age = self.age
 
     def await_application(self) -> None:
-        """Wait until a ready node shows its ``startup`` or crashes, and count that time as part of its start."""
+        """Wait until the application has finished starting or has crashed, and add that time to ``start_seconds``."""
         while self._launcher.command and not self.startup.is_over(self._prober.own_keys(), self.age):
             if self._launcher.has_crashed():
                 break

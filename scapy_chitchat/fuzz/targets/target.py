@@ -1,13 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The node under test, as one object for users and oracles. It passes the work on to its parts:
+"""The node under test, as a single object. Most of the work is done by its parts:
 
 - ``launcher`` owns the node's process, and ``sockets`` carries the datagrams to it.
 - ``prober`` asks the node who it is and what it holds.
 - ``starter`` uses these three to bring a node up.
 - ``classifier`` decides from the process and the probes whether the node has stopped working, and how.
-- ``waiter`` sleeps until a crash or a deadline, and ``pulse`` keeps played members alive meanwhile.
+- ``waiter`` sleeps until a crash or a deadline, and ``pulse`` keeps simulated members alive in the meantime.
 
-Each part has a module of its name, and none knows the Target. The Target itself keeps the neighbours and the oracles.
+Each part is in the module of the same name, and none of them knows about the Target. The Target itself only coordinates
+them, and looks after the neighbours and the oracles.
 """
 
 from __future__ import annotations
@@ -52,7 +53,7 @@ class Oracle(Protocol):
     """Finds faults in a target that still answers."""
 
     def begin(self, target: Target) -> None:
-        """Remember the target's present state and costs as correct."""
+        """Record the target's current state and resource usage as the baseline."""
 
     def check(self, target: Target, wanted: Wanted) -> Iterable[Failure]:
         """Yield a failure for each fault since the last check. ``target.recent`` has the messages since then."""
@@ -137,11 +138,11 @@ class Target(TargetLook):
         self.waiter = Waiter(self.launcher.has_crashed, self.pulse.beat)
         self.oracles = oracles
         self.neighbours = neighbours
-        """Nodes that join the target after each start, and get no cases."""
+        """Additional nodes that join the target after each start. They aren't sent any cases."""
         self.recent: list[bytes] = []
-        """The messages that the target got since its oracles were last asked."""
+        """The messages sent since the oracles last checked the target."""
         self.lived = 0.0
-        """Seconds for which the last generation lived before a supervisor restarted it, as far as that was seen."""
+        """Roughly how many seconds the previous generation ran before a supervisor restarted it."""
         self._generation_start = time.monotonic()
 
     # --- the process ---
@@ -153,7 +154,7 @@ class Target(TargetLook):
 
     @property
     def age(self) -> float:
-        """Seconds since the present node first answered."""
+        """Seconds since the current node first answered."""
         return self.starter.age
 
     @property
@@ -166,11 +167,12 @@ class Target(TargetLook):
         return self.launcher.cpu_seconds()
 
     def start(self) -> None:
-        """Start a fresh node, or use the one that runs already, and learn its identity. Raises TargetDownError."""
+        """Start a fresh node, or connect to the running one, and learn its identity. Raises TargetDownError."""
         started = time.monotonic()
         self.end()
         self.starter.start_node(self.address_text)
-        if self.command and not self.is_fresh:  # it still has the member that learned its cluster_id
+        if self.command and not self.is_fresh:
+            # Start it again, to get rid of the member that we simulated to learn its cluster ID.
             started = time.monotonic()
             self.starter.start_node(self.address_text)
         if self.neighbours:
@@ -180,9 +182,9 @@ class Target(TargetLook):
         self.starter.became_ready(started)
 
     def start_unchecked(self) -> None:
-        """Start a node for tests of its application: wait for its ``startup``, and give it no member of an oracle.
+        """Start a node for testing its application, and wait until that is ready.
 
-        Do not call ``verdicts`` afterwards.
+        The oracles are left out, so that the application doesn't see the witness. Don't call ``verdicts`` afterwards.
         """
         oracles, self.oracles = self.oracles, ()
         try:
@@ -192,7 +194,7 @@ class Target(TargetLook):
         self.starter.await_application()
 
     def end(self) -> None:
-        """End the neighbours, and also the node if the fuzzer started it."""
+        """Stop the neighbours, and also the node if the fuzzer started it."""
         for neighbour in self.neighbours:
             neighbour.end()
         self.launcher.end()
@@ -208,7 +210,7 @@ class Target(TargetLook):
     # --- cases ---
 
     def may_send(self, messages: Iterable[bytes]) -> bool:
-        """Return True if the messages may be sent: they have no addresses of other machines, or these are allowed."""
+        """Return True unless the messages contain other machines' addresses and ``allow_remote`` is off."""
         own_address = self.context.receiver.gossip_advertise_addr
         return self.allow_remote or not any(names_elsewhere(message, own_address) for message in messages)
 
@@ -268,11 +270,11 @@ class Target(TargetLook):
         return self.prober.ask_all()
 
     def ask_about(self, run: ChitchatId) -> View:
-        """Ask the node what it holds of the generation ``run``. An answer about all may have no room for its keys."""
+        """Ask the node about just one generation, ``run``. A full answer may not have room for all of its keys."""
         return View(self.prober.answer_to(self.view.digest_without(run)))
 
     def answer_to(self, view: View) -> bytes:
-        """Return the target's answer to a Syn from a node that holds ``view``, or no bytes if there is none."""
+        """Return the target's answer to a Syn from a node whose state is ``view``, or b"" if there is none."""
         return self.prober.answer_to(view.generations.values())
 
     # --- failures ---

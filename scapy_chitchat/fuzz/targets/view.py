@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Reads what a node holds from its answer to a probe."""
+"""Reads a node's state from its answer to a probe."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from scapy_chitchat.records.sections import Section, delta_of, digest_of, sectio
 
 
 class View(ViewRuns):
-    """A node's knowledge of its cluster, by its answer to a probe. Empty if the answer is no SynAck and no Ack."""
+    """What a node knows about its cluster, according to one answer. Empty unless that is a SynAck or an Ack."""
 
     def __init__(self, answer: bytes) -> None:
         self._answer = answer
@@ -40,7 +40,7 @@ class View(ViewRuns):
         return {id_of(entry): entry for entry in digest_of(self._message)}
 
     def keys(self, generation: ChitchatId) -> Mapping[str, KeyValueOp]:
-        """Return the key-values of a generation by key, deleted ones too. The answer may not have had room for all."""
+        """Return a generation's key-values, including deleted ones. The answer may not have had room for them all."""
         section = self._sections.get(generation)
         return {op.key: op for op in section.changes if isinstance(op, KeyValueOp)} if section else {}
 
@@ -50,18 +50,18 @@ class View(ViewRuns):
         return all(known is not None and known.max_version >= entry.max_version for known, entry in known_entries)
 
     def lacks(self, generation: ChitchatId, keys: Iterable[KeyValueOp]) -> bool:
-        """Return True if one of these key-values of the generation is missing, although the answer had room for it.
+        """Return True if any of these key-values is missing, even though the answer had room for it.
 
-        An answer has the lowest versions first. So key-values above the last version in the answer had no room.
+        A node sends the lowest versions first, so anything above the answer's last version may just have been cut off.
         """
         present = self.keys(generation)
         end = self._sections[generation].reached if generation in self._sections else 0
         return any(op.key not in present and op.version <= end for op in keys)
 
     def digest_without(self, generation: ChitchatId) -> list[NodeDigest]:
-        """Return a digest with all generations but one. A node that gets this digest answers with that one only.
+        """Return a digest that lists every generation but one, so that the node's answer is only about that one.
 
-        The heartbeats are 0, because the node would take a higher heartbeat than it knows as a sign of life.
+        The heartbeats are 0, so that the node can't take them as a sign of life.
         """
         return [structs.replace(entry, heartbeat=0) for known, entry in self.generations.items() if known != generation]
 

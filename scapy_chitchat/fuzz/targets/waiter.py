@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Waits for a node, but no longer than it runs, and no longer than a campaign has time."""
+"""Sleeps, but wakes up early if the node crashes or the campaign runs out of time."""
 
 from __future__ import annotations
 
@@ -9,21 +9,21 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 POLL = 0.02
-"""Seconds between two looks at a node while the fuzzer waits for it."""
+"""Seconds between checks for a crash while sleeping."""
 
 LONG_WAIT = 1.0
-"""Seconds of a wait from which a deadline interrupts it. A shorter one is finished."""
+"""A deadline only interrupts a sleep that has more than this many seconds to go."""
 
 
 class TimeUpError(Exception):
-    """There is no time for a further test."""
+    """Raised when there is no time left for another test."""
 
 
 class Waiter:
     """Sleeps until a crash or a deadline. ``has_crashed``: returns True if the node has panicked or ended."""
 
     def __init__(self, has_crashed: Callable[[], bool], meanwhile: Callable[[], None] = lambda: None) -> None:
-        """``meanwhile``: is called again and again during each sleep."""
+        """``meanwhile``: called repeatedly during each sleep."""
         self._meanwhile = meanwhile
         self._has_crashed = has_crashed
         self._deadline = math.inf

@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Divides a run between the application (search/key_search.py) and chitchat itself (search/batch_sender.py).
+"""Runs a campaign, dividing its time between the application and chitchat itself.
 
-The application comes first, for as long as search/scheduler.py allows. It leaves the rest to chitchat as soon as its
-planned tests are done, unless the crate's failures are accepted: then it uses its whole share, for random values. A run
-without an end repeats this every five minutes, and a run of counted cases gives the application up to half of them.
+The application goes first (search/key_search.py), for as long as search/scheduler.py allows. Once its planned tests are
+done, the remaining time goes to chitchat (search/batch_sender.py). But if the user has accepted the crate's known bugs,
+the application keeps its whole share, and spends it on random values.
+
+A run without a limit repeats this every five minutes. A run with a fixed number of cases gives the application up to
+half of them.
 """
 
 from __future__ import annotations
@@ -37,7 +40,7 @@ from scapy_chitchat.util.arguments import check_type
 __all__ = ["Campaign", "CampaignProgress", "Plan"]
 
 CYCLE = 300.0
-"""The seconds that are divided at a time if a run has no end."""
+"""In a run without a limit, how many seconds pass before it is the application's turn again."""
 
 
 class Campaign:
@@ -79,7 +82,7 @@ class Campaign:
         self.keys: KeySearch | None = None
         """The search of the strategy ``keys``, once it has begun."""
         self.is_patient = False
-        """True to wait for the application's timers also if the cases are counted or given."""
+        """True to wait for the application's timers even if the cases are counted or supplied by the caller."""
         self._scheduler: Scheduler | None = None
         self._watch = watch
         self._warn = warn
@@ -87,6 +90,7 @@ class Campaign:
         self._explorer = explorer
         self._names = tuple(dict.fromkeys(plan.strategies or STRATEGIES))
         self._others = [name for name in self._names if name != KEYS]
+        """The strategies that attack chitchat rather than the application."""
         self._findings = Findings(target, plan, self.progress, self.folder, self._show)
         self._sender = BatchSender(target, self._start, self._findings, self._others, corpus or Corpus(), explorer)
 

@@ -35,13 +35,13 @@ class Minimization:
         self.stored = copy(finding)
         """The finding as it was read from its folder."""
         self.finding = finding
-        """Its best form so far, also if ``run`` was interrupted."""
+        """The best version so far, even if ``run`` was interrupted."""
         self.seconds_needed = 0
-        """If the time ran out before a cause was found: about how long the next run has to be."""
+        """Roughly how long the next run has to be, if time ran out before a cause was found."""
         self.needs_several = False
         """True if the search has shown that no single member causes the failure."""
         self.missing_keys: list[str] = []
-        """The node's late keys, if no cause can be named because the case's members were simulated without them."""
+        """The node's late keys, if no cause can be proven because the case's members were simulated without them."""
         self._target = target
 
     def run(self, seconds: float, tell: Callable[[str], None]) -> None:
@@ -108,7 +108,7 @@ class Minimization:
 
     @property
     def lacks_control(self) -> bool:
-        """True if no further run can prove a cause, because the case has members, but no plain one."""
+        """True if the cause can never be proven, because the case has no plain member to use as a control."""
         return bool(self.finding.deviations) and not plain_members(self.finding)
 
     def save(self) -> None:

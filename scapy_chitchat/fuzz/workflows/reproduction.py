@@ -16,7 +16,7 @@ from scapy_chitchat.fuzz.targets.target import Target
 from scapy_chitchat.net.udp import Address
 
 MINUTE = 60.0
-"""The seconds after which a case that keeps passing is not tried again, unless more than the usual tries are wanted."""
+"""To save time, a passing case isn't tried again after this many seconds, unless the user asked for extra tries."""
 
 
 def target_for(
@@ -28,9 +28,9 @@ def target_for(
     *,
     allow_remote: bool,
 ) -> Target:
-    """Return a target like the one that had the finding. The other arguments are those of Target.
+    """Return a target like the one on which the finding occurred. See Target for the other arguments.
 
-    The commands in the finding are not used, because its folder may come from somebody else.
+    The finding's own commands aren't used, because its folder may have come from someone else.
     """
     if patience == PATIENCE:
         patience = finding.timeout or PATIENCE
@@ -54,9 +54,11 @@ def try_again(
     *,
     is_started: bool = False,
 ) -> Iterator[Failure | None]:
-    """Yield for each try how the target has failed, or None. Raises TargetDownError if a failure could not be seen.
+    """Yield the outcome of each try: a failure, or None. Raises TargetDownError if the failure can't be detected.
 
-    The first try gives the bug all the time that it may need. If it has needed that, so do the others.
+    The first try runs the slow, patient trials. If one of those fails, later tries repeat it. Otherwise they use the
+    finding's own timing.
+
     ``on_trial``: called before each start of the target, to show progress. ``is_started``: begin with the running node.
     """
     trials = list(patient_trials(target, finding))

@@ -23,7 +23,7 @@ from scapy_chitchat.fuzz.workflows.minimization import Minimization
 from scapy_chitchat.util.text import printable
 
 LOG_EVERY = 5.0
-"""The seconds between two lines of progress if standard error is no terminal."""
+"""Seconds between progress lines when standard error is not a terminal."""
 
 
 @with_own_exit_code

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""What several ``fuzz`` commands share: options, and exit codes that tell errors of the node from our own."""
+"""Options shared by the ``fuzz`` commands, and exit codes that distinguish the node's failures from our own errors."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ from scapy_chitchat.wire.protocol import ProtocolVersion
 # --- exit codes ---
 
 TOOL_FAILED = 4
-"""The exit code of an error of scapy-chitchat itself, such as a full disk or a bug."""
+"""The exit code for an error in scapy-chitchat itself, such as a full disk or a bug."""
 
 EXIT_CODES = """
 
@@ -194,10 +194,10 @@ class CaseOptions:
     cluster_id: Annotated[str | None, CLUSTER_ID] = None
 
     def _captured(self) -> tuple[bytes, ...]:
-        """Return the messages of ``--capture``, and print what could not be read. Raises WrongUsage for no capture."""
+        """Return the messages from ``--capture``, and report anything that couldn't be read. Raises WrongUsage."""
         try:
             sources = Sources(self.captures, as_given=self.as_given)
-        except CommandFailed as error:  # whose exit code would say that the node failed
+        except CommandFailed as error:  # its exit code would suggest that the node failed
             raise WrongUsage(str(error)) from None
         captured = tuple(
             each.data for each in ReadingOptions().reading_settings().datagrams(sources.frames(), sources.counters)

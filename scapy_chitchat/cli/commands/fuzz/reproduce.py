@@ -69,7 +69,7 @@ def reproduce(
 
 
 def _findings_in(folder: Path, options: RetryOptions) -> list[CampaignFinding]:
-    """Return the finding in a folder. For the folder of a run, return those that have failed the run."""
+    """Return the finding in a folder. For a run's folder, return the findings that made the run fail."""
     inside = list(map(options.read, finding_folders(folder)))
     failing = [finding for finding in inside if finding.fails]
     if inside and not failing:
@@ -80,7 +80,7 @@ def _findings_in(folder: Path, options: RetryOptions) -> list[CampaignFinding]:
 
 
 def _fails(target: Target, finding: CampaignFinding, tries: int) -> bool:
-    """Try a finding's case, and print each result. Raises TargetDownError if passing proves nothing."""
+    """Replay a case, print each try, and return True if it failed. Raises TargetDownError if a pass proves nothing."""
     status = StatusLine(lambda: "  waiting for the application's timers")
     if (seconds := seconds_to_pass(target, finding)) > MINUTE:
         complain(

@@ -213,7 +213,7 @@ def run(options: TargetOptions, cases: CaseOptions, corpus_options: CorpusOption
 
 
 def _run_to_end(campaign: Campaign, explorer: Explorer | None) -> tuple[int, str]:
-    """Run a campaign, and clean up. Return the exit code of an early end or else 0, and the text of an error."""
+    """Run a campaign, and clean up. Return an exit code (0 unless we were stopped or crashed) and any error message."""
     code = 0
     trouble = ""
     try:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""The texts with which ``fuzz run`` says what it did and found."""
+"""The status line and the final summary of ``fuzz run``."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from scapy_chitchat.fuzz.workflows.campaign import Campaign, CampaignProgress
 from scapy_chitchat.util.text import one_line, printable
 
 WIDTH = 80
-"""The columns that a list of names may fill. Further names are counted; the JSON has all."""
+"""The maximum width of a list of names. Names that don't fit are only counted, but the JSON report has them all."""
 
 LONGEST_LINE = 100
 """The details of a finding continue on a new line beyond this length, even in a file or a pipe."""
@@ -85,7 +85,7 @@ def _about_target(campaign: Campaign) -> Iterable[str]:
 
 
 def _about_application(search: KeySearch) -> Iterable[str]:
-    """Yield what was tested of the application, so that a reader sees what was not."""
+    """Yield how much of the application was tested, so that the user can see the gaps."""
     player = search.player
     if search.tested_keys:
         yield _listed("tested keys", search.tested_keys)
@@ -104,7 +104,7 @@ def _about_application(search: KeySearch) -> Iterable[str]:
 
 
 def _advice(campaign: Campaign, search: KeySearch) -> Iterable[str]:
-    """Yield how to finish the tests of the application. Once it has failed, their time cannot be foreseen."""
+    """Yield advice on finishing the application's tests. After a failure, we can't estimate how long they take."""
     blocking = [finding for finding in campaign.progress.findings if finding.deviations]
     if search.schedule.unfinished and any(not finding.section for finding in blocking):
         yield "  the findings below may hide others: fix them first, then run again"
@@ -136,7 +136,7 @@ def fitted(lines: Iterable[str]) -> str:
 
 
 def _all_findings(campaign: Campaign) -> Iterable[str]:
-    """Yield several lines about each new finding, and one about each other. They have the numbers of their folders."""
+    """Yield the details of each new finding, and one line for every other. The numbers match those of the folders."""
     progress = campaign.progress
     new = [finding for finding in progress.findings if not finding.section]
     of_crate = [finding for finding in progress.findings if finding.of_crate]
