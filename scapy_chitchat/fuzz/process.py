@@ -76,14 +76,14 @@ class Usage(NamedTuple):
     """CPU time, user and system combined."""
 
 
-def _children(pid: int) -> list[int]:
+def _descendants(pid: int) -> list[int]:
     """Return the process ids of all descendants of a process."""
     children: list[int] = []
     with suppress(OSError):
         for thread in Path(f"/proc/{pid}/task").iterdir():
             with suppress(OSError):
                 children += map(int, (thread / "children").read_text().split())
-    return children + [descendant for child in children for descendant in _children(child)]
+    return children + [descendant for child in children for descendant in _descendants(child)]
 
 
 def _usage(pid: int) -> Usage | None:
@@ -195,7 +195,7 @@ class Process:
 
     def has_children(self) -> bool:
         """Return True if the process has started others that still run, as far as /proc shows them."""
-        return bool(_children(self.pid))
+        return bool(_descendants(self.pid))
 
     def usage(self) -> Usage | None:
         """Return the memory and CPU time that the node has used, or None if the system does not report them."""
@@ -217,13 +217,13 @@ class Process:
     @cached_property
     def _node_pid(self) -> int:
         """The node's process ID. Among the command's processes, we assume it is the one that uses the most memory."""
-        pids = [self._process.pid, *_children(self._process.pid)]
+        pids = [self._process.pid, *_descendants(self._process.pid)]
         return max(pids, key=lambda pid: (_usage(pid) or Usage(0, 0, 0.0)).memory)
 
     def sockets(self) -> set[int]:
         """Return the inodes of the sockets of the process and its descendants, as far as /proc shows them."""
         links = []
-        for pid in (self.pid, *_children(self.pid)):
+        for pid in (self.pid, *_descendants(self.pid)):
             with suppress(OSError):
                 for descriptor in Path(f"/proc/{pid}/fd").iterdir():
                     with suppress(OSError):
@@ -240,7 +240,7 @@ class Process:
 
         The node itself gets no SIGTERM, because an orderly shutdown would slow every restart.
         """
-        descendants = _children(self.pid)
+        descendants = _descendants(self.pid)
         is_wrapper = self.is_wrapper or bool(descendants)
         try:
             if is_wrapper:

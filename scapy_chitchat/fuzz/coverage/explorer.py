@@ -47,9 +47,9 @@ class Explorer:
         self.coverage.take_new()
         self.ordinary_lines = self.coverage.lines()
         start()
-        self.corpus.cases = [case for case in self.corpus.cases if self._reaches_more(case, start)]
+        self.corpus.cases = [case for case in self.corpus.cases if self._try_for_new_code(case, start)]
 
-    def _reaches_more(self, case: CaseMessages, start: Callable[[], None]) -> bool:
+    def _try_for_new_code(self, case: CaseMessages, start: Callable[[], None]) -> bool:
         """Return True if a case reaches new code. ``start``: restarts the target if the case makes it fail."""
         messages = readdress(case, ANY_NODE, self._target.context)
         if not self._target.may_send(messages):

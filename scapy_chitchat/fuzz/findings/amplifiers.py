@@ -22,10 +22,10 @@ from scapy_chitchat.wire.stream import block_bytes, compress_block
 NODE = FAKE_NODES[0]
 """The node that the messages are about."""
 
-VALUE = 60_000
+VALUE_LENGTH = 60_000
 """Length of a value that goes in as one block, and comes out as four blocks, which are compressed separately."""
 
-TEXTS = tuple(round(1000 * 1.2**step) for step in range(12))
+PATTERN_LENGTHS = tuple(round(1000 * 1.2**step) for step in range(12))
 """Lengths of a text that compresses badly. The value consists of repetitions of this text."""
 
 
@@ -38,15 +38,15 @@ def smaller_amplifiers(amplifies: Callable[[CaseMessages], bool]) -> Iterator[Ca
     digest = syn_ack([entry(long)], (), 1)  # V1 packs digests, and the answer is in V0
     delta = ack(section(long, [KeyValueOp("", "", 1, "Set")]))  # 0.9 takes nodes from deltas
     yield from filter(amplifies, ((encode(digest),), (encode(delta),)))
-    first = bisect_left(TEXTS, True, key=lambda size: amplifies(_with_repeated_text(size)))
+    first = bisect_left(PATTERN_LENGTHS, True, key=lambda size: amplifies(_with_repeated_text(size)))
     # the node's own data makes the smallest length uncertain, so start with the next
-    yield from map(_with_repeated_text, TEXTS[first + 1 :])
+    yield from map(_with_repeated_text, PATTERN_LENGTHS[first + 1 :])
 
 
 def _with_repeated_text(size: int) -> CaseMessages:
     """Return a message with a long value that repeats a text of ``size`` characters."""
     text = Draw(size, Context()).characters(size)
-    value = (text * (VALUE // size + 1))[:VALUE]
+    value = (text * (VALUE_LENGTH // size + 1))[:VALUE_LENGTH]
     stream = b"".join(item_bytes(op, ProtocolVersion.V0) for op in section(NODE, [KeyValueOp("", value, 1, "Set")]))
     blocks = block_bytes(*compress_block(stream)) + block_bytes(BlockType.NoMoreBlocks)
     return (with_blocks(syn_ack([entry(NODE)], ()), "delta", blocks),)

@@ -50,13 +50,13 @@ class Reducer:
     """Reduces one case. ``messages`` is the best result so far, and ``steps`` has the result of each stage."""
 
     def __init__(
-        self, messages: CaseMessages, fails: Fails, go_on: Callable[[], bool], *, writes: bool = False
+        self, messages: CaseMessages, fails: Fails, keep_going: Callable[[], bool], *, writes: bool = False
     ) -> None:
         """``keep_going``: returns False when time is up. ``writes``: the node may keep writing (see HIGH_VERSIONS)."""
         self.messages = messages
         self.steps = [messages]
         self._fails = fails
-        self._go_on = go_on
+        self._keep_going = keep_going
         self._writes = writes
 
     def reduce(self) -> CaseMessages:
@@ -71,13 +71,13 @@ class Reducer:
         self._change_each(self._simplify_values)
         self.steps.append(self.messages)
         if len(self.messages) <= MAX_PARTS:
-            self._go_on = lambda: True  # one more try for each message is worth the time
+            self._keep_going = lambda: True  # one more try for each message is worth the time
         self._change_each(self._compress)
         self.steps.append(self.messages)
         return self.messages
 
-    def _try(self, messages: CaseMessages) -> bool:
-        if not (messages and self._go_on() and self._fails(messages)):
+    def _keep_if_fails(self, messages: CaseMessages) -> bool:
+        if not (messages and self._keep_going() and self._fails(messages)):
             return False
         self.messages = messages
         return True
@@ -89,23 +89,23 @@ class Reducer:
         low, high = 0, len(self.messages)
         while high - low > 1:
             middle = (low + high) // 2
-            if self._try(self.messages[:middle]):
+            if self._keep_if_fails(self.messages[:middle]):
                 high = middle
             else:
                 low = middle
         for length in (1, 2, 3, 4, 8):
-            if length < len(self.messages) and self._try(self.messages[-length:]):
+            if length < len(self.messages) and self._keep_if_fails(self.messages[-length:]):
                 break
-        fewest(self.messages, lambda kept: self._try(tuple(kept)), self._go_on)
+        fewest(self.messages, lambda kept: self._keep_if_fails(tuple(kept)), self._keep_going)
 
     def _drop_repetitions(self) -> None:
         """Halve series of repeated bytes in messages that are very large when unpacked, if the target still fails."""
         for index in reversed(range(len(self.messages))):
-            while grows(self.messages[index]) and (repetition := _REPEATED.search(self.messages[index])):
+            while is_bomb(self.messages[index]) and (repetition := _REPEATED.search(self.messages[index])):
                 data, piece = self.messages[index], repetition[1]
                 half = piece * (len(repetition[0]) // len(piece) // 2)
                 shorter = data[: repetition.start()] + half + data[repetition.end() :]
-                if not self._try((*self.messages[:index], shorter, *self.messages[index + 1 :])):
+                if not self._keep_if_fails((*self.messages[:index], shorter, *self.messages[index + 1 :])):
                     break
 
     # --- the contents of a message ---
@@ -120,7 +120,7 @@ class Reducer:
             change(message, partial(self._try_message, index))
 
     def _try_message(self, index: int, message: Message) -> bool:
-        if not self._go_on():
+        if not self._keep_going():
             return False  # encoding thousands of operations would take long
         try:
             data = encode(message)
@@ -130,7 +130,7 @@ class Reducer:
             return False
         if data == self.messages[index]:
             return True
-        return self._try((*self.messages[:index], data, *self.messages[index + 1 :]))
+        return self._keep_if_fails((*self.messages[:index], data, *self.messages[index + 1 :]))
 
     def _simplify_type(self, message: Message, keep_if_fails: MessageFails) -> None:
         """Try the message as a node would encode it, then in V0, and then as an Ack if it is a SynAck."""
@@ -148,12 +148,16 @@ class Reducer:
 
     def _drop_items(self, message: Message, keep_if_fails: MessageFails) -> None:
         """Try the message with fewer entries in its digest, and with fewer sections and operations in its delta."""
-        entries = fewest(digest_of(message), lambda kept: keep_if_fails(_with(message, digest=kept)), self._go_on)
-        message = _with(message, digest=entries)
-        kept_sections = fewest(
-            sections(delta_of(message)), lambda kept: keep_if_fails(_with(message, delta=joined(kept))), self._go_on
+        entries = fewest(
+            digest_of(message), lambda kept: keep_if_fails(_with_items(message, digest=kept)), self._keep_going
         )
-        fewest(joined(kept_sections), lambda kept: keep_if_fails(_with(message, delta=kept)), self._go_on)
+        message = _with_items(message, digest=entries)
+        kept_sections = fewest(
+            sections(delta_of(message)),
+            lambda kept: keep_if_fails(_with_items(message, delta=joined(kept))),
+            self._keep_going,
+        )
+        fewest(joined(kept_sections), lambda kept: keep_if_fails(_with_items(message, delta=kept)), self._keep_going)
 
     def _simplify_values(self, message: Message, keep_if_fails: MessageFails) -> None:
         """Try simpler values in the first MAX_PARTS items of the message's digest, and of its delta."""
@@ -168,7 +172,7 @@ class Reducer:
                             break
 
 
-def grows(data: bytes, limit: int = LARGEST_NARROWED) -> bool:
+def is_bomb(data: bytes, limit: int = LARGEST_NARROWED) -> bool:
     """Return True if a message decompresses to more than ``limit`` bytes."""
     try:
         decode(data, limit=limit)
@@ -180,7 +184,7 @@ def grows(data: bytes, limit: int = LARGEST_NARROWED) -> bool:
 _REPEATED = re.compile(rb"(.{8,200}?)\1{15,}", re.DOTALL)
 
 
-def _with(message: Message, **lists: Iterable[Item]) -> Message:
+def _with_items(message: Message, **lists: Iterable[Item]) -> Message:
     """Return the message with another ``digest`` or ``delta``. A list that its type does not have is ignored."""
     return structs.replace(message, **{name: tuple(kept) for name, kept in lists.items() if hasattr(message, name)})
 
@@ -206,7 +210,7 @@ def _with_value(message: Message, list_name: str, index: int, field: str, value:
         new = ChitchatId(**{**old._asdict(), field: value})
         return with_ids(message, lambda node: new if node == old else node)
     items[index] = structs.replace(item, **{field: value})
-    return _with(message, **{list_name: items})
+    return _with_items(message, **{list_name: items})
 
 
 # --- values ---
@@ -231,7 +235,7 @@ def simpler(value: str | int, field: str) -> Iterator[str | int]:
 
 
 def fewest(
-    items: Sequence[T], fails: Callable[[Sequence[T]], bool], go_on: Callable[[], bool] = lambda: True
+    items: Sequence[T], fails: Callable[[Sequence[T]], bool], keep_going: Callable[[], bool] = lambda: True
 ) -> list[T]:
     """Return as few of the items as possible for which ``fails`` is still True, in their original order.
 
@@ -241,7 +245,7 @@ def fewest(
     size = len(kept)
     while size:
         start = 0
-        while start < len(kept) and go_on():
+        while start < len(kept) and keep_going():
             smaller = kept[:start] + kept[start + size :]
             if fails(smaller):
                 kept = smaller

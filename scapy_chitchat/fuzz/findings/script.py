@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 from scapy.packet import Packet
 
-from scapy_chitchat.fuzz.findings.reducer import grows
+from scapy_chitchat.fuzz.findings.reducer import is_bomb
 from scapy_chitchat.fuzz.strategies.heartbeats import PULSE, Heartbeats, with_grouped_heartbeats
 from scapy_chitchat.fuzz.strategies.pause import Pause, steps_of
 from scapy_chitchat.fuzz.strategies.registry import CaseMessages
@@ -140,7 +140,7 @@ def _python_item(message: bytes, *, as_layers: bool) -> str:
     """
     if isinstance(message, Pause):
         return f"{message.seconds},  # {message.seconds} s later:"
-    if as_layers and not grows(message, LARGEST_READABLE):
+    if as_layers and not is_bomb(message, LARGEST_READABLE):
         text = layers_as_text(layers.Chitchat(message))
         if evaluate(text) == message:
             return f"{text},"

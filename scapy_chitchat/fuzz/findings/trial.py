@@ -31,7 +31,7 @@ from scapy_chitchat.fuzz.failures.failure import COST_KINDS, FATAL_KINDS, Failur
 from scapy_chitchat.fuzz.failures.titles import without_reason
 from scapy_chitchat.fuzz.findings.amplifiers import smaller_amplifiers
 from scapy_chitchat.fuzz.findings.finding import CampaignFinding
-from scapy_chitchat.fuzz.findings.reducer import Reducer, grows
+from scapy_chitchat.fuzz.findings.reducer import Reducer, is_bomb
 from scapy_chitchat.fuzz.oracles.delayed_failures import CostWatch, await_failure, longer, with_longer_pauses
 from scapy_chitchat.fuzz.oracles.witness import NODE_ID as WITNESS
 from scapy_chitchat.fuzz.process import TargetDownError
@@ -58,13 +58,13 @@ CONFIRM_SECONDS = 3.0
 QUICK_SECONDS = 3.0
 """Seconds in which a campaign reduces a case that shows a failure of the crate, or what the protocol allows."""
 
-AHEAD = 1000
+VERSION_LEAD = 1000
 """How far to raise the versions of a case if the target may have written more since the case was made."""
 
-LONGEST_WAIT, MIN_WAIT, WAIT_TIMES = 1.5, 0.1, 6
+LONGEST_WAIT, MIN_WAIT, DELAY_FACTOR = 1.5, 0.1, 6
 """Seconds to wait for a target that does not fail at once: somewhat more than six times its delay."""
 
-LOOK_EVERY = 2.0
+PROBE_INTERVAL = 2.0
 """Seconds between two probes during the wait after a case."""
 
 NARROW_PATIENCE, PANIC_PATIENCE = 1.0, 0.4
@@ -76,19 +76,19 @@ def narrow_finding(
     target: Target,
     history: CaseMessages = (),
     seconds: float = 30.0,
-    tell: Callable[[str], None] = lambda doing: None,
+    show: Callable[[str], None] = lambda doing: None,
     limit: float = math.inf,
 ) -> None:
     """Reduce the case of a finding on fresh targets, and count how often the reduced case fails.
 
     ``history``: all messages since the target was started, in case the last batch alone is not enough. ``seconds``: the
-    time for reducing. ``tell``: called with a text about what is being done. ``limit``: the seconds for everything,
+    time for reducing. ``show``: called with a text about what is being done. ``limit``: the seconds for everything,
     including the tries before and after reducing. If either time runs out, the finding is ``unfinished``.
     """
     trial = Trial(target, finding, time.monotonic() + limit)
     finding.unfinished = False
     try:
-        _narrow(trial, history, seconds, tell)
+        _narrow(trial, history, seconds, show)
     except TimeUpError:
         finding.unfinished = True
         if not finding.tries and trial.last_failing:
@@ -101,15 +101,15 @@ def narrow_finding(
 
 
 def confirm_finding(
-    finding: CampaignFinding, target: Target, seconds: float, tell: Callable[[str], None]
+    finding: CampaignFinding, target: Target, seconds: float, show: Callable[[str], None]
 ) -> list[Failure]:
     """Try a case on fresh targets: once, and again for up to ``seconds``. Count its failure, and return any others."""
     trial = Trial(target, finding)
-    _confirm(trial, [finding.messages], seconds, tell)
+    _confirm(trial, [finding.messages], seconds, show)
     return trial.other_failures
 
 
-def _narrow(trial: Trial, history: CaseMessages, seconds: float, tell: Callable[[str], None]) -> None:
+def _narrow(trial: Trial, history: CaseMessages, seconds: float, show: Callable[[str], None]) -> None:
     finding, target = trial.finding, trial.target
     patience = target.patience  # a busy target answers late
     if finding.kind in FATAL_KINDS and not finding.is_restart:
@@ -124,7 +124,7 @@ def _narrow(trial: Trial, history: CaseMessages, seconds: float, tell: Callable[
     def fails(messages: CaseMessages) -> bool:
         nonlocal tries
         tries += 1
-        tell(f"reducing, try {tries}: {finding.title}")
+        show(f"reducing, try {tries}: {finding.title}")
         return trial.fails(messages, patience)
 
     candidates = filter(None, _candidates(finding, history))
@@ -133,7 +133,7 @@ def _narrow(trial: Trial, history: CaseMessages, seconds: float, tell: Callable[
     if start is None and finding.kind == "panic":  # a node may end or fall silent without a case, if one waits for long
         trial.waits = LONGEST_WAIT
         start = next((case for case in (finding.messages, history) if case and fails(case)), None)
-        finding.waits = trial.waits = min(trial.waited * WAIT_TIMES + MIN_WAIT, LONGEST_WAIT) if start else 0.0
+        finding.waits = trial.waits = min(trial.waited * DELAY_FACTOR + MIN_WAIT, LONGEST_WAIT) if start else 0.0
     steps = [finding.messages]
     if start is not None and finding.kind == "amplification":  # the smallest known messages show the same
         steps = [*smaller_amplifiers(fails), start]
@@ -144,7 +144,7 @@ def _narrow(trial: Trial, history: CaseMessages, seconds: float, tell: Callable[
         finally:
             finding.messages = reducer.messages
         steps = list(dict.fromkeys(reversed(reducer.steps)))
-    _confirm(trial, steps, max(seconds, CONFIRM_SECONDS), tell)
+    _confirm(trial, steps, max(seconds, CONFIRM_SECONDS), show)
 
 
 def with_members(finding: CampaignFinding, node_ids: Collection[str]) -> CampaignFinding:
@@ -195,7 +195,7 @@ def failing_form(
     for number, trial in enumerate(patient_trials(target, finding)):
         trial.is_started = is_started and number == 0
         if trial.fails(trial.finding.messages, target.patience):
-            waits = min(trial.waits, max(finding.waits, trial.waited * WAIT_TIMES + MIN_WAIT))
+            waits = min(trial.waits, max(finding.waits, trial.waited * DELAY_FACTOR + MIN_WAIT))
             waits = waits if trial.waited > MIN_WAIT else finding.waits
             return structs.replace(trial.finding, waits=waits, stderr=trial.stderr)
         if others is not None:
@@ -203,10 +203,10 @@ def failing_form(
     return None
 
 
-def _confirm(trial: Trial, cases: Sequence[CaseMessages], seconds: float, tell: Callable[[str], None]) -> None:
+def _confirm(trial: Trial, cases: Sequence[CaseMessages], seconds: float, show: Callable[[str], None]) -> None:
     """Try each case several times, until one fails every time. The finding gets this case, or else the last one.
 
-    ``seconds``: the time for all tries together. ``tell``: called with a text about what is being done.
+    ``seconds``: the time for all tries together. ``show``: called with a text about what is being done.
     """
     finding = trial.finding
     until = time.monotonic() + seconds
@@ -216,7 +216,7 @@ def _confirm(trial: Trial, cases: Sequence[CaseMessages], seconds: float, tell: 
         for _ in range(FIRM_TRIES):
             if finding.tries and (time.monotonic() > until or not trial.has_time):
                 break  # each try may take seconds, and the time is up
-            tell(f"confirming: {finding.title}")
+            show(f"confirming: {finding.title}")
             finding.reproduced += trial.fails(messages, trial.target.patience)
             finding.tries += 1
             if not finding.confirmed and messages is not cases[-1]:
@@ -236,14 +236,14 @@ def _confirm(trial: Trial, cases: Sequence[CaseMessages], seconds: float, tell: 
 
 def _candidates(finding: CampaignFinding, history: CaseMessages) -> Iterator[CaseMessages]:
     """Yield cases to try on fresh targets, one after the other. The first one that fails is then reduced."""
-    if finding.kind in COST_KINDS:  # most have a single cause: a large message that grows when it is unpacked
-        growing = tuple(filter(grows, finding.messages))
+    if finding.kind in COST_KINDS:  # most have a single cause: a large message that is_bomb when it is unpacked
+        growing = tuple(filter(is_bomb, finding.messages))
         yield from ((message,) for message in sorted(growing, key=len, reverse=True)[:4])
         yield growing
     yield finding.messages
     yield finding.messages
     if finding.kind not in FATAL_KINDS:  # a target that writes all the time may already be ahead of the case's versions
-        yield raise_numbers(finding.messages, AHEAD)
+        yield raise_numbers(finding.messages, VERSION_LEAD)
     yield history
 
 
@@ -390,7 +390,7 @@ class Trial:
         """Wait for a failure after the case, and look every few seconds: a hang or a failing check shows no earlier."""
         until = time.monotonic() + self.waits
         # a check may need the members to be dead
-        seconds = waiting.LONGEST_DYING if self.finding.deviations and ends_lives(messages) else LOOK_EVERY
+        seconds = waiting.LONGEST_DYING if self.finding.deviations and ends_lives(messages) else PROBE_INTERVAL
         while True:
             left = max(until - time.monotonic(), 0.0)
             if left > seconds:  # an early request might meet another bug first
@@ -401,7 +401,7 @@ class Trial:
                 failure = self.target.classifier.check_failure()
             if failure or left <= seconds:
                 return failure
-            seconds = LOOK_EVERY
+            seconds = PROBE_INTERVAL
 
     def _wait(self, seconds: float, patience: float | None) -> Failure | None:
         """Give the target time to fail. As in a campaign, the user's check then makes a request to the application."""

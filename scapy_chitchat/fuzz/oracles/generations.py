@@ -101,7 +101,7 @@ def changed_from_outside(
         lasting = [op for op in old.values() if not DeletionStatus[op.status].is_collectable]
         real = [op for op in lasting if (op.key, op.value, op.version) not in planted]
         claimed = {section.node.last_gc_version for section in _sections_about(own, messages)}
-        if now.last_gc_version in claimed and target.ask_about(own).lacks(own, real):
+        if now.last_gc_version in claimed and target.ask_about(own).is_missing_any(own, real):
             yield catalogue.OWN_DROPPED
 
 

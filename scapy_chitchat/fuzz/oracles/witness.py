@@ -62,8 +62,8 @@ class Witness:
     def _gossip(self, target: Target) -> None:
         """Send the target the next heartbeat and the key-values that it is missing, and then refresh its view."""
         self._heartbeat += 1
-        held = target.view.generations.get(self._id)
-        since = held.max_version if held else 0
+        copy = target.view.generations.get(self._id)
+        since = copy.max_version if copy else 0
         newer = sorted((op for op in self._keys.values() if op.version > since), key=lambda op: op.version)
         delta = section(self._id, newer, from_version_excluded=since) if newer else []
         target.tell(encode(syn_ack([entry(self._id, self._heartbeat, 0, self._version)], delta)))
@@ -91,22 +91,22 @@ class Witness:
 
     def _differences(self, target: Target, wanted: Wanted = lambda group: True) -> Iterator[Failure]:
         """Yield a failure for each error in the target's copy of the witness. Having no copy isn't an error."""
-        held = target.view.generations.get(self._id)
-        if held is None:
+        copy = target.view.generations.get(self._id)
+        if copy is None:
             return
-        if held.heartbeat > self._heartbeat + FAR:
+        if copy.heartbeat > self._heartbeat + FAR:
             yield HEARTBEAT
-        elif held.heartbeat > self._heartbeat:
+        elif copy.heartbeat > self._heartbeat:
             yield KEPT_ALIVE
-        if held.max_version > self._version + FAR:
+        if copy.max_version > self._version + FAR:
             yield VERSION
-        elif held.max_version < self._version:
+        elif copy.max_version < self._version:
             yield IGNORED
-        if held.last_gc_version > self._version + FAR:
+        if copy.last_gc_version > self._version + FAR:
             yield COLLECTED
         keys = target.view.keys(self._id)
         are_keys_missing = wanted(DROPPED.group) and bool(self._keys.keys() - keys.keys())
-        if are_keys_missing and target.ask_about(self._id).lacks(self._id, self._keys.values()):
+        if are_keys_missing and target.ask_about(self._id).is_missing_any(self._id, self._keys.values()):
             yield DROPPED
         if any(key not in self._keys or op.value != _value_of(op.version) for key, op in keys.items()):
             yield WRITTEN

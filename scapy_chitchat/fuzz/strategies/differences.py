@@ -15,11 +15,11 @@ _CONTEXT = 12
 _MISSING = object()
 
 
-def quoted(text: str, most: int = LONGEST) -> str:
+def quoted(text: str, max_length: int = LONGEST) -> str:
     """Quote a string. If it is too long, cut out the middle and add its size."""
     quote = "'" if '"' in text else '"'
-    size = f" ({len(text.encode()):,} bytes)" if len(text) > most else ""
-    return f"{quote}{without_middle(text, most)}{quote}{size}"
+    size = f" ({len(text.encode()):,} bytes)" if len(text) > max_length else ""
+    return f"{quote}{without_middle(text, max_length)}{quote}{size}"
 
 
 def difference(real: str, wrong: str) -> str:
@@ -30,14 +30,14 @@ def difference(real: str, wrong: str) -> str:
         path = ""
     if path:
         return f"{path} is {_shown(new)} instead of {_shown(old)}"
-    start = max(0, _equal_length(real, wrong) - _CONTEXT)
+    start = max(0, _common_prefix_length(real, wrong) - _CONTEXT)
     if min(len(real), len(wrong)) <= LONGEST or not start:
         return ""
-    end = max(0, _equal_length(real[start:][::-1], wrong[start:][::-1]) - _CONTEXT)
+    end = max(0, _common_prefix_length(real[start:][::-1], wrong[start:][::-1]) - _CONTEXT)
     return f"{quoted(wrong[start : len(wrong) - end])} replaces {quoted(real[start : len(real) - end])}"
 
 
-def _equal_length(one: str, other: str) -> int:
+def _common_prefix_length(one: str, other: str) -> int:
     length = min(len(one), len(other))
     return next((index for index in range(length) if one[index] != other[index]), length)
 

@@ -52,24 +52,24 @@ def ack(delta: Iterable[DeltaItem], version: int = 0) -> Ack:
     return Ack(version, delta=tuple(delta))
 
 
-def key_values(draw: Draw, most: int, after: int = 0) -> list[Change]:
+def key_values(draw: Draw, max_count: int, after: int = 0) -> list[Change]:
     """Return up to ``max_count`` key-values with increasing versions above ``after``, as a real node would."""
     changes: list[Change] = []
     version = after
-    for _ in range(draw.below(most + 1)):
+    for _ in range(draw.below(max_count + 1)):
         version = min(version + draw.between(1, 3), MAX_U64)
         changes.append(key_value(draw, version))
     return changes
 
 
-def jumping_key_values(draw: Draw, most: int, after: int = 0) -> list[Change]:
+def jumping_key_values(draw: Draw, max_count: int, after: int = 0) -> list[Change]:
     """Return up to ``max_count`` changes whose versions mostly increase from ``after``, but sometimes jump.
 
     A node may ignore a section that ends below its highest version, so we usually add a final change that reaches it.
     """
     changes: list[Change] = []
     version = highest = after
-    for _ in range(draw.between(1, most)):
+    for _ in range(draw.between(1, max_count)):
         if draw.chance(25):
             version = draw.near(draw.between(after, highest) if highest - after < 2**47 else highest)
             changes.append(SetMaxVersionOp(version))

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 
 from scapy_chitchat.fuzz.strategies.registry import CaseMessages
 
-NEXT = 1000
+PACKET_GAP_NS = 1000
 """Nanoseconds between two packets of a capture that are sent without a pause."""
 
 
@@ -60,7 +60,7 @@ def with_times(messages: Iterable[bytes], start: int) -> Iterator[tuple[int, byt
             start += round(message.seconds * 10**9)
         else:
             yield start, message
-            start += NEXT
+            start += PACKET_GAP_NS
 
 
 def with_pauses(packets: Iterable[tuple[int, bytes]]) -> CaseMessages:

@@ -50,7 +50,7 @@ class Wrong(NamedTuple):
     """True if only a campaign sends it, because the cases of ``fuzz generate`` must stay the same."""
 
 
-def _all(fault: Fault, *texts: object) -> Iterator[Wrong]:
+def _with_fault(fault: Fault, *texts: object) -> Iterator[Wrong]:
     return (Wrong(str(text), fault) for text in texts)
 
 
@@ -65,10 +65,10 @@ def _within(name: object, before: str, wrong: Iterable[Wrong], after: str = "") 
 
 def wrong_values(value: str, depth: int = 0) -> Iterator[Wrong]:
     """Yield wrong values for a real one. For each fault of a part, the most telling value comes first."""
-    yield from _all("malformed", GARBAGE, "")
+    yield from _with_fault("malformed", GARBAGE, "")
     separator = next((each for each in ",;| \n" if each in value.strip()), "")
     if (parsed := _json_container(value)) is not None:
-        yield from _all("malformed", value[:-1], "[" * 10_000)
+        yield from _with_fault("malformed", value[:-1], "[" * 10_000)
         yield from _json(parsed, depth)
     elif separator and depth < DEEPEST:
         yield from parts(value, separator, depth)
@@ -77,7 +77,7 @@ def wrong_values(value: str, depth: int = 0) -> Iterator[Wrong]:
     elif _NUMBER.fullmatch(value):
         yield from _number(value)
     elif has_host(value) and not re.search("[=@]", value):
-        yield from _extra(_all("other", *_not_ascii(value)))
+        yield from _extra(_with_fault("other", *_not_ascii(value)))
     elif (separator := next((each for each in "=@:/.-_" if each in value), "")) and depth < DEEPEST:
         yield from _word(value)
         yield from parts(value, separator, depth)
@@ -85,17 +85,17 @@ def wrong_values(value: str, depth: int = 0) -> Iterator[Wrong]:
         yield from _word(value)
         if number := re.fullmatch(r"(\D*)(\d{1,20})(\D*)", value, re.ASCII):  # such as v2 or 512MB
             before, digits, after = number.groups()
-            yield from _all("malformed", digits, before + after)
-            yield from _within("unit", digits, _all("malformed", GARBAGE))
+            yield from _with_fault("malformed", digits, before + after)
+            yield from _within("unit", digits, _with_fault("malformed", GARBAGE))
             yield from _within("number", before, wrong_values(digits), after)
 
 
 def _number(value: str) -> Iterator[Wrong]:
     number = float(value) if "." in value else int(value)
-    yield from _all("small", 0, 1, -1, -(2**63))
-    yield from _all("large", *LARGE_NUMBERS, 1e308)
-    yield from _all("other", number - 1, number + 1, number * 2)
-    yield from _all("malformed", "NaN", "inf", 0.5, 2**64, f" {value}")
+    yield from _with_fault("small", 0, 1, -1, -(2**63))
+    yield from _with_fault("large", *LARGE_NUMBERS, 1e308)
+    yield from _with_fault("other", number - 1, number + 1, number * 2)
+    yield from _with_fault("malformed", "NaN", "inf", 0.5, 2**64, f" {value}")
 
 
 def _not_ascii(value: str) -> tuple[str, ...]:
@@ -105,9 +105,9 @@ def _not_ascii(value: str) -> tuple[str, ...]:
 
 
 def _word(value: str) -> Iterator[Wrong]:
-    yield from _all("other", *_not_ascii(value), value.swapcase(), f"{value} ")
-    yield from _all("small", value[:-1], GARBAGE * len(value), "0" * len(value))
-    yield from _all("large", value + GARBAGE * 300, value + GARBAGE * 10_000)
+    yield from _with_fault("other", *_not_ascii(value), value.swapcase(), f"{value} ")
+    yield from _with_fault("small", value[:-1], GARBAGE * len(value), "0" * len(value))
+    yield from _with_fault("large", value + GARBAGE * 300, value + GARBAGE * 10_000)
     for resized in with_other_lengths(value):
         yield Wrong(resized, "small" if len(resized) < len(value) else "large", "/length", is_extra=True)
 
@@ -115,11 +115,11 @@ def _word(value: str) -> Iterator[Wrong]:
 def _address(address: re.Match[str]) -> Iterator[Wrong]:
     scheme, host, port, path = (address[name] or "" for name in ("scheme", "host", "port", "path"))
     ending = f":{port}{path}" if port else path
-    yield from _all("malformed", host + ending if scheme else f"http://{host}{ending}")
-    hosts = (*_all("malformed", GARBAGE, ""), *_all("other", "[::1]", "::1", "localhost", "127.66.0.1"))
-    yield from _within("host", scheme, (*hosts, *_extra(_all("large", *_not_ascii(host)))), ending)
-    ports = (*_all("absent", "", ":"), *_all("malformed", ":65536", ":-1", f":{GARBAGE}", ":9:9"))
-    ports += (*_all("small", ":0"), *_all("large", ":65535"))
+    yield from _with_fault("malformed", host + ending if scheme else f"http://{host}{ending}")
+    hosts = (*_with_fault("malformed", GARBAGE, ""), *_with_fault("other", "[::1]", "::1", "localhost", "127.66.0.1"))
+    yield from _within("host", scheme, (*hosts, *_extra(_with_fault("large", *_not_ascii(host)))), ending)
+    ports = (*_with_fault("absent", "", ":"), *_with_fault("malformed", ":65536", ":-1", f":{GARBAGE}", ":9:9"))
+    ports += (*_with_fault("small", ":0"), *_with_fault("large", ":65535"))
     yield from _within("port", scheme + host, ports, path)
 
 
@@ -131,9 +131,11 @@ def parts(value: str, separator: str, depth: int = 0, first: int = 0) -> Iterato
     def joined(*texts: str) -> str:
         return separator.join((*kept, *texts))
 
-    yield from _all("absent", *(joined(*rest[:count]) for count in range(1, min(len(rest), MAX_PARTS))), joined("", ""))
-    yield from _all("other", joined(*rest, *rest), joined(*reversed(rest)), joined(*rest, ""))
-    yield from _all("large", joined(*rest[:1] * 300))
+    yield from _with_fault(
+        "absent", *(joined(*rest[:count]) for count in range(1, min(len(rest), MAX_PARTS))), joined("", "")
+    )
+    yield from _with_fault("other", joined(*rest, *rest), joined(*reversed(rest)), joined(*rest, ""))
+    yield from _with_fault("large", joined(*rest[:1] * 300))
     shapes = set()
     for index, item in enumerate(rest):
         shape = re.sub(r"\d+", "0", item) if separator in ",;|" else index  # the items of a list are read alike
@@ -158,26 +160,26 @@ def _dumps(value: Any) -> str:
 def _json(value: Any, depth: int) -> Iterator[Wrong]:
     """Yield wrong JSON texts for a parsed value."""
     others: tuple[object, ...] = (None, GARBAGE, 0, [], {})
-    yield from _all("malformed", *(_dumps(other) for other in others if type(other) is not type(value)))
+    yield from _with_fault("malformed", *(_dumps(other) for other in others if type(other) is not type(value)))
     if isinstance(value, bool):
-        yield from _all("other", _dumps(not value))
+        yield from _with_fault("other", _dumps(not value))
     elif isinstance(value, int | float):
         # "NaN" and "inf" aren't valid JSON
         yield from (wrong for wrong in _number(str(value)) if wrong.text[-1].isdigit())
     elif isinstance(value, str):
         yield from (wrong._replace(text=_dumps(wrong.text)) for wrong in wrong_values(value, depth + 1))
     elif isinstance(value, list):
-        yield from _all("small", "[]", _dumps(value[:1]))
-        yield from _all("other", _dumps(value * 2), _dumps(value[::-1]))
-        yield from _all("large", _dumps(value[:1] * 300))
-        yield from _json_parts(value, _unlike(value), depth)
+        yield from _with_fault("small", "[]", _dumps(value[:1]))
+        yield from _with_fault("other", _dumps(value * 2), _dumps(value[::-1]))
+        yield from _with_fault("large", _dumps(value[:1] * 300))
+        yield from _json_parts(value, _distinct_shapes(value), depth)
     elif isinstance(value, dict):
-        yield from _all("small", "{}")
-        yield from _all("other", _dumps({**value, GARBAGE: 0}))
+        yield from _with_fault("small", "{}")
+        yield from _with_fault("other", _dumps({**value, GARBAGE: 0}))
         yield from _json_parts(value, list(value), depth)
 
 
-def _unlike(items: list[Any]) -> list[int]:
+def _distinct_shapes(items: list[Any]) -> list[int]:
     """Return the places of the items that differ from those before them in more than numbers and field order."""
     places: dict[str, int] = {}
     for place, item in enumerate(items):

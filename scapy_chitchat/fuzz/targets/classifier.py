@@ -53,13 +53,13 @@ class Classifier:
         launcher, patience = self._launcher, patience or self._prober.patience
         if not launcher.check:
             return None
-        until = time.monotonic() + patience
+        deadline = time.monotonic() + patience
         times = 0
         while why := launcher.run_check(max(patience, launcher.start_timeout)):
             times += 1
             if failure := self.failure():
                 return failure
-            if times > 1 and time.monotonic() >= until:
+            if times > 1 and time.monotonic() >= deadline:
                 log = f"{launcher.log_text()}\nthe check failed: {why}\n"
                 return replace(CHECK_FAILS, stderr=log.lstrip())
             time.sleep(CHECK_AGAIN)
@@ -90,8 +90,8 @@ class Classifier:
         """Wait until the whole panic is in the log. Rust pauses between a backtrace's heading and its frames."""
         process.wait(PANIC_SECONDS)
         if self._launcher.backtraces and process.exit_code is None:
-            until = time.monotonic() + BACKTRACE_SECONDS
-            while process.stderr().rstrip().endswith("stack backtrace:") and time.monotonic() < until:
+            deadline = time.monotonic() + BACKTRACE_SECONDS
+            while process.stderr().rstrip().endswith("stack backtrace:") and time.monotonic() < deadline:
                 time.sleep(PANIC_SECONDS)
             process.log.await_quiet(BACKTRACE_SECONDS)
 

@@ -38,9 +38,9 @@ class NodePort:
 
     def require_free(self) -> None:
         """Raise TargetDownError if the port is in use. A node that was just ended gets time to release it."""
-        until = time.monotonic() + (RELEASE_SECONDS if self._was_used else 0.0)
+        deadline = time.monotonic() + (RELEASE_SECONDS if self._was_used else 0.0)
         while self._is_taken():
-            if time.monotonic() >= until:
+            if time.monotonic() >= deadline:
                 raise self._taken_error()
             time.sleep(0.002)
         self._was_used = True

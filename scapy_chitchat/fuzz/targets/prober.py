@@ -37,7 +37,7 @@ from scapy_chitchat.wire.protocol import MessageType
 PATIENCE = 5.0
 """Seconds without an answer that are a failure, by default."""
 
-ASK_AGAIN, LONGEST_PAUSE = 0.25, 1.0
+ASK_AGAIN, MAX_ASK_INTERVAL = 0.25, 1.0
 """Seconds after which a probe is repeated. The time doubles with each probe, up to the second number."""
 
 ANSWER_TRIES = 8
@@ -116,7 +116,7 @@ class Prober:
             if self._has_crashed():
                 return None
             self._version = next(self._versions)
-            pause = min(pause * 2, LONGEST_PAUSE)
+            pause = min(pause * 2, MAX_ASK_INTERVAL)
         return None
 
     def ask_all(self) -> View:

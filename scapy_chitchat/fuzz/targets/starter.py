@@ -77,11 +77,11 @@ class Starter:
     def _first_answer(self) -> bytes:
         """Wait until the node answers a probe, and return the answer. Raises TargetDownError."""
         launcher = self._launcher
-        until = time.monotonic() + (launcher.start_timeout if launcher.command else self._prober.patience)
+        deadline = time.monotonic() + (launcher.start_timeout if launcher.command else self._prober.patience)
         while (answer := self._prober.ask(START_ASK if launcher.command else ASK_AGAIN)) is None:
             launcher.require_running()
             self.while_starting()
-            if time.monotonic() > until:
+            if time.monotonic() > deadline:
                 raise TargetDownError(self._why_no_first_answer())
         return answer
 
@@ -108,9 +108,9 @@ class Starter:
             neighbour._join(self._launcher, self._prober.context)
         entries = [neighbour._own_entry() for neighbour in neighbours]
         self._prober.members_joined(map(id_of, entries))
-        until = time.monotonic() + self._launcher.start_timeout
+        deadline = time.monotonic() + self._launcher.start_timeout
         while not self._prober.ask_all().holds(entries):
-            if time.monotonic() > until:
+            if time.monotonic() > deadline:
                 raise TargetDownError(
                     "the other nodes did not join the node under test: check that the command uses {seed}"
                 )
@@ -133,13 +133,13 @@ class Starter:
         if not launcher.check:
             return
         require_startable(launcher.check, "the check")
-        until = time.monotonic() + launcher.start_timeout
+        deadline = time.monotonic() + launcher.start_timeout
         times = 0
         while why := launcher.run_check(launcher.start_timeout):
             times += 1  # a check that hangs once uses up the time
             launcher.require_running("its check passed")
             self.while_starting()
-            if times > 1 and time.monotonic() > until:
+            if times > 1 and time.monotonic() > deadline:
                 raise TargetDownError(
                     f"the check did not pass within {launcher.start_timeout:g} s: {why}; fix it, or give the node "
                     "more time with --start-timeout"

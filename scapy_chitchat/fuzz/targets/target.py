@@ -42,7 +42,7 @@ from scapy_chitchat.records.identity import ChitchatId
 from scapy_chitchat.replay.remote_addresses import names_elsewhere
 from scapy_chitchat.util.arguments import check_number, check_type
 
-AT_A_TIME = 25
+PLAY_BATCH = 25
 """The number of messages of members after which the node has to answer. Each may cost it a large answer."""
 
 Wanted = Callable[[str], bool]
@@ -239,10 +239,10 @@ class Target(TargetLook):
     def play(self, messages: Sequence[bytes]) -> None:
         """Send messages of played members, without pauses. The members live on until a later call ends their lives."""
         current = self.pulse.follow(messages)
-        while some := tuple(islice(current, AT_A_TIME)):
+        while some := tuple(islice(current, PLAY_BATCH)):
             self.send(some)
             self.pulse.beat()
-            if len(some) == AT_A_TIME and self.prober.ask(self.patience) is None:
+            if len(some) == PLAY_BATCH and self.prober.ask(self.patience) is None:
                 return
 
     def tell(self, data: bytes) -> None:

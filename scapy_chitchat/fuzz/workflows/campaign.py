@@ -89,10 +89,12 @@ class Campaign:
         self._captured = captured
         self._explorer = explorer
         self._names = tuple(dict.fromkeys(plan.strategies or STRATEGIES))
-        self._others = [name for name in self._names if name != KEYS]
+        self._crate_strategies = [name for name in self._names if name != KEYS]
         """The strategies that attack chitchat rather than the application."""
         self._findings = Findings(target, plan, self.progress, self.folder, self._show)
-        self._sender = BatchSender(target, self._start, self._findings, self._others, corpus or Corpus(), explorer)
+        self._sender = BatchSender(
+            target, self._start, self._findings, self._crate_strategies, corpus or Corpus(), explorer
+        )
 
     @property
     def untried(self) -> list[str]:
@@ -114,15 +116,15 @@ class Campaign:
         self._begin()
         with ExitStack() as opened:
             queue = None
-            if self._others and self.plan.cases is None:  # its process starts while the application is tested
+            if self._crate_strategies and self.plan.cases is None:  # its process starts while the application is tested
                 queue = opened.enter_context(closing(self._sender.queue(sys.maxsize)))
             while self.plan.cases != 0 and not (self.progress.cases and self._is_over()):
                 start, length = self.progress.seconds, self._period()
                 if KEYS in self._names:
                     self._test_application(start + length)
-                if not self._others and (self.plan.seconds or self.progress.seconds < start + length):
+                if not self._crate_strategies and (self.plan.seconds or self.progress.seconds < start + length):
                     break
-                if self._others and not (self.progress.cases and self._is_over()):
+                if self._crate_strategies and not (self.progress.cases and self._is_over()):
                     cases = sys.maxsize if self.plan.cases is None else self.plan.cases - self.progress.cases
                     queue = queue or opened.enter_context(closing(self._sender.queue(cases)))
                     self._test_crate(queue, start + length)
@@ -178,16 +180,16 @@ class Campaign:
         """Run the tests of the strategy ``keys`` in its share of the campaign's time up to ``end``."""
         plan, progress = self.plan, self.progress
         if self.keys is None:
-            most = plan.cases // 2 if plan.cases is not None and self._others else plan.cases
+            most = plan.cases // 2 if plan.cases is not None and self._crate_strategies else plan.cases
             start = partial(self._start, checks_state=False)
             is_patient = self.is_patient or most is None
             self.keys = KeySearch(
                 self.target, start, self._findings, most, is_patient=is_patient, captured=self._captured
             )
         search, sent = self.keys, self.keys.schedule.sent
-        goes_on = not self._others or (CRATE in plan.known.patterns and plan.cases is None)
+        goes_on = not self._crate_strategies or (CRATE in plan.known.patterns and plan.cases is None)
         self._scheduler = Scheduler(
-            search, self.target, self._findings, end - progress.seconds, is_alone=not self._others
+            search, self.target, self._findings, end - progress.seconds, is_alone=not self._crate_strategies
         )
         has_tested = True
         while has_tested:

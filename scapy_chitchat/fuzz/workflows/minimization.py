@@ -44,14 +44,14 @@ class Minimization:
         """The node's late keys, if no cause can be proven because the case's members were simulated without them."""
         self._target = target
 
-    def run(self, seconds: float, tell: Callable[[str], None]) -> None:
-        """Reduce the case for ``seconds``, or one try. ``tell``: gets what is being done. Raises TargetDownError."""
+    def run(self, seconds: float, show: Callable[[str], None]) -> None:
+        """Reduce the case for ``seconds``, or one try. ``show``: gets what is being done. Raises TargetDownError."""
         target, started = self._target, time.monotonic()
         trial = Trial(target, self.finding)
         trial.start()
         trial.require_check()
         deadline = started + seconds
-        tell("waiting for the application's timers")
+        show("waiting for the application's timers")
         others: list[Failure] = []
         try:
             first_try = next(patient_trials(target, self.finding)).seconds + target.patience
@@ -66,11 +66,11 @@ class Minimization:
             self.finding = structs.replace(failing, reproduced=1, tries=1, unfinished=not failing.cause)
         if not self.finding.deviations:
             left = max(deadline - time.monotonic(), 0.0)
-            narrow_finding(self.finding, target, (), left, tell, left + CONFIRM_SECONDS + target.start_seconds)
+            narrow_finding(self.finding, target, (), left, show, left + CONFIRM_SECONDS + target.start_seconds)
         elif failing:
             try:
                 with target.waiter.until(deadline):
-                    self._find_cause(tell)
+                    self._find_cause(show)
             except TimeUpError:
                 self.seconds_needed = 0 if self.finding.cause else self._estimate(seconds)
         else:
@@ -92,9 +92,9 @@ class Minimization:
         searches = 1 + MAX_CULPRITS if self.finding.deviations else 1
         return 10 * math.ceil((spent + searches * (tries * one_try + control)) / 10)
 
-    def _find_cause(self, tell: Callable[[str], None]) -> None:
+    def _find_cause(self, show: Callable[[str], None]) -> None:
         if not self.finding.cause:
-            search = StoredCaseSearch(self.finding, self._target, tell)
+            search = StoredCaseSearch(self.finding, self._target, show)
             try:
                 search.run()
             finally:
@@ -102,12 +102,12 @@ class Minimization:
                 self.needs_several = search.needs_several
                 self.missing_keys = search.missing_keys
         counted = copy(self.finding)  # if the time runs out, the failure that was just seen still counts
-        confirm_finding(counted, self._target, CONFIRM_SECONDS, tell)
+        confirm_finding(counted, self._target, CONFIRM_SECONDS, show)
         if counted.reproduced:
             self.finding = counted
 
     @property
-    def lacks_control(self) -> bool:
+    def has_no_control(self) -> bool:
         """True if the cause can never be proven, because the case has no plain member to use as a control."""
         return bool(self.finding.deviations) and not plain_members(self.finding)
 

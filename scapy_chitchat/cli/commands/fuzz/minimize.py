@@ -68,7 +68,7 @@ def minimize(
         return 0
     print(printable(finding.title), *finding.details, f"before: {stored.extent}; after: {finding.extent}", sep="\n")
     print(f"failed {finding.reproduced} of {counted(finding.tries, 'time')}" if finding.tries else finding.repetitions)
-    if finding.unfinished and minimization.lacks_control:
+    if finding.unfinished and minimization.has_no_control:
         print("the case has no normal member to use as a control: use fuzz run to find this failure again")
     elif minimization.missing_keys:
         missing = printable(", ".join(minimization.missing_keys))

@@ -56,7 +56,7 @@ def reproduce(
         print(f"{printable(finding.title)} ({one_line(finding.folder)})", flush=True)
         try:
             with closing(options.target(finding, timeout)) as target:
-                failing += _fails(target, finding, tries if target.command else 1)
+                failing += _replay_and_report(target, finding, tries if target.command else 1)
         except TargetDownError as error:
             complain(str(error))
             unchecked += 1
@@ -79,7 +79,7 @@ def _findings_in(folder: Path, options: RetryOptions) -> list[CampaignFinding]:
     return failing or [options.read(folder)]
 
 
-def _fails(target: Target, finding: CampaignFinding, tries: int) -> bool:
+def _replay_and_report(target: Target, finding: CampaignFinding, tries: int) -> bool:
     """Replay a case, print each try, and return True if it failed. Raises TargetDownError if a pass proves nothing."""
     status = StatusLine(lambda: "  waiting for the application's timers")
     if (seconds := seconds_to_pass(target, finding)) > MINUTE:

@@ -188,47 +188,47 @@ def run(options: TargetOptions, cases: CaseOptions, corpus_options: CorpusOption
     status = StatusLine(lambda: status_line(campaign))
     explorer = corpus_options.explorer(target, corpus)
     campaign = Campaign(target, plan, folder, status.update, captured, corpus, explorer, complain)
-    code, trouble = _run_to_end(campaign, explorer)
+    code, problem = _run_to_end(campaign, explorer)
     text = fitted([*summary(campaign), *(lines_reached(explorer) if explorer else ())])
     if not campaign.progress.findings:
         with suppress(OSError):  # the folder may contain other files by now
             folder.rmdir()
-    report = Report.of(campaign, trouble)
+    report = Report.of(campaign, problem)
     try:  # write the files first, because the terminal may be gone
         reports.write(report)
         if campaign.progress.findings:
             write_whole(folder / "report.txt", f"{text}\n".encode())
     except OSError as error:
-        code, trouble = TOOL_FAILED, explain_error(error)
+        code, problem = TOOL_FAILED, explain_error(error)
     status.clear()
     if reports.json:
         print(harmless_json(msgspec.json.encode(report)).decode())
-    elif report.cases or not trouble:
+    elif report.cases or not problem:
         print(text)
-    if trouble:
-        complain(trouble)
+    if problem:
+        complain(problem)
     if code == 0 and any(finding.fails for finding in report.findings):
         return BAD_INPUT
-    return code or (NO_TARGET if trouble else 0)
+    return code or (NO_TARGET if problem else 0)
 
 
 def _run_to_end(campaign: Campaign, explorer: Explorer | None) -> tuple[int, str]:
     """Run a campaign, and clean up. Return an exit code (0 unless we were stopped or crashed) and any error message."""
     code = 0
-    trouble = ""
+    problem = ""
     try:
         campaign.run()
     except KeyboardInterrupt:
         code = INTERRUPTED
     except (TargetDownError, ProfileError) as error:
-        trouble = str(error)
+        problem = str(error)
     except Exception as error:
-        code, trouble = TOOL_FAILED, explain_error(error)
+        code, problem = TOOL_FAILED, explain_error(error)
     finally:
         campaign.target.close()
         if explorer:
             explorer.coverage.close()
-    return code, trouble
+    return code, problem
 
 
 COMMAND = Command(
