@@ -48,9 +48,12 @@ class Panic(NamedTuple):
 
     @property
     def place(self) -> str:
-        """File and line, as ``chitchat-0.13.0/src/delta.rs:398``. The folders above a package differ by machine."""
-        package, source, file = self.path.rpartition("/src/")
-        return f"{package.rpartition('/')[2]}{source}{file}:{self.line}" if self.path else ""
+        """The location as ``chitchat-0.13.0/src/delta.rs:398``, without the machine-specific folders above it."""
+        if not self.path:
+            return ""
+        package_path, source_folder, file = self.path.rpartition("/src/")
+        package = package_path.rpartition("/")[2]
+        return f"{package}{source_folder}{file}:{self.line}"
 
 
 def _first_panic(log: str) -> re.Match[str] | None:
@@ -60,11 +63,16 @@ def _first_panic(log: str) -> re.Match[str] | None:
 
 def find_panic(log: str) -> Panic | None:
     """Return the first panic in the log of a Rust program, or None if there is none."""
-    if not (match := _first_panic(log)):
+    match = _first_panic(log)
+    if not match:
         return None
-    found = match.groupdict()
-    text = found.get("text") or (found.get("quoted") or "").partition("\\n")[0].replace('\\"', '"')
-    return Panic(found.get("file", ""), int(found.get("line", 0)), text.strip().partition("\n")[0])
+    fields = match.groupdict()
+    text = fields.get("text")
+    if not text:  # the message may be inside a quoted string instead, with its newlines and quotes escaped
+        quoted = fields.get("quoted") or ""
+        text = quoted.partition("\\n")[0].replace('\\"', '"')
+    first_line = text.strip().partition("\n")[0]
+    return Panic(fields.get("file", ""), int(fields.get("line", 0)), first_line)
 
 
 _FRAME = re.compile(r"^\s+at (?P<file>.+?\.rs):(?P<line>\d+)", re.MULTILINE)
@@ -76,26 +84,37 @@ def is_in_rusts_library(path: str) -> bool:
 
 
 def caller_in(log: str) -> Panic | None:
-    """Return the first panic with the place from which Rust's library was called, if a backtrace shows it, or None."""
-    if not ((match := _first_panic(log)) and is_in_rusts_library(match.groupdict().get("file") or "")):
+    """If the first panic is inside Rust's standard library, return the caller's location from the backtrace."""
+    match = _first_panic(log)
+    if not match:
         return None
-    frames = (frame for frame in _FRAME.finditer(log, match.end()) if not is_in_rusts_library(frame["file"]))
-    frame = next((each for each in frames if "/rustc/" not in each["file"]), None)
-    return Panic(frame["file"].removeprefix("./"), int(frame["line"]), "") if frame else None
+    panic_file = match.groupdict().get("file") or ""
+    if not is_in_rusts_library(panic_file):
+        return None
+    for frame in _FRAME.finditer(log, match.end()):
+        file = frame["file"]
+        if not is_in_rusts_library(file) and "/rustc/" not in file:
+            return Panic(file.removeprefix("./"), int(frame["line"]), "")
+    return None
 
 
 def excerpt(log: str, size: int) -> str:
-    """Return ``size`` characters of a log: those around its first panic, or else the last."""
-    match = _first_panic(log)
-    start = min(match.start() - size // 8 if match else len(log), len(log) - size)
-    return log[max(start, 0) :][:size]
+    """Return ``size`` characters of a log, from shortly before its first panic, or else from its end."""
+    start = len(log) - size
+    if match := _first_panic(log):
+        start = min(start, match.start() - size // 8)
+    start = max(start, 0)
+    return log[start : start + size]
 
 
-def last_lines(log: str, most: int = 30) -> list[str]:
-    """Return some lines of a log for a terminal: from just before its first panic on, or else its end."""
-    lines, match = log.strip("\n").splitlines(), _first_panic(log.strip("\n"))
-    first = max(0, match.string.count("\n", 0, match.start()) - 3) if match else -most
-    return [line[:400] for line in lines[first:][:most]]
+def last_lines(log: str, max_lines: int = 30) -> list[str]:
+    """Return a few lines of a log for display, from just before its first panic, or else from its end."""
+    log = log.strip("\n")
+    first = -max_lines
+    if match := _first_panic(log):
+        panic_line = log.count("\n", 0, match.start())
+        first = max(0, panic_line - 3)
+    return [line[:400] for line in log.splitlines()[first:][:max_lines]]
 
 
 _CRASHES = {
@@ -106,12 +125,18 @@ _LAST_WORDS = re.compile(r"^(?:Error|fatal runtime error): ([^:\"'`({,\n]+)", re
 
 
 def crash_reason(log: str) -> str:
-    """Return why a Rust program has ended without a panic, in words that are the same each time; empty if unknown."""
+    """Return why a Rust program exited without a panic, or an empty string if the log doesn't say.
+
+    The reason becomes part of the failure's group, so it has to be the same every time. That is why numbers are masked,
+    and why it stops at the first colon or quote: what follows may be data from a case.
+    """
     for words, reason in _CRASHES.items():
         if words in log:
             return reason
-    errors = _LAST_WORDS.findall(log)  # what follows a colon or a quote may be from a case
-    return re.sub(r"\d+", "N", errors[-1]).strip()[:60] if errors else ""
+    errors = _LAST_WORDS.findall(log)
+    if not errors:
+        return ""
+    return re.sub(r"\d+", "N", errors[-1]).strip()[:60]
 
 
 def last_words(log: str) -> str:
@@ -142,9 +167,14 @@ class NodeLog:
         return _COLOUR.sub("", text)
 
     def await_quiet(self, seconds: float) -> None:
-        """Wait until the log has stopped growing, but for no more than ``seconds``: a backtrace comes slowly."""
-        until, size = time.monotonic() + seconds, -1
-        while size != (size := self._size()) and time.monotonic() < until:
+        """Wait up to ``seconds`` for the log to stop growing, because backtraces are written slowly."""
+        deadline = time.monotonic() + seconds
+        previous_size = -1
+        while True:
+            size = self._size()
+            if size == previous_size or time.monotonic() >= deadline:
+                return
+            previous_size = size
             time.sleep(0.15)
 
     def begin_test(self) -> None:
@@ -153,12 +183,15 @@ class NodeLog:
 
     def has_panic(self) -> bool:
         """Return True if the process has logged a panic since ``begin_test``."""
+        if self._test_start is None:
+            return False
         size = self._size()
-        while self._test_start is not None and self._panic_chunk is None and self._searched < size:
-            start = max(self._searched - MAX_LOG, self._test_start)  # a panic may be logged in several writes
+        while self._panic_chunk is None and self._searched < size:
+            start = max(self._searched - MAX_LOG, self._test_start)  # overlap: a panic may span several writes
             self._searched = min(self._searched + CHUNK, size)
-            has_word = b"panic" in os.pread(self.file.fileno(), self._searched - start, start).lower()
-            if has_word and _first_panic(self._read(start, self._searched - start)):
+            length = self._searched - start
+            may_have_panic = b"panic" in os.pread(self.file.fileno(), length, start).lower()  # faster than the patterns
+            if may_have_panic and _first_panic(self._read(start, length)):
                 self._panic_chunk = start
         return self._panic_chunk is not None
 

@@ -86,17 +86,28 @@ def _descendants(pid: int) -> list[int]:
     return children + [descendant for child in children for descendant in _descendants(child)]
 
 
+def _stat_fields(stat: Path) -> list[str]:
+    """Return the fields of a /proc stat file that follow the command name, which may itself contain spaces."""
+    return stat.read_text().rpartition(")")[2].split()
+
+
 def _usage(pid: int) -> Usage | None:
-    """Return the memory and processor time of a process, or None if it has ended or the system has no /proc."""
+    """Return a process's memory and CPU time, or None if it has exited or the system has no /proc."""
     try:
         status = Path(f"/proc/{pid}/status").read_text()
-        times = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+        stat = _stat_fields(Path(f"/proc/{pid}/stat"))
     except OSError:
         return None
     sizes = {name: int(size) * 1024 for name, size in _SIZE.findall(status)}
-    if len(sizes) < 2:  # it has ended, and nobody has asked for its exit code yet
+    if len(sizes) < 2:  # a zombie has no memory left to report
         return None
-    return Usage(sizes["RSS"], sizes["HWM"], (int(times[11]) + int(times[12])) / os.sysconf("SC_CLK_TCK"))
+    user_ticks, system_ticks = int(stat[11]), int(stat[12])
+    return Usage(sizes["RSS"], sizes["HWM"], (user_ticks + system_ticks) / os.sysconf("SC_CLK_TCK"))
+
+
+def _memory(pid: int) -> int:
+    usage = _usage(pid)
+    return usage.memory if usage else 0
 
 
 _SIZE = re.compile(r"^Vm(RSS|HWM):\s+(\d+) kB$", re.MULTILINE)
@@ -204,8 +215,8 @@ class Process:
     def wants_cpu(self) -> bool:
         """Return True if a thread of the node is running or waiting for a CPU, as far as /proc shows it."""
         for stat in Path(f"/proc/{self._node_pid}/task").glob("*/stat"):
-            with suppress(OSError):  # the thread has ended
-                if stat.read_text().rpartition(")")[2].split()[:1] == ["R"]:
+            with suppress(OSError):  # the thread has exited
+                if _stat_fields(stat)[:1] == ["R"]:
                     return True
         return False
 
@@ -218,7 +229,7 @@ class Process:
     def _node_pid(self) -> int:
         """The node's process ID. Among the command's processes, we assume it is the one that uses the most memory."""
         pids = [self._process.pid, *_descendants(self._process.pid)]
-        return max(pids, key=lambda pid: (_usage(pid) or Usage(0, 0, 0.0)).memory)
+        return max(pids, key=_memory)
 
     def sockets(self) -> set[int]:
         """Return the inodes of the sockets of the process and its descendants, as far as /proc shows them."""
@@ -228,7 +239,7 @@ class Process:
                 for descriptor in Path(f"/proc/{pid}/fd").iterdir():
                     with suppress(OSError):
                         links.append(str(descriptor.readlink()))
-        return {int(link[8:-1]) for link in links if link.startswith("socket:[")}
+        return {int(link.removeprefix("socket:[").removesuffix("]")) for link in links if link.startswith("socket:[")}
 
     def terminate(self, seconds: float) -> None:
         """Send SIGTERM, which a wrapper can pass on to its node, and wait up to ``seconds`` for the process to exit."""
@@ -284,7 +295,8 @@ def run_check(command: str, seconds: float, meanwhile: Callable[[], None]) -> st
             process.wait(0.02)
         if process.exit_code is None:
             return f"it did not finish within {seconds:g} s"
-        said = last_words(process.stderr())
-        return f"it failed with {describe_exit(process.exit_code)}: {said}" if process.exit_code else ""
+        if process.exit_code == 0:
+            return ""
+        return f"it failed with {describe_exit(process.exit_code)}: {last_words(process.stderr())}"
     finally:
         process.end()

@@ -42,12 +42,14 @@ def read_cases(cases: GivenCases) -> Iterable[CampaignFinding | Case]:
         raise TypeError(f"cases must be a count, a list, or the result of read_finding, not {cases!r}")
     if not isinstance(cases, Sequence):
         return map(_case, cases)
-    if all(isinstance(each, _ITEM) for each in cases):
-        items = tuple(map(_item, cases))
-        if all(isinstance(each, Pause) for each in items):
-            return []
-        cases = [items] if pause_seconds(items) or played_members(items) else items
-    return list(map(_case, cases))
+    if not all(isinstance(item, _ITEM) for item in cases):
+        return list(map(_case, cases))
+    items = tuple(map(_item, cases))
+    if all(isinstance(item, Pause) for item in items):
+        return []
+    if pause_seconds(items) or simulated_members(items):
+        return [_case(items)]
+    return list(map(_case, items))
 
 
 def _case(given: Any) -> CampaignFinding | Case:
@@ -67,16 +69,19 @@ def _item(given: Any) -> bytes:
     return Pause(int(pause[1])) if pause else data
 
 
-def played_members(messages: Sequence[bytes]) -> set[ChitchatId]:
-    """Return the members that a case makes live by a row of heartbeats, as the strategy ``keys`` does."""
-    sent = [each for each in messages if not isinstance(each, Pause)]
-    rows = (each for each in with_grouped_heartbeats(sent) if isinstance(each, Heartbeats))
-    return {member for row in rows if row.times > 1 for member in row.members}
+def simulated_members(messages: Sequence[bytes]) -> set[ChitchatId]:
+    """Return the members that a case makes live with a series of heartbeats, as the ``keys`` strategy does."""
+    sent = [message for message in messages if not isinstance(message, Pause)]
+    members: set[ChitchatId] = set()
+    for item in with_grouped_heartbeats(sent):
+        if isinstance(item, Heartbeats) and item.times > 1:
+            members.update(item.members)
+    return members
 
 
 def as_finding(messages: CaseMessages, target: Target) -> CampaignFinding:
-    """Return a case with played members as a finding of this target, so that it can be tried like a stored one."""
-    has_pauses = any(isinstance(each, Pause) for each in messages)
+    """Wrap a case with simulated members in a finding, so that it can be replayed like a stored one."""
+    has_pauses = any(isinstance(message, Pause) for message in messages)
     items = list(_without_pulse(messages) if has_pauses else _with_guessed_pauses(messages))
     waits = 0.0
     while isinstance(items[-1], Pause):
@@ -94,18 +99,21 @@ def as_finding(messages: CaseMessages, target: Target) -> CampaignFinding:
         messages=tuple(items),
         waits=waits,
         kind="check" if target.check else "panic",
-        deviations={member.node_id: "" for member in played_members(messages)},
+        deviations={member.node_id: "" for member in simulated_members(messages)},
     )
 
 
 def _without_pulse(messages: CaseMessages) -> Iterator[bytes]:
-    """Yield a case without the heartbeats that case.py has during pauses. A trial sends those by itself."""
+    """Yield a case without the heartbeats that case.py sends during pauses, because a Trial sends its own."""
     live: tuple[ChitchatId, ...] = ()
     for step, seconds in steps_of(messages):
-        for item in with_grouped_heartbeats(step[:-1]):
-            live = item.live_after(live) if isinstance(item, Heartbeats) else live
-        is_pulse = seconds == PULSE and list(with_grouped_heartbeats(step[-1:])) == [Heartbeats(live, 1)]
-        yield from step[:-1] if is_pulse else step
+        earlier, last = step[:-1], step[-1:]
+        for item in with_grouped_heartbeats(earlier):
+            if isinstance(item, Heartbeats):
+                live = item.live_after(live)
+        # case.py writes a wait as a series of steps, each with one heartbeat for all live members and a short pause.
+        ends_with_pulse = seconds == PULSE and list(with_grouped_heartbeats(last)) == [Heartbeats(live, 1)]
+        yield from earlier if ends_with_pulse else step
         if seconds:
             yield Pause(round(1000 * seconds))
 
@@ -117,7 +125,8 @@ def _with_guessed_pauses(messages: CaseMessages) -> Iterator[bytes]:
         "CASE from case.py instead of MESSAGES",
         stacklevel=2,
     )
-    for first, row in groupby(messages, lambda each: next(with_grouped_heartbeats([each]))):
-        yield from row
-        if isinstance(first, Heartbeats):
+    # Consecutive heartbeats for the same members have equal keys, so they end up in one group.
+    for item, series in groupby(messages, lambda message: next(with_grouped_heartbeats([message]))):
+        yield from series
+        if isinstance(item, Heartbeats):
             yield Pause(round(1000 * LONGEST_JOINING))

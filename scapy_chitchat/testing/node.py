@@ -31,7 +31,7 @@ from scapy_chitchat.fuzz.workflows.reproduction import target_for, try_again
 from scapy_chitchat.replay.messages import Messages
 from scapy_chitchat.replay.pace import Pace
 from scapy_chitchat.replay.rewrite import LoopbackAddresses, Rewriting
-from scapy_chitchat.testing.given_cases import GIVEN, GivenCases, as_finding, played_members, read_cases
+from scapy_chitchat.testing.given_cases import GIVEN, GivenCases, as_finding, read_cases, simulated_members
 from scapy_chitchat.util.arguments import check_number, check_type
 from scapy_chitchat.util.text import printable
 
@@ -77,7 +77,8 @@ class NodeUnderTest:
         if "{listen}" not in command:
             raise ValueError(f"{command!r} has no {{listen}}: put it where the node's address goes")
         self._target = Target(free_address(("127.0.0.1", 0)), command, cluster_id, patience)
-        self._target.start_timeout, self._target.check = start_timeout, check
+        self._target.start_timeout = start_timeout
+        self._target.check = check
         self._findings = Path(findings)
         try:
             self._target.start()
@@ -137,11 +138,7 @@ class NodeUnderTest:
         check_type("strategies", strategies, Iterable, "a list of names")
         names = (strategies,) if isinstance(strategies, str) else tuple(strategies)
         plan = Plan(seed, names, count, stop_on_first=True, known=Known(known))
-        if capture:
-            check_type("capture", capture, (PathLike, Iterable), "a path")
-        captured = [message.data for message in read_messages(capture)] if capture else []
-        if capture and not captured:
-            raise ValueError(f"{capture} contains no chitchat messages")
+        captured = _read_capture(capture) if capture else []
         campaign = Campaign(self._target, plan, self._findings / f"{time.time_ns()}", captured=captured)
         campaign.is_patient = True
         if count is not None and count > 0:
@@ -150,38 +147,44 @@ class NodeUnderTest:
             self._target.begin_oracles()
             campaign.run_cases(self._for_campaign(given, campaign))
         if not campaign.progress.cases:
-            why = "all cases contain non-loopback addresses"
-            raise ValueError(f"nothing was sent: {why if campaign.progress.kept_back else 'there are no cases'}")
+            why = "all cases contain non-loopback addresses" if campaign.progress.kept_back else "there are no cases"
+            raise ValueError(f"nothing was sent: {why}")
         findings = [finding for finding in campaign.progress.findings if finding.fails]
         if findings:  # an assert statement would be skipped under python -O
             raise AssertionError("\n".join(map(_describe, findings)))
         return campaign.progress
 
     def _for_campaign(self, cases: Iterable[CampaignFinding | Case], campaign: Campaign) -> Iterator[Case]:
-        """Yield the cases for the campaign to send, and try findings and given cases with played members here.
+        """Yield the cases for the campaign to send. Findings and simulated members need a Trial, so they run here.
 
-        Other cases that a test has given with pauses follow once more, slowly enough for any timer.
+        At the end, the test's own cases with pauses are yielded again, slowly enough for any timer to fire.
         """
-        target, paused = self._target, []
+        target = self._target
+        to_repeat_slowly = []
         for case in cases:
             if isinstance(case, CampaignFinding):
                 try:
                     failure = self._try_stored(case)
                 except TargetDownError:
-                    target.start()
+                    target.start()  # leave a running node for the rest of the test
                     raise
                 self._assert_passes(case, campaign, failure)
-            elif case.strategy == GIVEN and played_members(case.messages) and target.may_send(case.messages):
+            elif case.strategy != GIVEN:
+                yield case
+            elif simulated_members(case.messages) and target.may_send(case.messages):
                 finding = as_finding(case.messages, target)
                 if target.oracles:  # only the campaign checks the state
                     yield case
-                self._assert_passes(finding, campaign, next(try_again(target, finding, 1, is_started=True)))
+                failure = next(try_again(target, finding, 1, is_started=True))
+                self._assert_passes(finding, campaign, failure)
             else:
-                paused += [case.messages] if case.strategy == GIVEN and _has_steps(case.messages) else []
+                if _has_steps(case.messages):
+                    to_repeat_slowly.append(case.messages)
                 yield case
-        for messages in paused:
+        for messages in to_repeat_slowly:
             known = target.ask_all().generations
-            yield Case(GIVEN, 0, 0, with_longer_pauses(as_new_generations(messages, known, self.context.receiver)))
+            renewed = as_new_generations(messages, known, self.context.receiver)
+            yield Case(GIVEN, 0, 0, with_longer_pauses(renewed))
 
     def _try_stored(self, finding: CampaignFinding) -> Failure | None:
         """Stop the running node, replay a finding on fresh ones, and return the first failure."""
@@ -191,14 +194,17 @@ class NodeUnderTest:
         cluster_id = own.context.cluster_id if own.knows_cluster else None
         own.end()
         target = target_for(finding, own.address, own.command, cluster_id, own.patience, allow_remote=False)
-        target.start_timeout, target.check = own.start_timeout, own.check
+        target.start_timeout = own.start_timeout
+        target.check = own.check
         with closing(target):
             for number, failure in enumerate(try_again(target, finding, FIRM_TRIES), 1):
-                if failure:
-                    if finding.folder and not finding.reproduced and finding.is_like(failure.group):
-                        with suppress(OSError, ValueError):  # it must not hide the failure
-                            store_reproduced(finding, 1, number)
-                    return failure
+                if not failure:
+                    continue
+                is_first_reproduction = not finding.reproduced and finding.is_like(failure.group)
+                if finding.folder and is_first_reproduction:  # record it, so that a later pass proves the fix
+                    with suppress(OSError, ValueError):  # a problem with the folder must not hide the failure
+                        store_reproduced(finding, 1, number)
+                return failure
         require_reproduced(finding)
         return None
 
@@ -237,7 +243,7 @@ class NodeUnderTest:
         """Yield one case for each capture of a finding, and then one for each message of the other captures."""
         taken_addresses = {str(self._target.address[0])}
         changes = rewriting or Rewriting(self.context.cluster_id, loopback=LoopbackAddresses(taken_addresses))
-        of_findings = [each for each in captures if isinstance(each, (str, PathLike)) and is_case_capture(Path(each))]
+        of_findings = [path for path in captures if isinstance(path, (str, PathLike)) and is_case_capture(Path(path))]
         for path in map(Path, of_findings):
             if rewriting is None and path.name == "case.pcapng" and path.with_name("finding.json").exists():
                 yield read_finding(path.parent)
@@ -245,9 +251,18 @@ class NodeUnderTest:
             times = (message.datagram.nanoseconds for message in read_messages(path))
             rewritten = (message.data for message in Messages([path], rewriting=changes, pace=Pace(asap=True)))
             yield with_loopback_values(with_pauses(zip(times, rewritten, strict=True)))
-        if others := [each for each in captures if each not in of_findings]:
+        others = [capture for capture in captures if capture not in of_findings]
+        if others:
             for message in Messages(others, rewriting=changes, pace=Pace(asap=True)):
                 yield with_loopback_values([message.data])
+
+
+def _read_capture(capture: str | Path) -> list[bytes]:
+    check_type("capture", capture, (PathLike, Iterable), "a path")
+    captured = [message.data for message in read_messages(capture)]
+    if not captured:
+        raise ValueError(f"{capture} contains no chitchat messages")
+    return captured
 
 
 def _describe(finding: CampaignFinding) -> str:

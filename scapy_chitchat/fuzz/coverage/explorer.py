@@ -50,7 +50,7 @@ class Explorer:
         self.corpus.cases = [case for case in self.corpus.cases if self._try_for_new_code(case, start)]
 
     def _try_for_new_code(self, case: CaseMessages, start: Callable[[], None]) -> bool:
-        """Return True if a case reaches new code. ``start``: restarts the target if the case makes it fail."""
+        """Send a case, and return True if it reached new code. ``start``: restarts the target if it fails."""
         messages = readdress(case, ANY_NODE, self._target.context)
         if not self._target.may_send(messages):
             return False

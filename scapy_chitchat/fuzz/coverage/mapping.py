@@ -28,15 +28,26 @@ from typing import NamedTuple
 OF_CHITCHAT = re.compile(r"(?:^|/)(chitchat(?:-\d[^/]*)?/src/.+)$")
 """Source files of the chitchat crate. The group is the part of the path that is the same on every machine."""
 
-_SECTION = struct.Struct("<IIQQQQIIQQ")
-_FILES = struct.Struct("<IIII")
-_FUNCTION = struct.Struct("<QIQQ")
+_ELF_MAGIC = b"\x7fELF\x02\x01"
+"""The start of a 64-bit, little-endian ELF file."""
 
-_COUNTED, _SUBTRACTED, _ADDED = 1, 2, 3
-"""Meaning of the lowest two bits of a reference. 0 is a region without a counter."""
+_SECTION_HEADER = struct.Struct("<I20xQQ24x")
+"""From an ELF section header: the offset of its name, and the offset and size of its contents."""
 
-_CODE, _GAP = 0, 1 << 31
-"""A region of code, and the bit in a region's last column that marks a gap between others."""
+_FILE_LIST_HEADER = struct.Struct("<4xI8x")
+"""The size of the file list that follows."""
+
+_FUNCTION_HEADER = struct.Struct("<QI8xQ")
+"""A hash of the function's name, the size of the record that follows, and a hash of its file list."""
+
+# A reference says how a region is counted. Its lowest two bits are one of these tags, and the rest is an index.
+_NO_COUNTER, _COUNTER, _SUBTRACT, _ADD = range(4)
+
+_CODE_REGION = 0
+"""With _NO_COUNTER, the index is the kind of region instead. The other kinds, such as skipped lines, aren't code."""
+
+_GAP_BIT = 1 << 31
+"""Set in the end column of a region that only covers the whitespace between two others."""
 
 
 class Sum(NamedTuple):
@@ -65,121 +76,140 @@ class Place(NamedTuple):
 
 
 class Function:
-    """A function of an instrumented program. Its source code is divided into regions, whose runs are counted."""
+    """One function's record in the coverage mapping."""
 
     def __init__(self, name: int, record: bytes, files: tuple[str, ...]) -> None:
-        """``name``: a checksum of the function's name. ``record``: the lines and counters of its regions, as LEB128.
-
-        ``files``: the paths of source files. The record refers to them by index.
-        """
+        """``name``: a hash of the function's name. ``files``: the file list that the record refers to."""
         self.name = name
-        self._numbers = _Numbers(record)
-        self._files = [files[self._numbers.next()] for _ in range(self._numbers.next())]
+        self._reader = _Leb128Reader(record)
+        file_count = self._reader.number()
+        self._files = [files[self._reader.number()] for _ in range(file_count)]
 
     @property
     def package(self) -> str:
-        """The version of chitchat that the function belongs to, as ``chitchat-0.13.0``; empty for other crates."""
-        matches = filter(None, map(OF_CHITCHAT.search, self._files))
-        return next((match[1].partition("/")[0] for match in matches), "")
+        """The chitchat crate that the function belongs to, such as ``chitchat-0.13.0``. Empty for other crates."""
+        for file in self._files:
+            if match := OF_CHITCHAT.search(file):
+                return match[1].partition("/")[0]
+        return ""
 
     def regions(self) -> Iterator[tuple[Place, Sum]]:
-        """Yield the function's regions in chitchat's source code. Call this only once: it uses up the record."""
-        numbers = self._numbers
-        expressions = [(numbers.next(), numbers.next()) for _ in range(numbers.next())]
+        """Yield the function's regions in chitchat's source code. This consumes the record, so only call it once."""
+        read = self._reader.number
+        expression_count = read()
+        expressions = [(read(), read()) for _ in range(expression_count)]
         for file in self._files:
+            in_chitchat = OF_CHITCHAT.search(file)
             line = 0
-            match = OF_CHITCHAT.search(file)
-            for _ in range(numbers.next()):
-                reference = numbers.next()
-                line += numbers.next()
-                column, lines, last = numbers.next(), numbers.next(), numbers.next()
-                is_code = bool(reference & 3) or reference >> 2 == _CODE
-                if is_code and match:
-                    place = Place(match[1], (line, column), (line + lines, last & ~_GAP), bool(last & _GAP))
-                    yield place, _sum(reference, expressions)
+            region_count = read()
+            for _ in range(region_count):
+                reference = read()
+                line += read()
+                column = read()
+                end_line = line + read()
+                end_column = read()
+                if in_chitchat and _is_code(reference):
+                    is_gap = bool(end_column & _GAP_BIT)
+                    place = Place(in_chitchat[1], (line, column), (end_line, end_column & ~_GAP_BIT), is_gap)
+                    yield place, _resolve(reference, expressions)
 
 
 def functions(program: bytes) -> Iterator[Function]:
-    """Yield the functions of an instrumented program, and none for others. ``program``: the content of the file."""
-    sections = dict(_sections(program))
-    files = dict(_file_lists(sections.get("__llvm_covmap", b"")))
-    records, place = sections.get("__llvm_covfun", b""), 0
-    while place + _FUNCTION.size <= len(records):
-        name, size, _, file_list = _FUNCTION.unpack_from(records, place)
-        start = place + _FUNCTION.size
-        yield Function(name, records[start : start + size], files[file_list])
-        place = (start + size + 7) // 8 * 8
+    """Yield the functions in the contents of an executable. There are none if it isn't instrumented."""
+    sections = dict(_elf_sections(program))
+    file_lists = dict(_file_lists(sections.get("__llvm_covmap", b"")))
+    records = sections.get("__llvm_covfun", b"")
+    offset = 0
+    while offset + _FUNCTION_HEADER.size <= len(records):
+        name, size, file_list_hash = _FUNCTION_HEADER.unpack_from(records, offset)
+        start = offset + _FUNCTION_HEADER.size
+        yield Function(name, records[start : start + size], file_lists[file_list_hash])
+        offset = _aligned(start + size)
 
 
-def _sections(program: bytes) -> Iterator[tuple[str, bytes]]:
-    """Yield the name and the content of each section of a 64-bit ELF file, and nothing for other files."""
-    if program[:6] != b"\x7fELF\x02\x01":
+def _aligned(offset: int) -> int:
+    """Round up to a multiple of 8 bytes, where the next header starts."""
+    return (offset + 7) // 8 * 8
+
+
+def _elf_sections(program: bytes) -> Iterator[tuple[str, bytes]]:
+    """Yield the name and contents of each section of a 64-bit ELF file. Other files have none."""
+    if not program.startswith(_ELF_MAGIC):
         return
-    (headers,) = struct.unpack_from("<Q", program, 0x28)
-    size, count, names = struct.unpack_from("<HHH", program, 0x3A)
-    sections = [_SECTION.unpack_from(program, headers + index * size) for index in range(count)]
-    _, _, _, _, names_offset, *_ = sections[names]
-    for name, _, _, _, offset, length, *_ in sections:
-        start = names_offset + name
-        yield program[start : program.index(b"\0", start)].decode(), program[offset : offset + length]
+    (table_offset,) = struct.unpack_from("<Q", program, 0x28)  # e_shoff
+    header_size, count, names_index = struct.unpack_from("<HHH", program, 0x3A)  # e_shentsize, e_shnum, e_shstrndx
+    headers = [_SECTION_HEADER.unpack_from(program, table_offset + index * header_size) for index in range(count)]
+    _, names_offset, _ = headers[names_index]
+    for name_offset, offset, size in headers:
+        name_start = names_offset + name_offset
+        name_end = program.index(b"\0", name_start)
+        yield program[name_start:name_end].decode(), program[offset : offset + size]
 
 
-class _Numbers:
-    """A reader for bytes that contain LEB128 numbers one after the other."""
+class _Leb128Reader:
+    """Reads LEB128 numbers: seven bits per byte, lowest first, with the top bit set in all but the last byte."""
 
     def __init__(self, data: bytes) -> None:
-        self.data = data
-        self.place = 0
+        self._data = data
+        self.offset = 0
 
-    def next(self) -> int:
+    def number(self) -> int:
         value = shift = 0
         while True:
-            byte = self.data[self.place]
-            self.place += 1
-            value |= (byte & 127) << shift
-            if byte < 128:
+            byte = self._data[self.offset]
+            self.offset += 1
+            value |= (byte & 0x7F) << shift
+            if byte < 0x80:
                 return value
             shift += 7
 
-    def text(self) -> str:
-        size = self.next()
-        self.place += size
-        return self.data[self.place - size : self.place].decode(errors="replace")
+    def string(self) -> str:
+        size = self.number()
+        start = self.offset
+        self.offset += size
+        return self._data[start : self.offset].decode(errors="replace")
 
 
-def _file_lists(data: bytes) -> Iterator[tuple[int, tuple[str, ...]]]:
-    """Yield the checksum and the paths of each list of source files. Functions refer to their list by the checksum.
-
-    ``data``: the section ``__llvm_covmap`` of a program.
-    """
-    place = 0
-    while place + _FILES.size <= len(data):
-        _, size, _, _ = _FILES.unpack_from(data, place)
-        start = place + _FILES.size
-        packed = data[start : start + size]
-        yield int.from_bytes(hashlib.md5(packed, usedforsecurity=False).digest()[:8], "little"), _files(packed)
-        place = (start + size + 7) // 8 * 8
+def _file_lists(covmap: bytes) -> Iterator[tuple[int, tuple[str, ...]]]:
+    """Yield each list of source files, along with the hash by which functions refer to it."""
+    offset = 0
+    while offset + _FILE_LIST_HEADER.size <= len(covmap):
+        (size,) = _FILE_LIST_HEADER.unpack_from(covmap, offset)
+        start = offset + _FILE_LIST_HEADER.size
+        encoded = covmap[start : start + size]
+        md5 = hashlib.md5(encoded, usedforsecurity=False).digest()
+        yield int.from_bytes(md5[:8], "little"), _decode_file_list(encoded)
+        offset = _aligned(start + size)
 
 
-def _files(packed: bytes) -> tuple[str, ...]:
-    numbers = _Numbers(packed)
-    count, _, compressed = numbers.next(), numbers.next(), numbers.next()
-    names = _Numbers(zlib.decompress(packed[numbers.place :]) if compressed else packed[numbers.place :])
-    return tuple(names.text() for _ in range(count))
+def _decode_file_list(encoded: bytes) -> tuple[str, ...]:
+    header = _Leb128Reader(encoded)
+    count = header.number()
+    header.number()  # the uncompressed size
+    compressed_size = header.number()
+    data = encoded[header.offset :]
+    if compressed_size:
+        data = zlib.decompress(data)
+    paths = _Leb128Reader(data)
+    return tuple(paths.string() for _ in range(count))
 
 
-def _sum(reference: int, expressions: list[tuple[int, int]]) -> Sum:
-    """Return which counters to add and subtract for a region. ``reference``: a number from the function's record.
+def _is_code(reference: int) -> bool:
+    index, tag = divmod(reference, 4)
+    return tag != _NO_COUNTER or index == _CODE_REGION
 
-    It stands for no counter, for one, or for the sum or the difference of two references, a pair in ``expressions``.
-    """
-    kind, index = reference & 3, reference >> 2
-    if kind == 0:
+
+def _resolve(reference: int, expressions: list[tuple[int, int]]) -> Sum:
+    """Flatten a reference, and any expressions that it refers to, into the counters to add and subtract."""
+    index, tag = divmod(reference, 4)
+    if tag == _NO_COUNTER:
         return Sum((), ())
-    if kind == _COUNTED:
+    if tag == _COUNTER:
         return Sum((index,), ())
-    left, right = (_sum(operand, expressions) for operand in expressions[index])
-    if kind == _SUBTRACTED:
-        right = Sum(right.minus, right.plus)
-    plus, minus = Counter(left.plus + right.plus), Counter(left.minus + right.minus)
+    left, right = (_resolve(operand, expressions) for operand in expressions[index])
+    if tag == _SUBTRACT:
+        right = Sum(plus=right.minus, minus=right.plus)
+    plus = Counter(left.plus + right.plus)
+    minus = Counter(left.minus + right.minus)
+    # A counter that is both added and subtracted cancels out.
     return Sum(tuple((plus - minus).elements()), tuple((minus - plus).elements()))

@@ -62,27 +62,30 @@ class Profile:
         header, self._record = _LAYOUTS[version]
         if len(self._data) < header.size:
             raise ProfileError(f"{path} is not a coverage profile")
-        id_bytes, self._functions, padding, counters, self._delta = header.unpack_from(self._data)
-        self._records = header.size + id_bytes
-        start = self._records + self._functions * self._record.size + padding
-        self._counters = slice(start, start + counters * 8)
+        ids_size, self._function_count, padding, counter_count, self._counters_delta = header.unpack_from(self._data)
+        # The file has the header, the binary IDs, one record per function, padding, and then the 64-bit counters.
+        self._records_start = header.size + ids_size
+        counters_start = self._records_start + self._function_count * self._record.size + padding
+        self._counters = slice(counters_start, counters_start + counter_count * 8)
 
     def counters(self) -> memoryview:
         """Return a snapshot of all the program's counters."""
         return memoryview(self._data[self._counters]).cast("Q")
 
     def first_counters(self) -> dict[int, list[int]]:
-        """Return the index of each function's first counter. The keys are checksums of the functions' names.
+        """Return the index of each function's first counter, by the hash of the function's name.
 
-        The compiler may put several copies of a function into the program. The list has an index for each copy.
+        The compiler may put several copies of a function into the program, so there is one index per copy.
         """
         indexes: dict[int, list[int]] = {}
-        for index in range(self._functions):
-            offset = index * self._record.size
-            name, relative, count = self._record.unpack_from(self._data, self._records + offset)
-            if count:
-                # the number is relative to the place of the record
-                indexes.setdefault(name, []).append((relative + offset - self._delta) % 2**64 // 8)
+        for number in range(self._function_count):
+            record_offset = number * self._record.size
+            name, pointer, counter_count = self._record.unpack_from(self._data, self._records_start + record_offset)
+            if counter_count:
+                # The pointer is relative to its own record, and the delta is the distance from the first record to the
+                # first counter. Either may be negative, but is stored unsigned.
+                counter_offset = (pointer + record_offset - self._counters_delta) % 2**64
+                indexes.setdefault(name, []).append(counter_offset // 8)
         return indexes
 
     def close(self) -> None:

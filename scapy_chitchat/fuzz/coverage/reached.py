@@ -36,7 +36,10 @@ def _lines(places: list[Place], reached: Collection[Place]) -> Lines:
         for line in range(first + 1, last + 1):
             around[line] = place
     code = starting.keys() | around.keys()
-    ran = {line for line in code if any(place in reached for place in (*starting[line], around.get(line)))}
+    ran = set()
+    for line in code:
+        if around.get(line) in reached or any(place in reached for place in starting[line]):
+            ran.add(line)
     return Lines(frozenset(code), frozenset(ran))
 
 
@@ -82,20 +85,25 @@ class CodeCoverage:
             path.unlink()
 
     def _read_regions(self, profile: Profile, program: Path) -> None:
-        """Read which regions the running versions of chitchat in ``program`` have, and the counters of each region."""
-        first_counters, counters = profile.first_counters(), profile.counters()
-        chitchats = [function for function in functions(program.read_bytes()) if function.package]
-        running = {
-            function.package
-            for function in chitchats
-            if any(counters[first] for first in first_counters.get(function.name, ()))
-        }
-        found: dict[Place, list[Sum]] = defaultdict(list)
-        for function in chitchats:
-            for place, times in function.regions() if function.package in running else ():
-                sums = found[place]
-                if times.plus:  # code without counters can never run
-                    sums += [times.shifted(first) for first in first_counters.get(function.name, ())]
+        """Read the places in ``program`` and their counters, for the versions of chitchat that it actually runs."""
+        first_counters = profile.first_counters()
+        counters = profile.counters()
+        chitchat_functions = [function for function in functions(program.read_bytes()) if function.package]
+
+        running = set()
+        for function in chitchat_functions:
+            if any(counters[first] for first in first_counters.get(function.name, ())):
+                running.add(function.package)
+
+        found: dict[Place, list[Sum]] = {}
+        for function in chitchat_functions:
+            if function.package not in running:
+                continue
+            copies = first_counters.get(function.name, ())
+            for place, formula in function.regions():
+                sums = found.setdefault(place, [])
+                if formula.plus:  # otherwise the place still counts as code, but can never be reached
+                    sums += [formula.shifted(first) for first in copies]
         self._counters_of = {place: sums for place, sums in found.items() if place.package in running}
         if not self._counters_of:
             raise ProfileError(f"the node has no coverage data for chitchat: {HOW_TO_BUILD}")
@@ -108,12 +116,15 @@ class CodeCoverage:
             self._profile = None
 
     def new(self) -> set[Place]:
-        """Return the places in the code that the target's present generation has reached, but no earlier one."""
+        """Return the places that the running node has reached, and that aren't in ``reached`` yet."""
         if not self._profile:
             return set()
         places = _ran(self._unreached, self._profile.counters())
-        # the sums of code that runs right now may be wrong for a moment, so read them twice
-        return places and places & _ran({place: self._unreached[place] for place in places}, self._profile.counters())
+        if not places:
+            return places
+        # While code is running, its sum can be wrong for a moment, so only trust what a second reading confirms.
+        candidates = {place: self._unreached[place] for place in places}
+        return places & _ran(candidates, self._profile.counters())
 
     def take_new(self) -> set[Place]:
         """Return the same places as ``new``, and add them to ``reached`` so that they aren't returned again."""
@@ -136,14 +147,12 @@ class CodeCoverage:
 
 
 def _ran(regions: dict[Place, list[Sum]], counters: memoryview) -> set[Place]:
-    """Return the places whose code has run. ``counters``: the present values of the program's counters.
-
-    ``regions``: a list of sums for each place, because the program may contain several copies of the same code.
-    """
+    """Return the places for which any copy of the code has run, according to ``counters``."""
     value = counters.__getitem__
-    return {
-        place
-        for place, sums in regions.items()
-        for plus, minus in sums
-        if any(map(value, plus)) and sum(map(value, plus)) > sum(map(value, minus))  # most are 0, which any() sees fast
-    }
+    places = set()
+    for place, sums in regions.items():
+        for plus, minus in sums:
+            # This runs after every batch. Most counters are 0, and any() rules those out faster than the sums do.
+            if any(map(value, plus)) and sum(map(value, plus)) > sum(map(value, minus)):
+                places.add(place)
+    return places

@@ -8,7 +8,6 @@ the crate is never mistaken for one of these. ``python -m tools.fuzz_versions`` 
 from __future__ import annotations
 
 import re
-from contextlib import suppress
 from pathlib import Path
 
 from scapy_chitchat.fuzz.failures.catalogue import ENTRIES, SILENCE, SPREADS_PANIC
@@ -67,12 +66,13 @@ def is_of_crate(group: str, release: str = "") -> bool:
 
 
 def vendored_release(path: str) -> str:
-    """Return the release of chitchat to which a source file from ``cargo vendor`` or Git belongs, or ""."""
+    """Return the chitchat release of a source file that came from ``cargo vendor`` or Git, or else ""."""
     package, _, _ = path.rpartition("/src/")
-    if re.search(r"(^|/)(vendor|git/checkouts/.+)/chitchat$", package):
-        with suppress(OSError, ValueError):
-            if version := re.search(
-                r'^version *= *"(.+)"', Path(package, "Cargo.toml").read_text("utf-8"), re.MULTILINE
-            ):
-                return version[1]
-    return ""
+    if not re.search(r"(^|/)(vendor|git/checkouts/.+)/chitchat$", package):
+        return ""
+    try:
+        manifest = Path(package, "Cargo.toml").read_text("utf-8")
+    except (OSError, ValueError):
+        return ""
+    version = re.search(r'^version *= *"(.+)"', manifest, re.MULTILINE)
+    return version[1] if version else ""

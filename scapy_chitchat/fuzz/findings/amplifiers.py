@@ -23,10 +23,10 @@ NODE = FAKE_NODES[0]
 """The node that the messages are about."""
 
 VALUE_LENGTH = 60_000
-"""Length of a value that goes in as one block, and comes out as four blocks, which are compressed separately."""
+"""A value of this length goes in as one block, but comes back as four, each compressed separately."""
 
 PATTERN_LENGTHS = tuple(round(1000 * 1.2**step) for step in range(12))
-"""Lengths of a text that compresses badly. The value consists of repetitions of this text."""
+"""Lengths of the random pattern that is repeated to fill the value. A longer one enlarges both message and answer."""
 
 
 def smaller_amplifiers(amplifies: Callable[[CaseMessages], bool]) -> Iterator[CaseMessages]:
@@ -34,19 +34,19 @@ def smaller_amplifiers(amplifies: Callable[[CaseMessages], bool]) -> Iterator[Ca
 
     ``amplifies``: sends a case to a fresh node, and returns True if this makes the node's answers too large.
     """
-    long = NODE._replace(node_id="n" * 30_000)
-    digest = syn_ack([entry(long)], (), 1)  # V1 packs digests, and the answer is in V0
-    delta = ack(section(long, [KeyValueOp("", "", 1, "Set")]))  # 0.9 takes nodes from deltas
+    long_named = NODE._replace(node_id="n" * 30_000)
+    digest = syn_ack([entry(long_named)], (), 1)  # V1 compresses the digest, but the answer is in V0
+    delta = ack(section(long_named, [KeyValueOp("", "", 1, "Set")]))  # 0.9 also learns about nodes from deltas
     yield from filter(amplifies, ((encode(digest),), (encode(delta),)))
-    first = bisect_left(PATTERN_LENGTHS, True, key=lambda size: amplifies(_with_repeated_text(size)))
-    # the node's own data makes the smallest length uncertain, so start with the next
-    yield from map(_with_repeated_text, PATTERN_LENGTHS[first + 1 :])
+    shortest = bisect_left(PATTERN_LENGTHS, True, key=lambda size: amplifies(_with_repeated_text(size)))
+    # The shortest pattern that worked is borderline, since the node's own data adds to the answer. Skip it.
+    yield from map(_with_repeated_text, PATTERN_LENGTHS[shortest + 1 :])
 
 
 def _with_repeated_text(size: int) -> CaseMessages:
-    """Return a message with a long value that repeats a text of ``size`` characters."""
-    text = Draw(size, Context()).characters(size)
-    value = (text * (VALUE_LENGTH // size + 1))[:VALUE_LENGTH]
+    """Return a message with a long value that repeats a random pattern of ``size`` characters."""
+    pattern = Draw(size, Context()).characters(size)
+    value = (pattern * (VALUE_LENGTH // size + 1))[:VALUE_LENGTH]
     stream = b"".join(item_bytes(op, ProtocolVersion.V0) for op in section(NODE, [KeyValueOp("", value, 1, "Set")]))
     blocks = block_bytes(*compress_block(stream)) + block_bytes(BlockType.NoMoreBlocks)
     return (with_blocks(syn_ack([entry(NODE)], ()), "delta", blocks),)

@@ -52,6 +52,13 @@ MAX_CULPRITS = 2
 CASE_PORT = 7281
 """The source port of the packets in ``case.pcapng``."""
 
+_OMITTED_IF_EMPTY = (
+    "unfinished", "path", "deviations", "subject", "node_keys", "startup", "check", "release", "timeout",
+)  # fmt: skip
+
+_CASE_COMMENT = re.compile(rb"(?s)\x01\0..[\w-]+ seed=-?\d+: ")
+"""The pcapng comment option on a finding's packets: option code 1, a 16-bit length, and ``STRATEGY seed=N: ``."""
+
 
 Section = Literal["", "crate", "known", "allowed"]
 """Where a report lists a finding: as new (empty), as a crate bug, as known, or as allowed by the protocol."""
@@ -127,15 +134,18 @@ class CampaignFinding(msgspec.Struct):
 
     @property
     def details(self) -> list[str]:
-        """What a person needs to know besides the title: the text of a panic, and the cause."""
+        """The lines to show below the title, such as the panic message and the cause."""
+        lines = []
+        if self.symptom and self.symptom != self.group:
+            lines.append(self.symptom[:160])
         caller = caller_in(self.stderr) if self.kind == "panic" else None
-        lines = (
-            self.symptom[:160] if self.group != self.symptom else "",
-            f"called at {caller.path}:{caller.line}" if caller else "",
-            f"cause: {self.cause}" if self.cause else "",
-            UNKNOWN_RELEASE if self.group.startswith("chitchat/src/") and not self.release else "",
-        )
-        return [one_line(line) for line in lines if line]
+        if caller:
+            lines.append(f"called at {caller.path}:{caller.line}")
+        if self.cause:
+            lines.append(f"cause: {self.cause}")
+        if self.group.startswith("chitchat/src/") and not self.release:
+            lines.append(UNKNOWN_RELEASE)
+        return [one_line(line) for line in lines]
 
     @property
     def of_crate(self) -> bool:
@@ -144,30 +154,36 @@ class CampaignFinding(msgspec.Struct):
 
     @property
     def section(self) -> Section:
-        """The list of the report that has this finding."""
+        """The section of the report in which this finding is listed."""
         if self.by_design:
             return "allowed"
-        return "crate" if self.of_crate else "known" if self.known else ""
+        if self.of_crate:
+            return "crate"
+        return "known" if self.known else ""
 
     def is_like(self, group: str) -> bool:
-        """Return True if a failure of this group is this finding. One that was stored without a reason takes any."""
+        """Return True if a failure in ``group`` counts as this finding. A finding without a reason matches any."""
         return self.group in (group, without_reason(group))
 
     def continues(self, earlier: CampaignFinding) -> bool:
-        """Return True if this is the same finding as an ``earlier`` one, whose subject may not have been known yet."""
-        is_same = (self.group, self.known) == (earlier.group, earlier.known)
-        return is_same and (self.subject == earlier.subject or not (self.subject and earlier.subject))
+        """Return True if this is the same finding as ``earlier``. A subject that isn't known yet matches any."""
+        if self.group != earlier.group or self.known != earlier.known:
+            return False
+        if self.subject and earlier.subject:
+            return self.subject == earlier.subject
+        return True
 
     def improves(self, earlier: CampaignFinding) -> bool:
-        """Return True if this form of a finding may say more than an ``earlier`` one that has not been reproduced."""
-        if not (self.deviations and earlier.deviations):
-            return not earlier.cause
-        return not earlier.reproduced and len(self.deviations) < len(earlier.deviations)
+        """Return True if this version of a finding may be more informative than an ``earlier`` one."""
+        if self.deviations and earlier.deviations:
+            return not earlier.reproduced and len(self.deviations) < len(earlier.deviations)
+        return not earlier.cause
 
     @property
     def title(self) -> str:
         """The one-sentence summary shown for this finding in reports."""
-        return with_subject(title_of(self.group), CAUSE_UNKNOWN if self.deviations and not self.cause else self.subject)
+        is_unexplained = self.deviations and not self.cause
+        return with_subject(title_of(self.group), CAUSE_UNKNOWN if is_unexplained else self.subject)
 
     @property
     def repetitions(self) -> str:
@@ -181,10 +197,12 @@ class CampaignFinding(msgspec.Struct):
 
     @property
     def next_step(self) -> str:
-        """What is left to do, with the command for it; empty if the case is reduced and was tried on fresh nodes."""
-        if self.tries and not self.unfinished:
-            return ""
-        return f"{'not fully reduced; to continue' if self.tries else 'to confirm it'}, run: {self.minimize_command}"
+        """Advice on how to finish the finding. Empty if the case has been reduced and tried on fresh nodes."""
+        if not self.tries:
+            return f"to confirm it, run: {self.minimize_command}"
+        if self.unfinished:
+            return f"not fully reduced; to continue, run: {self.minimize_command}"
+        return ""
 
     @property
     def fails(self) -> bool:
@@ -208,11 +226,14 @@ class CampaignFinding(msgspec.Struct):
 
     @property
     def extent(self) -> str:
-        """The size of the case in words. The heartbeats that let its members live and die are counted apart."""
-        messages = [each for each in self.messages if not isinstance(each, Pause)]
-        telling = [each for each in messages if not self.deviations or any(keys_in([each]))]
-        size = f"{counted(len(telling), 'message')}, {counted(sum(map(len, telling)), 'byte')}"
-        return with_heartbeats(size, len(messages) - len(telling))
+        """The size of the case, in words. Messages that only carry heartbeats are counted separately."""
+        sent = [message for message in self.messages if not isinstance(message, Pause)]
+        essential = sent
+        if self.deviations:
+            essential = [message for message in sent if any(keys_in([message]))]
+        byte_count = sum(map(len, essential))
+        size = f"{counted(len(essential), 'message')}, {counted(byte_count, 'byte')}"
+        return with_heartbeats(size, len(sent) - len(essential))
 
     @property
     def confirmed(self) -> bool:
@@ -229,18 +250,25 @@ def repetitions(reproduced: int, tries: int, *, has_command: bool) -> str:
     """Return how often a case failed on fresh nodes, in words. ``has_command``: the fuzzer can start such nodes."""
     if tries:
         return f"reproduced {reproduced} of {tries}"
-    return f"unconfirmed: not tried on a fresh node ({'ran out of time' if has_command else 'needs --spawn'})"
+    reason = "ran out of time" if has_command else "needs --spawn"
+    return f"unconfirmed: not tried on a fresh node ({reason})"
 
 
 def minimize_command(folder: str, *, has_command: bool) -> str:
     """Return the command line that finishes the finding in a folder. ``has_command``: it stores a start command."""
-    return f"scapy-chitchat fuzz minimize {'--trust' if has_command else '--spawn COMMAND'} {shell.quote(folder)}"
+    option = "--trust" if has_command else "--spawn COMMAND"
+    return f"scapy-chitchat fuzz minimize {option} {shell.quote(folder)}"
+
+
+# --- folders ---
 
 
 def folder_name(number: int, finding: CampaignFinding) -> str:
     """Return the name of a finding's folder, such as ``01-main.rs-27``. ``number``: its place in its section."""
     group, _, reason = finding.group.partition(": ")
-    words = re.sub(r"[^A-Za-z0-9.]+", "-", (reason or TITLES.get(group, group)).rpartition("/")[2]).strip("-")
+    description = reason or TITLES.get(group, group)
+    without_folders = description.rpartition("/")[2]
+    words = re.sub(r"[^A-Za-z0-9.]+", "-", without_folders).strip("-")
     return f"{finding.section}-{number:02}-{words[:40]}".strip("-")
 
 
@@ -258,25 +286,27 @@ def new_campaign_folder(findings: Path) -> Path:
 
 
 def write_finding(finding: CampaignFinding, folder: Path) -> None:
-    """Write the files of a finding to its folder. Existing files are replaced: all of them, or after an error none."""
+    """Write a finding's files to ``folder``. Either all existing files are replaced or, after an error, none are."""
     is_new = not folder.exists()
     folder.mkdir(parents=True, exist_ok=True)
     finding.folder = str(folder)
     host, port = _host_and_port(finding)
     source = "::1" if ":" in host else "127.0.0.1"
+    endpoints = Endpoints(source, CASE_PORT, host, port)
     try:
-        with ExitStack() as unfinished:
-            with CaptureWriter(unfinished.enter_context(whole_file(folder / "case.pcapng"))) as out:
+        with ExitStack() as pending:  # each whole_file only replaces its file when this block ends
+            capture = pending.enter_context(whole_file(folder / "case.pcapng"))
+            with CaptureWriter(capture) as writer:
                 comment = f"{finding.strategy} seed={finding.seed}: {finding.title}"
                 for nanoseconds, message in with_times(finding.messages, time.time_ns()):
-                    out.datagram(Endpoints(source, CASE_PORT, host, port), message, nanoseconds, comment)
+                    writer.datagram(endpoints, message, nanoseconds, comment)
             for name, data in _text_files(finding, folder).items():
-                file = unfinished.enter_context(whole_file(folder / name))
+                file = pending.enter_context(whole_file(folder / name))
                 file.write(data)
-                file.flush()  # a full disk must show before any file is replaced
+                file.flush()  # notice a full disk before any file is replaced
     except OSError:
         if is_new:
-            with suppress(OSError):  # it must not hide the error before
+            with suppress(OSError):  # don't hide the original error
                 folder.rmdir()
         raise
 
@@ -285,7 +315,7 @@ def _text_files(finding: CampaignFinding, folder: Path) -> dict[str, bytes]:
     """Return the contents of every file in a finding's folder except the capture, by file name."""
     fields = msgspec.to_builtins(msgspec.structs.replace(finding, messages=()))
     del fields["messages"], fields["stderr"], fields["folder"]
-    for name in ("unfinished", "path", "deviations", "subject", "node_keys", "startup", "check", "release", "timeout"):
+    for name in _OMITTED_IF_EMPTY:
         if not fields[name]:
             del fields[name]
     return {
@@ -348,14 +378,15 @@ def is_case_capture(path: Path) -> bool:
     if not path.is_file():
         return False
     with path.open("rb") as file:
-        return bool(re.search(rb"(?s)\x01\0..[\w-]+ seed=-?\d+: ", file.read(2**17)))
+        return bool(_CASE_COMMENT.search(file.read(2**17)))
 
 
 def finding_folders(folder: Path) -> list[Path]:
-    """Return the folders of the findings in the folder of a campaign, or of all. A finding's own folder has none."""
+    """Return the finding folders one or two levels below ``folder``, or none if it is a finding's own folder."""
     if (folder / "finding.json").exists():
         return []
-    return sorted(file.parent for pattern in ("*/finding.json", "*/*/finding.json") for file in folder.glob(pattern))
+    files = [*folder.glob("*/finding.json"), *folder.glob("*/*/finding.json")]
+    return sorted(file.parent for file in files)
 
 
 def _host_and_port(finding: CampaignFinding) -> tuple[str, int]:
@@ -375,14 +406,19 @@ def _readme(finding: CampaignFinding, folder: Path) -> str:
         "",
         "reproduce it with:",
         f"  scapy-chitchat fuzz reproduce --trust {shell.quote(str(folder))}",
-        *(["", finding.next_step.replace(": ", ":\n  ", 1)] if finding.next_step else []),
+    ]
+    if finding.next_step:
+        lines += ["", finding.next_step.replace(": ", ":\n  ", 1)]  # the command goes on its own line
+    node = finding.spawn or f"at {finding.to}"
+    lines += [
         "",
         "or in a pytest test, using read_finding from scapy_chitchat.fuzz:",
         "  def test_finding(chitchat_node):",
         f"      chitchat_node.assert_survives(read_finding({folder.as_posix()!r}))",
         "",
         "the node under test was:",
-        f"  {finding.spawn or 'at ' + finding.to}",
-        *(["its health check was:", f"  {finding.check}"] if finding.check else []),
+        f"  {node}",
     ]
+    if finding.check:
+        lines += ["its health check was:", f"  {finding.check}"]
     return "\n".join(lines) + "\n"

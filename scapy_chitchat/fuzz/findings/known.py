@@ -55,28 +55,34 @@ class Known:
         """
         if CRATE in self.patterns and is_of_crate(group, release):
             return True
-        texts = (symptom, f"{group} {symptom}") if symptom.startswith(_MESSAGE) else ()
-        if any(_matches(text, pattern) for pattern in self.patterns if _MESSAGE in pattern for text in texts):
+        if symptom.startswith(_MESSAGE) and self._has_panic_message(group, symptom):
             return True
-        return self._names(group) or self._names(without_reason(group))
+        return self._has_group(group) or self._has_group(without_reason(group))
 
-    def _names(self, group: str) -> bool:
+    def _has_panic_message(self, group: str, symptom: str) -> bool:
+        patterns = [pattern for pattern in self.patterns if _MESSAGE in pattern]
+        return any(_matches(symptom, pattern) or _matches(f"{group} {symptom}", pattern) for pattern in patterns)
+
+    def _has_group(self, group: str) -> bool:
         title = title_of(group)
-        first_word = title.partition(" ")[0] + " "  # a pattern for groups, such as *node*, must not match titles
-        return any(
-            _matches(group, pattern)
-            or (pattern.startswith(first_word) and fnmatchcase(title, pattern.removesuffix(f" ({CAUSE_UNKNOWN})")))
-            for pattern in self.patterns
-        )
+        first_word = title.partition(" ")[0] + " "
+        for pattern in self.patterns:
+            if _matches(group, pattern):
+                return True
+            # A pattern that was meant for groups, such as *node*, must not match titles by accident.
+            is_title_pattern = pattern.startswith(first_word)
+            if is_title_pattern and fnmatchcase(title, pattern.removesuffix(f" ({CAUSE_UNKNOWN})")):
+                return True
+        return False
 
     def unmet(self, groups: Iterable[str], symptoms: Iterable[str] = ()) -> list[str]:
-        """Return the patterns that match no finding. ``groups`` and ``symptoms`` have those of each finding."""
+        """Return the patterns that match no finding. ``groups`` and ``symptoms`` have one item per finding."""
         findings = list(zip_longest(groups, symptoms, fillvalue=""))
-        return [
-            pattern
-            for pattern in self.patterns
-            if pattern != CRATE and not any(Known([pattern]).has(group, symptom) for group, symptom in findings)
-        ]
+
+        def is_met(pattern: str) -> bool:
+            return any(Known([pattern]).has(group, symptom) for group, symptom in findings)
+
+        return [pattern for pattern in self.patterns if pattern != CRATE and not is_met(pattern)]
 
 
 def _matches(text: str, pattern: str) -> bool:

@@ -31,19 +31,29 @@ LARGEST_NARROWED = 2**20
 """Messages that decompress to more bytes than this aren't edited, because each try would take a node seconds."""
 
 MAX_PARTS = 12
-"""The number of operations or digest entries whose values are simplified."""
+"""How many items per digest or delta get their values simplified. Each item costs several tries per field."""
+
+TAIL_LENGTHS = (1, 2, 3, 4, 8)
+"""How many messages to try from the end of a case, before searching it systematically."""
 
 VERSIONS = ("version", "max_version", "last_gc_version", "from_version_excluded")
-"""Fields that contain a version."""
+"""The fields that contain a version."""
 
 HIGH_VERSIONS = (0, 1000, 2**40)
-"""Versions to try if the target writes all the time: it does not reach the second or the third soon."""
+"""The versions to try on a node that keeps writing. It would soon overtake a small one, making the case flaky."""
+
+_REPEATED = re.compile(rb"(.{8,200}?)\1{15,}", re.DOTALL)
+"""At least 16 copies of the same bytes in a row, such as the identical blocks of a decompression bomb."""
+
+_BOUNDARIES = (2**8 - 1, 2**8, 2**16 - 1, 2**16, 2**32 - 1, 2**32, 2**53 - 1, 2**53, 2**63 - 1, 2**63)
+_SIMPLE_NUMBERS = (*range(9), 10, 100, *_BOUNDARIES)
+"""The numbers to try, simplest first. If only a boundary still fails, that hints at an overflow."""
 
 Fails: TypeAlias = Callable[[CaseMessages], bool]
-"""Returns True if a fresh target fails in the same way with these messages."""
+"""Returns True if these messages make a fresh node fail in the same way as the original case."""
 
 MessageFails: TypeAlias = Callable[[Message], bool]
-"""Replaces the message that is being changed by this one, if a fresh target still fails. Returns True then."""
+"""Tries a replacement for one message of the case. If the node still fails, it keeps the change and returns True."""
 
 
 class Reducer:
@@ -77,35 +87,41 @@ class Reducer:
         return self.messages
 
     def _keep_if_fails(self, messages: CaseMessages) -> bool:
-        if not (messages and self._keep_going() and self._fails(messages)):
+        """Try a candidate. If the node still fails, make it the current case and return True."""
+        if not messages or not self._keep_going():
+            return False
+        if not self._fails(messages):
             return False
         self.messages = messages
         return True
 
-    # --- messages ---
+    def _replaced(self, index: int, data: bytes) -> CaseMessages:
+        """Return the current case with one message replaced."""
+        return (*self.messages[:index], data, *self.messages[index + 1 :])
+
+    # --- whole messages ---
 
     def _drop_messages(self) -> None:
-        # find the message that makes the target fail, by halving the case, and drop the messages after it
-        low, high = 0, len(self.messages)
-        while high - low > 1:
-            middle = (low + high) // 2
+        # Bisect for the shortest prefix that fails. Its last message is the trigger.
+        passing, failing = 0, len(self.messages)
+        while failing - passing > 1:
+            middle = (passing + failing) // 2
             if self._keep_if_fails(self.messages[:middle]):
-                high = middle
+                failing = middle
             else:
-                low = middle
-        for length in (1, 2, 3, 4, 8):
+                passing = middle
+        # The trigger often needs few of the messages before it, so try that shortcut first.
+        for length in TAIL_LENGTHS:
             if length < len(self.messages) and self._keep_if_fails(self.messages[-length:]):
                 break
         fewest(self.messages, lambda kept: self._keep_if_fails(tuple(kept)), self._keep_going)
 
     def _drop_repetitions(self) -> None:
-        """Halve series of repeated bytes in messages that are very large when unpacked, if the target still fails."""
+        """Shrink decompression bombs by halving their repeated bytes, since they are too large to edit as records."""
         for index in reversed(range(len(self.messages))):
-            while is_bomb(self.messages[index]) and (repetition := _REPEATED.search(self.messages[index])):
-                data, piece = self.messages[index], repetition[1]
-                half = piece * (len(repetition[0]) // len(piece) // 2)
-                shorter = data[: repetition.start()] + half + data[repetition.end() :]
-                if not self._keep_if_fails((*self.messages[:index], shorter, *self.messages[index + 1 :])):
+            while is_bomb(self.messages[index]):
+                shorter = _halve_repetition(self.messages[index])
+                if shorter is None or not self._keep_if_fails(self._replaced(index, shorter)):
                     break
 
     # --- the contents of a message ---
@@ -130,7 +146,7 @@ class Reducer:
             return False
         if data == self.messages[index]:
             return True
-        return self._keep_if_fails((*self.messages[:index], data, *self.messages[index + 1 :]))
+        return self._keep_if_fails(self._replaced(index, data))
 
     def _simplify_type(self, message: Message, keep_if_fails: MessageFails) -> None:
         """Try the message as a node would encode it, then in V0, and then as an Ack if it is a SynAck."""
@@ -148,28 +164,42 @@ class Reducer:
 
     def _drop_items(self, message: Message, keep_if_fails: MessageFails) -> None:
         """Try the message with fewer entries in its digest, and with fewer sections and operations in its delta."""
-        entries = fewest(
-            digest_of(message), lambda kept: keep_if_fails(_with_items(message, digest=kept)), self._keep_going
-        )
-        message = _with_items(message, digest=entries)
-        kept_sections = fewest(
-            sections(delta_of(message)),
-            lambda kept: keep_if_fails(_with_items(message, delta=joined(kept))),
-            self._keep_going,
-        )
-        fewest(joined(kept_sections), lambda kept: keep_if_fails(_with_items(message, delta=kept)), self._keep_going)
+
+        def fails_with_entries(entries: Sequence[Item]) -> bool:
+            return keep_if_fails(_with_items(message, digest=entries))
+
+        kept_entries = fewest(digest_of(message), fails_with_entries, self._keep_going)
+        reduced = _with_items(message, digest=kept_entries)
+
+        def fails_with_ops(ops: Iterable[Item]) -> bool:
+            return keep_if_fails(_with_items(reduced, delta=ops))
+
+        all_sections = sections(delta_of(reduced))
+        kept_sections = fewest(all_sections, lambda kept: fails_with_ops(joined(kept)), self._keep_going)
+        fewest(joined(kept_sections), fails_with_ops, self._keep_going)
 
     def _simplify_values(self, message: Message, keep_if_fails: MessageFails) -> None:
         """Try simpler values in the first MAX_PARTS items of the message's digest, and of its delta."""
-        for name in ("digest", "delta"):
-            for index in range(min(len(getattr(message, name, ())), MAX_PARTS)):
-                for field in _encoded_fields(getattr(message, name)[index]):
-                    old = getattr(getattr(message, name)[index], field)
-                    for value in HIGH_VERSIONS if self._writes and field in VERSIONS else simpler(old, field):
-                        smaller = _with_value(message, name, index, field, value)
-                        if keep_if_fails(smaller):
-                            message = smaller
-                            break
+        for list_name in ("digest", "delta"):
+            item_count = len(getattr(message, list_name, ()))
+            for index in range(min(item_count, MAX_PARTS)):
+                message = self._simplify_item(message, list_name, index, keep_if_fails)
+
+    def _simplify_item(self, message: Message, list_name: str, index: int, keep_if_fails: MessageFails) -> Message:
+        """Give each field of one item the simplest value that still fails, and return the resulting message."""
+        item = getattr(message, list_name)[index]
+        for field in _encoded_fields(item):
+            for value in self._values_to_try(item, field):
+                candidate = _with_value(message, list_name, index, field, value)
+                if keep_if_fails(candidate):
+                    message = candidate
+                    break
+        return message
+
+    def _values_to_try(self, item: Item, field: str) -> Iterable[str | int]:
+        if self._writes and field in VERSIONS:
+            return HIGH_VERSIONS
+        return simpler(getattr(item, field), field)
 
 
 def is_bomb(data: bytes, limit: int = LARGEST_NARROWED) -> bool:
@@ -181,11 +211,18 @@ def is_bomb(data: bytes, limit: int = LARGEST_NARROWED) -> bool:
     return False
 
 
-_REPEATED = re.compile(rb"(.{8,200}?)\1{15,}", re.DOTALL)
+def _halve_repetition(data: bytes) -> bytes | None:
+    """Remove half of the first long repetition in ``data``. Return None if there isn't one."""
+    repetition = _REPEATED.search(data)
+    if repetition is None:
+        return None
+    unit = repetition[1]
+    copies = len(repetition[0]) // len(unit)
+    return data[: repetition.start()] + unit * (copies // 2) + data[repetition.end() :]
 
 
 def _with_items(message: Message, **lists: Iterable[Item]) -> Message:
-    """Return the message with another ``digest`` or ``delta``. A list that its type does not have is ignored."""
+    """Return the message with a new ``digest`` or ``delta``, unless its type doesn't have that list."""
     return structs.replace(message, **{name: tuple(kept) for name, kept in lists.items() if hasattr(message, name)})
 
 
@@ -223,15 +260,23 @@ def simpler(value: str | int, field: str) -> Iterator[str | int]:
     elif field == "status":
         candidates = ("Set",)
     elif isinstance(value, str):
-        sizes = sorted({len(value) // 2**step for step in range(1, 17)} | {len(value) * 3 // 4} - {0})
-        candidates = ("", *("a" * size for size in (*sizes, len(value))), *(value[:size] for size in sizes if size))
+        candidates = _simpler_strings(value)
     else:
-        ends = tuple(2**bits - less for bits in (8, 16, 32, 53, 63) for less in (1, 0))
-        candidates = tuple(number for number in (*range(9), 10, 100, *ends) if number < value)
+        candidates = tuple(number for number in _SIMPLE_NUMBERS if number < value)
     for candidate in candidates:
         if candidate == value:
             return
         yield candidate
+
+
+def _simpler_strings(value: str) -> tuple[str, ...]:
+    """Return strings of a's, in case only the length matters, and then prefixes of ``value``. Shortest come first."""
+    halvings = {len(value) // 2**step for step in range(1, 17)}
+    three_quarters = {len(value) * 3 // 4} - {0}
+    sizes = sorted(halvings | three_quarters)
+    fillers = ["a" * size for size in (*sizes, len(value))]
+    prefixes = [value[:size] for size in sizes if size]
+    return ("", *fillers, *prefixes)
 
 
 def fewest(

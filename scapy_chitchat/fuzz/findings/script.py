@@ -88,17 +88,22 @@ if __name__ == "__main__":
 
 def as_python(messages: CaseMessages, *comments: str) -> str:
     """Return a Python program that builds messages and prints them in hex. It begins with the comments."""
-    items = (f"    {_python_item(message, as_layers=len(messages) <= MAX_READABLE)}" for message in messages)
+    as_layers = len(messages) <= MAX_READABLE
+    items = (f"    {_python_item(message, as_layers=as_layers)}" for message in messages)
     has_pauses = any(isinstance(message, Pause) for message in messages)
     program = _PROGRAM_WITH_PAUSES + _PRINT_WITH_PAUSES if has_pauses else _PROGRAM
     return program.format(comments=_comment(comments), items="\n".join(items))
 
 
 def members_as_python(messages: CaseMessages, waits: float, *comments: str) -> str:
-    """Return the same for played members, with their pauses and heartbeats. ``waits``: the seconds after the case."""
+    """Like ``as_python``, but for simulated members and their heartbeats. ``waits``: the seconds after the case."""
     names: dict[tuple[ChitchatId, ...], str] = {}
-    items = [f"    {item}" for item in _items_of_members((*messages, Pause(round(1000 * waits))), names)]
-    groups = (f"{name} = [\n{''.join(map(_member_line, members))}]" for members, name in names.items())
+    final_pause = Pause(round(1000 * waits))
+    items = [f"    {item}" for item in _items_of_members((*messages, final_pause), names)]
+    groups = []
+    for members, name in names.items():
+        lines = "".join(map(_member_line, members))
+        groups.append(f"{name} = [\n{lines}]")
     program = _PROGRAM_WITH_MEMBERS + _PRINT_WITH_PAUSES
     return program.format(comments=_comment(comments), groups="\n".join(groups), items="\n".join(items))
 
@@ -147,8 +152,11 @@ def _python_item(message: bytes, *, as_layers: bool) -> str:
     return f"bytes.fromhex({message.hex()!r}),"
 
 
-MAX_READABLE, LARGEST_READABLE = 12, 32 * 1024
-"""The most messages of a case, and bytes of a stream, that are written as layers. More would take seconds to write."""
+MAX_READABLE = 12
+"""Cases with more messages than this are written as hex, because converting them to layers would take seconds."""
+
+LARGEST_READABLE = 32 * 1024
+"""So are messages that decompress to more bytes than this."""
 
 _NAMES = {
     "ABSENT": ABSENT,

@@ -17,13 +17,16 @@ from scapy_chitchat.records.codec import least_size
 from scapy_chitchat.wire.protocol import ProtocolVersion
 
 LARGEST_FACTOR = 500
-"""How many times as large as its question an answer may be."""
+"""The maximum ratio of answer size to request size. The failures' groups quote this number, so it can't change."""
 
 OPERATION_SIZE = max(least_size(KeyValueOp, version) for version in ProtocolVersion)
-"""Bytes of an operation beside its key and value, at most."""
+"""The maximum size of an operation in bytes, not counting its key and value."""
 
-PATIENCE, TRIES = 0.3, 3
-"""How long to wait for the answer to a SynAck, in seconds, and how often to ask."""
+PATIENCE = 0.3
+"""Seconds to wait for the answer to a SynAck."""
+
+TRIES = 3
+"""How many times to send that SynAck, in case a datagram is lost."""
 
 
 class Amplification:

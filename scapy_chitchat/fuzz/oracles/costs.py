@@ -15,17 +15,25 @@ from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.process import Usage
 from scapy_chitchat.fuzz.targets.target import Target, Wanted
 
-PEAK, GREAT_PEAK = 64 * 2**20, 2**30
-"""Bytes that messages may take at the peak, and bytes above which the failure is TAKES_GIGABYTE."""
+# The failures' groups quote these limits, and --known files match on the groups, so the limits can't change.
+
+PEAK = 64 * 2**20
+"""How many bytes of memory the node may use temporarily to handle a message."""
+
+GREAT_PEAK = 2**30
+"""Above this many bytes, the failure is TAKES_GIGABYTE instead of TAKES_MUCH."""
 
 KEPT = 64 * 2**20
-"""Bytes that the process may keep a second after the messages, beside what it had at the start."""
+"""How many bytes the node may still use a second after the messages, in addition to its baseline."""
+
+WORK = 0.5
+"""How many seconds of CPU time a few messages may take."""
+
+WORK_EACH = 0.001
+"""The additional CPU time allowed per message, so that a large batch of cheap ones isn't reported."""
 
 KEPT_FOR_STATE = 100
-"""Bytes of memory that the process may keep for each byte of its answer to a probe, which is compressed."""
-
-WORK, WORK_EACH = 0.5, 0.001
-"""Seconds of the processor that a few messages may take, and the additional time for each message."""
+"""The additional memory allowed per byte of the node's answer to a probe, which is its state in compressed form."""
 
 
 class Costs:
@@ -42,16 +50,18 @@ class Costs:
 
     def check(self, target: Target, wanted: Wanted) -> Iterator[Failure]:
         """Yield a failure if the messages since the last check took too much memory or CPU time."""
-        now = target.process.usage() if target.process else None
-        if now is None or target.process is None:
+        if target.process is None:
+            return
+        now = target.process.usage()
+        if now is None:
             return
         before, self._before = self._before, now
-        rise = now.peak - before.memory
-        if rise > GREAT_PEAK:
+        growth = now.peak - before.memory
+        if growth > GREAT_PEAK:
             yield TAKES_GIGABYTE
-        elif rise > PEAK:
+        elif growth > PEAK:
             yield TAKES_MUCH
-        if rise > 2**20:  # otherwise the next check would see the same peak
+        if growth > 2**20:  # otherwise the next check would see the same peak
             target.process.forget_peak()
         if now.seconds - before.seconds > WORK + WORK_EACH * len(target.recent):
             yield SLOW

@@ -21,36 +21,54 @@ from scapy_chitchat.fuzz.targets.waiter import POLL
 SLOWEST = 10.5
 """Seconds that an application may need to react to a step: a timer of 10 s, and a margin."""
 
-LONGEST_DYING, LONGEST_JOINING = 4.0, 1.5
-"""The most seconds of a pause that the failure detector needs for a death, and for any other step."""
+LONGEST_DYING = 4.0
+"""The maximum number of seconds that we allow the failure detector for noticing that a member has died."""
+
+LONGEST_JOINING = 1.5
+"""The same for any other step, such as a member joining."""
 
 LONGEST_ROUND = 5.0
-"""The most seconds to wait for a round."""
+"""The maximum number of seconds to wait for a gossip round."""
 
-BUSY, SAMPLE = 0.4, 0.1
-"""The share of a core from which a node is busy, and the seconds over which that is measured."""
+BUSY = 0.4
+"""A node counts as busy while it uses at least this fraction of a core."""
+
+SAMPLE = 0.1
+"""The number of seconds over which that is measured."""
 
 SAMPLES_PER_HEARTBEAT = 3
 """While a node is busy, heartbeats are sent only before every third sample, so that the work of reading them can't keep
 it busy. A failure detector tolerates gaps of eight times the usual interval, so the members stay live."""
 
-WORK, WORK_EACH = 2.0, 0.02
-"""Seconds for which a node may stay busy after the last message, and the additional time for each member."""
+WORK = 2.0
+"""How many seconds a node may stay busy after the last message before we report that it is spinning."""
+
+WORK_EACH = 0.02
+"""The additional seconds allowed per member."""
 
 KEPT_EACH = 256 * 1024
-"""Bytes of memory that an application may keep for each member, such as for a connection."""
+"""How many bytes of memory an application may keep per member, for example for a connection."""
 
 
 def await_round(target: Target, patience: float | None = None) -> Failure | None:
-    """Wait for the node's next round. Each message raises its heartbeat by one, and a round by one more."""
-    until = time.monotonic() + LONGEST_ROUND
-    failure, rise = None, 1
-    while failure is None and rise == 1 and time.monotonic() < until:
-        before = target.heartbeat - target.pulse.heartbeat
-        target.waiter.sleep(POLL)
-        failure = target.failure(patience)
-        rise = target.heartbeat - target.pulse.heartbeat - before
-    return failure
+    """Wait for the node's next gossip round, and return the failure if it fails in the meantime.
+
+    A node increments its heartbeat once per round, and once per message that it receives. So a round has happened when
+    the heartbeat has increased by more than our own messages account for.
+    """
+    deadline = time.monotonic() + LONGEST_ROUND
+    while time.monotonic() < deadline:
+        before = _heartbeat_without_pulse(target)
+        if failure := await_failure(target, POLL, patience):
+            return failure
+        if _heartbeat_without_pulse(target) != before + 1:  # the 1 is for the probe that we have just sent
+            break
+    return None
+
+
+def _heartbeat_without_pulse(target: Target) -> int:
+    """Return the node's heartbeat, less the increments caused by our simulated members' heartbeat messages."""
+    return target.heartbeat - target.pulse.heartbeat
 
 
 def await_failure(target: Target, seconds: float, patience: float | None = None) -> Failure | None:
@@ -60,8 +78,9 @@ def await_failure(target: Target, seconds: float, patience: float | None = None)
 
 
 def longer(seconds: float, *, after_death: bool = False) -> float:
-    """Return a wait that is enough for the slowest application, in place of one that was enough once."""
-    return max(seconds, SLOWEST + min(seconds, LONGEST_DYING if after_death else LONGEST_JOINING))
+    """Stretch a wait that was long enough once, so that it is long enough for the slowest application."""
+    detection_time = min(seconds, LONGEST_DYING if after_death else LONGEST_JOINING)
+    return max(seconds, SLOWEST + detection_time)
 
 
 def with_longer_pauses(messages: CaseMessages) -> CaseMessages:
@@ -70,7 +89,8 @@ def with_longer_pauses(messages: CaseMessages) -> CaseMessages:
     for step, seconds in steps_of(messages):
         slow += step
         if seconds:
-            slow.append(Pause(round(1000 * longer(seconds, after_death=ends_lives(step)))))
+            stretched = longer(seconds, after_death=ends_lives(step))
+            slow.append(Pause(round(1000 * stretched)))
     return tuple(slow)
 
 
@@ -79,33 +99,44 @@ class CostWatch:
 
     def __init__(self, target: Target, members: int) -> None:
         self._target = target
-        self._work = WORK + WORK_EACH * members
-        self._allowed = self._memory() + KEPT + KEPT_EACH * members
+        self._allowed_seconds = WORK + WORK_EACH * members
+        self._allowed_memory = self._memory() + KEPT + KEPT_EACH * members
 
     def _memory(self) -> int:
-        usage = self._target.process.usage() if self._target.process and self._target.shows_costs else None
+        process = self._target.process
+        if process is None or not self._target.shows_costs:
+            return 0
+        usage = process.usage()
         return usage.memory if usage else 0
 
     def failure(self) -> Failure | None:
-        """Wait while the application computes. Return how it has failed, also if it computes on or keeps memory."""
-        target, until = self._target, time.monotonic() + self._work
+        """Wait for the node to become idle. Return a failure if it crashes, stays busy, or keeps too much memory."""
+        target = self._target
+        deadline = time.monotonic() + self._allowed_seconds
         if not target.shows_costs:
             return None
         for sample in count():
-            before = target.cpu_seconds()
+            cpu_before = target.cpu_seconds()
             if sample % SAMPLES_PER_HEARTBEAT == 0:
                 target.pulse.beat()
             time.sleep(SAMPLE)
             if target.launcher.has_crashed():
                 return target.failure()
-            # on a busy machine, a node that spins gets less CPU time, but it always waits for more
-            is_waiting = target.process is not None and target.process.wants_cpu()
-            if target.cpu_seconds() - before < BUSY * SAMPLE and not is_waiting:
+            if not self._is_busy(cpu_before):
+                return self._memory_failure()
+            if time.monotonic() > deadline:
                 break
-            if time.monotonic() > until:
-                return SPINS
-        if self._memory() > self._allowed:
-            target.waiter.sleep(1.0)
-            if self._memory() > self._allowed:
-                return KEEPS_MUCH
-        return None
+        return SPINS
+
+    def _is_busy(self, cpu_before: float) -> bool:
+        target = self._target
+        # On a loaded machine, a spinning node gets little CPU time, but it is always waiting for more.
+        wants_cpu = target.process is not None and target.process.wants_cpu()
+        cpu_used = target.cpu_seconds() - cpu_before
+        return cpu_used >= BUSY * SAMPLE or wants_cpu
+
+    def _memory_failure(self) -> Failure | None:
+        if self._memory() <= self._allowed_memory:
+            return None
+        self._target.waiter.sleep(1.0)  # give the node time to free it
+        return KEEPS_MUCH if self._memory() > self._allowed_memory else None

@@ -66,7 +66,13 @@ def _is_restarted(generation: ChitchatId, before: View, after: View) -> bool:
     old, new = before.generations.get(generation), after.generations.get(generation)
     if new is None:
         return any(other.node_id == generation.node_id for other in after.generations)
-    return old is not None and new.heartbeat < old.heartbeat < FAR and new.last_gc_version <= old.last_gc_version
+    if old is None:
+        return False
+    # A node that restarts with the same ID gives itself away by a lower heartbeat. But a forged reset lowers the
+    # heartbeat too, and that shows as a higher last_gc_version.
+    heartbeat_dropped = new.heartbeat < old.heartbeat < FAR
+    was_reset = new.last_gc_version > old.last_gc_version
+    return heartbeat_dropped and not was_reset
 
 
 Planted = set[tuple[str, str, int]]
@@ -78,31 +84,43 @@ def changed_from_outside(
 ) -> Iterator[Failure]:
     """Yield a failure for each way in which ``messages`` changed the target's own generation.
 
-    ``before``: what the target held before. ``planted``: the key-values in the target's own generation that came from
-    messages. New ones are added.
+    ``before``: the target's state before the messages. ``planted``: updated with any newly planted key-values.
     """
-    own, after = target.context.receiver, target.view
-    was, now = before.generations.get(own), after.generations.get(own)
-    if was is None or now is None:  # the node was restarted
+    own = target.context.receiver
+    old, new = before.generations.get(own), target.view.generations.get(own)
+    if old is None or new is None:  # the node was restarted
         return
-    if now.max_version > was.max_version + FAR:
+    if new.max_version > old.max_version + FAR:
         yield catalogue.OWN_VERSION
-    if now.last_gc_version > was.max_version + FAR:
+    if new.last_gc_version > old.max_version + FAR:
         yield catalogue.OWN_COLLECTED
-    old = before.keys(own)
-    new = {(op.key, op.value, op.version) for op in after.keys(own).values() if old.get(op.key) != op}
-    if new and (wanted(catalogue.OWN_WRITTEN.group) or wanted(catalogue.OWN_DROPPED.group)):
-        changes = (change for section in _sections_about(own, messages) for change in section.changes)
-        written = new & {(op.key, op.value, op.version) for op in changes if isinstance(op, KeyValueOp)}
-        planted |= written
-        if written:
+
+    old_keys = before.keys(own)
+    changed = {_entry(op) for op in target.view.keys(own).values() if old_keys.get(op.key) != op}
+    # The check for dropped keys also needs ``planted`` to be up to date.
+    if changed and (wanted(catalogue.OWN_WRITTEN.group) or wanted(catalogue.OWN_DROPPED.group)):
+        forged = changed & _entries_sent_about(own, messages)
+        planted |= forged
+        if forged:
             yield catalogue.OWN_WRITTEN
-    if now.last_gc_version > was.last_gc_version and wanted(catalogue.OWN_DROPPED.group):
-        lasting = [op for op in old.values() if not DeletionStatus[op.status].is_collectable]
-        real = [op for op in lasting if (op.key, op.value, op.version) not in planted]
-        claimed = {section.node.last_gc_version for section in _sections_about(own, messages)}
-        if now.last_gc_version in claimed and target.ask_about(own).is_missing_any(own, real):
+
+    if new.last_gc_version > old.last_gc_version and wanted(catalogue.OWN_DROPPED.group):
+        permanent = [op for op in old_keys.values() if not DeletionStatus[op.status].is_collectable]
+        genuine = [op for op in permanent if _entry(op) not in planted]
+        forged_gc_versions = {section.node.last_gc_version for section in _sections_about(own, messages)}
+        if new.last_gc_version in forged_gc_versions and target.ask_about(own).is_missing_any(own, genuine):
             yield catalogue.OWN_DROPPED
+
+
+def _entry(op: KeyValueOp) -> tuple[str, str, int]:
+    return op.key, op.value, op.version
+
+
+def _entries_sent_about(generation: ChitchatId, messages: Iterable[bytes]) -> Planted:
+    entries: Planted = set()
+    for section in _sections_about(generation, messages):
+        entries.update(_entry(op) for op in section.changes if isinstance(op, KeyValueOp))
+    return entries
 
 
 class Strangers:
@@ -115,9 +133,8 @@ class Strangers:
         """Remember the generations that the target knows now."""
         self._newest_generations = {}
         for generation in (*target.view.generations, *target.context.members):
-            self._newest_generations[generation.node_id] = max(
-                generation.generation_id, self._newest_generations.get(generation.node_id, 0)
-            )
+            newest = self._newest_generations.get(generation.node_id, 0)
+            self._newest_generations[generation.node_id] = max(generation.generation_id, newest)
 
     def check(self, target: Target, wanted: Wanted) -> Iterator[Failure]:
         """Yield a failure if the target has learned a new member, or a newer generation of one, from a case."""
@@ -128,7 +145,9 @@ class Strangers:
             for generation in target.view.generations
             if generation.generation_id > self._newest_generations.get(generation.node_id, -1)
         ]
-        made_up = set(new) & named_in(target.recent) if new else set()
+        if not new:  # saves decoding the messages
+            return
+        made_up = set(new) & named_in(target.recent)
         if any(generation.node_id not in self._newest_generations for generation in made_up):
             yield catalogue.MADE_UP
         if any(generation.node_id in self._newest_generations for generation in made_up):

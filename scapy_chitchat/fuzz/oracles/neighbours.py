@@ -41,7 +41,9 @@ class Neighbours:
 
     def begin(self, target: Target) -> None:
         """Remember what the neighbours hold now."""
-        self._messages, self._planted, self._next_check = [], set(), 0.0
+        self._messages = []
+        self._planted = set()
+        self._next_check = 0.0
         self._before = {neighbour.name: neighbour.ask_all() for neighbour in target.neighbours}
 
     def check(self, target: Target, wanted: Wanted) -> Iterator[Failure]:

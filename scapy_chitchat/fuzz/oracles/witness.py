@@ -24,13 +24,16 @@ NODE_ID = "witness"
 """The member's node_id."""
 
 ADDRESS = "127.66.0.200:9"
-"""No program listens there."""
+"""A loopback address on which nothing listens."""
 
 KEYS = ("a0", "b1", "k2", "key3")
-"""Names that cases use, too."""
+"""The witness's keys. Cases use the same names, so that they sometimes overwrite one."""
 
-INTRODUCTIONS, ROUNDS = 8, 8
-"""How often the member introduces itself, and gossips to correct a copy: enough if a third of messages is lost."""
+INTRODUCTIONS = 8
+"""How many times the witness tries to introduce itself. This is enough even if a third of the messages are lost."""
+
+ROUNDS = 8
+"""How many times it gossips to repair a wrong copy. With too few, lost messages would look like lasting damage."""
 
 
 class Witness:
@@ -47,12 +50,13 @@ class Witness:
         """Join the target's cluster. A node that we can't restart may still know us, so it gets a new generation."""
         self._generation_id = 1 if target.process else self._generation_id + 1
         self._id = ChitchatId(NODE_ID, self._generation_id, ADDRESS)
-        self._heartbeat, self._version, self._keys = 0, 0, {}
+        self._heartbeat = self._version = 0
+        self._keys = {}
         for key in KEYS:
             self.write(key)
         others = tuple(member for member in target.context.members if member.node_id != NODE_ID)
         target.context = replace(target.context, members=(*others, self._id))
-        self._is_known = any(self._is_known_correctly(target) for _ in range(INTRODUCTIONS))
+        self._is_known = self._introduce(target)
 
     def write(self, key: str) -> None:
         """Write one of the witness's keys with the next version, without gossiping it yet."""
@@ -69,9 +73,13 @@ class Witness:
         target.tell(encode(syn_ack([entry(self._id, self._heartbeat, 0, self._version)], delta)))
         target.ask_all()
 
-    def _is_known_correctly(self, target: Target) -> bool:
-        self._gossip(target)
-        return self._id in target.view.generations and not list(self._differences(target))
+    def _introduce(self, target: Target) -> bool:
+        """Gossip until the target has a correct copy of the witness. Return False if it never does."""
+        for _ in range(INTRODUCTIONS):
+            self._gossip(target)
+            if self._id in target.view.generations and not list(self._differences(target)):
+                return True
+        return False
 
     def check(self, target: Target, wanted: Wanted) -> Iterator[Failure]:
         """Yield a failure for each error in the target's copy of the member that more gossip does not correct."""

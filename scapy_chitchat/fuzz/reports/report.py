@@ -38,9 +38,9 @@ _SOURCE = re.compile(
 def source_of(group: str) -> SourceLine | None:
     """Return the line of code in a group such as ``chitchat-0.13.0/src/state.rs:237``; None for other groups."""
     match = _SOURCE.fullmatch(group)
-    return (
-        SourceLine(match["crate"] or "", match["version"] or "", match["file"], int(match["line"])) if match else None
-    )
+    if not match:
+        return None
+    return SourceLine(match["crate"] or "", match["version"] or "", match["file"], int(match["line"]))
 
 
 class ReportedFinding(msgspec.Struct, omit_defaults=True):
@@ -108,7 +108,8 @@ class ReportedFinding(msgspec.Struct, omit_defaults=True):
     def of(cls, finding: CampaignFinding) -> ReportedFinding:
         """Return a finding in the form of the JSON report. For a panic, this includes the line of source code."""
         source = source_of(finding.group) or SourceLine("", "", "", 0)
-        if caller := caller_in(finding.stderr) if finding.kind == "panic" else None:
+        caller = caller_in(finding.stderr) if finding.kind == "panic" else None
+        if caller:  # the panic is in Rust's library, so the caller is the more useful location
             source = source_of(caller.place) or source
         sent = [message for message in finding.messages if not isinstance(message, Pause)]
         essential = [message for message in sent if not finding.deviations or any(keys_in([message]))]

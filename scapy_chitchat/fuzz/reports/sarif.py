@@ -109,8 +109,9 @@ def _path_in_repository(finding: ReportedFinding, spawn: str) -> str:
         return ""
     here = Path.cwd()
     root = next((folder for folder in (here, *here.parents) if (folder / ".git").exists()), here)
-    named = [here / word.strip("'\"") for word in re.split(r"[\s=]+", spawn) if "/" in word]
-    for workspace in (*(folder for path in named for folder in path.parents), here, *here.parents):
+    command_paths = [here / word.strip("'\"") for word in re.split(r"[\s=]+", spawn) if "/" in word]
+    above_command = [folder for path in command_paths for folder in path.parents]
+    for workspace in (*above_command, here, *here.parents):
         source = (workspace / finding.path).resolve()
         if source.is_file() and source.is_relative_to(root):
             return source.relative_to(root).as_posix()

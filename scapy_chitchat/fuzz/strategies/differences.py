@@ -30,11 +30,15 @@ def difference(real: str, wrong: str) -> str:
         path = ""
     if path:
         return f"{path} is {_shown(new)} instead of {_shown(old)}"
+    # For long values, show only the part that differs, with a little context on either side.
     start = max(0, _common_prefix_length(real, wrong) - _CONTEXT)
     if min(len(real), len(wrong)) <= LONGEST or not start:
         return ""
-    end = max(0, _common_prefix_length(real[start:][::-1], wrong[start:][::-1]) - _CONTEXT)
-    return f"{quoted(wrong[start : len(wrong) - end])} replaces {quoted(real[start : len(real) - end])}"
+    common_suffix = _common_prefix_length(real[start:][::-1], wrong[start:][::-1])
+    trimmed = max(0, common_suffix - _CONTEXT)
+    wrong_part = wrong[start : len(wrong) - trimmed]
+    real_part = real[start : len(real) - trimmed]
+    return f"{quoted(wrong_part)} replaces {quoted(real_part)}"
 
 
 def _common_prefix_length(one: str, other: str) -> int:

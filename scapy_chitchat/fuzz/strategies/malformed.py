@@ -124,21 +124,21 @@ def _lie_in_item(draw: Draw, data: bytes) -> CaseMessages:
     except DecodeError:
         return ()
     lists: dict[str, Sequence[Record]] = {"digest": digest_of(message), "delta": delta_of(message)}
-    places = [(name, place) for name, items in lists.items() for place in range(len(items))]
-    if not places:
+    positions = [(name, index) for name, items in lists.items() for index in range(len(items))]
+    if not positions:
         return ()
-    name, place = draw.pick(places)
+    name, index = draw.pick(positions)
     encoded = [item_bytes(item, message.version) for item in lists[name]]  # far faster than packets
-    item = encoded[place]
-    lengths = length_fields(lists[name][place], item, message.version)
-    if not lengths:
+    item = encoded[index]
+    fields = length_fields(lists[name][index], item, message.version)
+    if not fields:
         return ()
-    start, size = draw.pick(lengths)
+    start, size = draw.pick(fields)
     length = _wrong_length(draw, int.from_bytes(item[start : start + size], "little"))
-    if length >> 8 * size:
+    if length >= 256**size:  # it doesn't fit in the field
         return ()
     old_stream = b"".join(encoded)
-    encoded[place] = item[:start] + length.to_bytes(size, "little") + item[start + size :]
+    encoded[index] = item[:start] + length.to_bytes(size, "little") + item[start + size :]
     stream = b"".join(encoded)
     if name == "digest" and not message.version:  # the digest of V0 has no blocks
         return (data.replace(old_stream, stream, 1),)
@@ -150,21 +150,29 @@ def _lie_in_layer(draw: Draw, data: bytes) -> CaseMessages:
     pkt = layers.Chitchat(data)
     parts = [pkt, pkt.payload] if pkt.payload else [pkt]
     for name in ("digest_blocks", "delta_blocks"):
-        if name in pkt.payload.fieldtype and isinstance(blocks := pkt.payload.getfieldval(name), list):
-            parts += blocks
-    names = ((part, field.name) for part in parts for field in part.fields_desc if measured_by(inner(field)))
-    lengths = [(part, name, truth) for part, name in names if isinstance(truth := part.getfieldval(name), int)]
-    if not lengths:
+        if name in pkt.payload.fieldtype:
+            blocks = pkt.payload.getfieldval(name)
+            if isinstance(blocks, list):
+                parts += blocks
+    fields = [(part, name) for part in parts for name in _length_field_names(part)]
+    if not fields:
         return ()
-    part, name, truth = draw.pick(lengths)
-    part.setfieldval(name, _wrong_length(draw, truth))
+    part, name = draw.pick(fields)
+    part.setfieldval(name, _wrong_length(draw, part.getfieldval(name)))
     return _packet_bytes(pkt)
+
+
+def _length_field_names(layer: Packet) -> list[str]:
+    """Return the names of the length and count fields that have a value in this layer."""
+    names = [field.name for field in layer.fields_desc if measured_by(inner(field))]
+    return [name for name in names if isinstance(layer.getfieldval(name), int)]
 
 
 @strategy(share=4)
 def truncation(draw: Draw, case_number: int) -> CaseMessages:
     """Truncate messages at every possible byte."""
     whole = _base(draw.shared(case_number, CUTS))
+    # In a long message, pick a random one of the positions that this case is responsible for.
     cut = case_number % CUTS + CUTS * draw.below(len(whole) // CUTS + 1)
     return (whole[: cut % (len(whole) + 1)],)
 
@@ -208,26 +216,34 @@ def _split(draw: Draw, stream: bytes) -> list[bytes]:
 
 
 _SKIPPABLE = b"\x50\x2a\x4d\x18\x04\0\0\0skip"
+"""A zstd skippable frame, which a decoder should ignore."""
+
 _WIDE_WINDOW = b"\x28\xb5\x2f\xfd\0%c\x01\0\0"
-"""An empty frame. The missing byte is the size of its window."""
+"""An empty zstd frame. The placeholder is the byte that specifies its window size."""
+
+_ODDITIES = (
+    "checksum", "no content size", "other window", "two frames", "skippable frames", "corrupt", "truncated",
+    "empty frame", "none",
+)  # fmt: skip
 
 
 def _compressed_block(draw: Draw, stream: bytes) -> bytes:
-    """Return a block with ``stream``, the bytes of items. It is damaged, or compressed as no node does."""
-    kind = draw.below(9)
-    window = draw.pick((10, 17, 21)) if kind == 2 else 0
-    compress = _compressor(draw.pick((-5, 1, 3, 9)), kind == 0, kind != 1, window).compress
+    """Compress ``stream`` into a block, usually a damaged one or one that no real node would produce."""
+    oddity = draw.pick(_ODDITIES)
+    window = draw.pick((10, 17, 21)) if oddity == "other window" else 0
+    level = draw.pick((-5, 1, 3, 9))
+    compress = _compressor(level, oddity == "checksum", oddity != "no content size", window).compress
     frames = compress(stream)
-    half = draw.below(len(stream) + 1)
-    if kind == 3:
-        frames = compress(stream[:half]) + compress(stream[half:])
-    elif kind == 4:
+    split = draw.below(len(stream) + 1)
+    if oddity == "two frames":
+        frames = compress(stream[:split]) + compress(stream[split:])
+    elif oddity == "skippable frames":
         frames = _SKIPPABLE + frames + _SKIPPABLE
-    elif kind == 5:
+    elif oddity == "corrupt":
         frames = _change_bytes(draw, frames)
-    elif kind == 6:
+    elif oddity == "truncated":
         frames = frames[: draw.below(len(frames) + 1)]
-    elif kind == 7:
+    elif oddity == "empty frame":
         frames = _WIDE_WINDOW % draw.below(256) + frames
     return block_bytes(BlockType.Compressed, frames)
 
@@ -241,16 +257,17 @@ def _compressor(level: int, checksum: bool, content_size: bool, window: int) -> 
 
 
 def _growing_blocks(draw: Draw) -> list[bytes]:
-    """Return small compressed blocks, rarely a datagram full of them. Each grows to about the largest allowed size."""
-    number = bytes(layers.SetMaxVersionOp(max_version=7))
-    unit = draw.pick((b"\0" * 9, number, bytes(layers.KeyValueOp(version=7)), b"\x02" * 9))
+    """Return a decompression bomb: small blocks that each expand to about the maximum size that a node allows."""
+    valid_op = bytes(layers.SetMaxVersionOp(max_version=7))
+    unit = draw.pick((b"\0" * 9, valid_op, bytes(layers.KeyValueOp(version=7)), b"\x02" * 9))
     count = draw.pick((1, 1, 2, 2, 3, 3, 8, 20))
     if draw.chance(3):
-        # a node needs more than a second for a datagram full of valid operations, so these are rare
-        is_full = draw.below(8) == 0
-        unit, count = (number, 60000) if is_full else (unit, 300)
-    frame = _compressor(3, False, True, 0).compress(unit * ((MAX_BLOCK_OUTPUT + draw.below(2)) // len(unit)))
-    count = min(count, 60000 // (len(frame) + 3))
+        count = 300
+        if draw.below(8) == 0:  # rare, because a node needs more than a second for a datagram full of valid operations
+            unit, count = valid_op, 60000
+    expanded_size = MAX_BLOCK_OUTPUT + draw.below(2)  # sometimes one byte over the limit
+    frame = _compressor(3, False, True, 0).compress(unit * (expanded_size // len(unit)))
+    count = min(count, 60000 // (len(frame) + 3))  # a block's header takes 3 bytes
     return [block_bytes(BlockType.Compressed, frame)] * count
 
 
@@ -299,8 +316,11 @@ def _overwrite_number(draw: Draw, data: bytes) -> bytes:
 
 
 def _insert_or_remove(draw: Draw, data: bytes) -> bytes:
-    place, end = draw.below(len(data) + 1), draw.below(len(data) + 1)
+    position = draw.below(len(data) + 1)
+    source = draw.below(len(data) + 1)
     kind = draw.below(3)
-    if kind == 0:
-        return data[:place] + data[end : end + 100] + data[place:]
-    return data[:place] + (draw.data(draw.between(1, 9)) if kind == 1 else b"") + data[place + draw.below(3) :]
+    if kind == 0:  # insert a copy of another part
+        return data[:position] + data[source : source + 100] + data[position:]
+    inserted = draw.data(draw.between(1, 9)) if kind == 1 else b""
+    removed = draw.below(3)
+    return data[:position] + inserted + data[position + removed :]

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from scapy_chitchat.fuzz.strategies.registry import CaseMessages
 
 PACKET_GAP_NS = 1000
-"""Nanoseconds between two packets of a capture that are sent without a pause."""
+"""Nanoseconds between two packets in a capture when there is no pause between them."""
 
 
 class Pause(bytes):

@@ -124,13 +124,15 @@ def cases(seed: int, strategies: Sequence[str] = (), context: Context = ANY_NODE
     left_out = (NEW_VERSIONS,) if context.captured else (NEW_VERSIONS, KEYS)
     usable = [name for name in STRATEGIES if name not in left_out]
     chosen = [STRATEGIES[name] for name in strategies or usable]
-    # in each round, a strategy has as many turns as its share says, and they are spread evenly
-    turns = sorted(
-        ((turn + 0.5) / strategy.share, place, turn)
-        for place, strategy in enumerate(chosen)
-        for turn in range(strategy.share)
-    )
+    # In each round, a strategy gets ``share`` turns. Sorting by their positions from 0 to 1 spreads them out evenly.
+    turns = []
+    for strategy_index, chosen_strategy in enumerate(chosen):
+        for turn in range(chosen_strategy.share):
+            position = (turn + 0.5) / chosen_strategy.share
+            turns.append((position, strategy_index, turn))
+    turns.sort()
     for index in count(first):
-        rounds, now = divmod(index, len(turns))
-        _, place, turn = turns[now]
-        yield case(chosen[place].name, seed, rounds * chosen[place].share + turn, context)
+        rounds, turn_in_round = divmod(index, len(turns))
+        _, strategy_index, turn = turns[turn_in_round]
+        current = chosen[strategy_index]
+        yield case(current.name, seed, rounds * current.share + turn, context)

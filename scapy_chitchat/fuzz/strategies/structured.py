@@ -39,7 +39,8 @@ def numbers(draw: Draw, case_number: int) -> CaseMessages:
     delta: list[DeltaItem] = []
     for node in identities:
         versions = [draw.number() for _ in range(draw.below(4))]
-        versions = versions if draw.chance(20) else sorted({max(version, 1) for version in versions})
+        if not draw.chance(20):  # usually in the order that a node accepts
+            versions = sorted({max(version, 1) for version in versions})
         ops: list[Change] = [key_value(draw, version) for version in versions]
         if not ops or draw.chance(20):
             ops.append(SetMaxVersionOp(draw.number()))
@@ -51,19 +52,24 @@ def numbers(draw: Draw, case_number: int) -> CaseMessages:
 def strings(draw: Draw, case_number: int) -> CaseMessages:
     """Use unusual Unicode and strings of up to 65,535 bytes as node_ids, keys, values and cluster_ids."""
     identity = draw.pick(FAKE_NODES)
-    long = draw.chance(10)
-    where = draw.below(5)
-    if where == 0:
-        identity = identity._replace(node_id=draw.long_text() if long else draw.text())
-    key = draw.long_text() if long and where == 1 else draw.text() if where in (1, 3) else draw.word()
-    value = draw.long_text() if long and where == 2 else draw.text() if where in (2, 3) else draw.word()
-    if where == 4:
+    is_long = draw.chance(10)
+    where = draw.pick(("node_id", "key", "value", "key and value", "cluster_id"))
+
+    def string_for(field: str) -> str:
+        if where == field and is_long:
+            return draw.long_text()
+        return draw.text() if where in (field, "key and value") else draw.word()
+
+    if where == "node_id":
+        identity = identity._replace(node_id=string_for("node_id"))
+    key = string_for("key")
+    value = string_for("value")
+    if where == "cluster_id":
         return as_case(Syn(draw_version(draw), cluster_id=draw.text(), digest=(entry(identity),)))
     ops = [KeyValueOp(key, value, draw.between(1, 9), draw.pick(STATUSES))]
-    # V1 packs digests, so that even the longest node_id fits into a datagram
-    return as_case(
-        syn_ack([entry(identity)], section(identity, ops), int(long) if draw.chance(80) else draw_version(draw))
-    )
+    # V1 compresses digests, so even the longest node_id fits in a datagram.
+    version = int(is_long) if draw.chance(80) else draw_version(draw)
+    return as_case(syn_ack([entry(identity)], section(identity, ops), version))
 
 
 @strategy(share=8, structured=True)
@@ -162,15 +168,15 @@ def sequences(draw: Draw, case_number: int) -> CaseMessages:
 @strategy(share=1, structured=True)
 def limit(draw: Draw, case_number: int) -> CaseMessages:
     """Send messages close to the size limit: many members, long names, lots of compressed data."""
-    target = MAX_DATAGRAM - draw.pick((0, 1, 40, 80, 120, 200, draw.below(2000), draw.below(16000), draw.below(60000)))
+    size = MAX_DATAGRAM - draw.pick((0, 1, 40, 80, 120, 200, draw.below(2000), draw.below(16000), draw.below(60000)))
     kind = draw.below(4)
     nodes = [draw.pick(FAKE_NODES)]
     version = 0
-    if kind < 2:
-        nodes += _many_nodes(draw, target)
-    elif kind == 2:
-        nodes.append(nodes[0]._replace(node_id="n" * max(target - 100, 1)))
-    else:
+    if kind < 2:  # many members
+        nodes += _many_nodes(draw, size)
+    elif kind == 2:  # one huge name
+        nodes.append(nodes[0]._replace(node_id="n" * max(size - 100, 1)))
+    else:  # long names that only fit when they are compressed
         version = 1
         nodes += [nodes[0]._replace(node_id=f"{draw.long_text()[:-1]}{index}") for index in range(draw.below(3))]
     digest = [entry(node) for node in nodes]
@@ -215,7 +221,9 @@ def _many_nodes(draw: Draw, size: int) -> list[ChitchatId]:
     length = draw.pick((1, 4, 4, 20, 200))
     entry_size = len(item_bytes(entry(ChitchatId("n" * length, 1, "127.66.0.1:9")), ProtocolVersion.V0))
     count = max(size - 80, 0) // entry_size
-    return [
-        ChitchatId(f"{index:0{length}x}"[-length:], index >> 4 * length, f"127.66.{index >> 8 & 255}.{index & 255}:9")
-        for index in range(count)
-    ]
+    nodes = []
+    for index in range(count):
+        node_id = f"{index:0{length}x}"[-length:]
+        generation_id = index >> 4 * length  # the digits that don't fit in the node_id, so that IDs stay unique
+        nodes.append(ChitchatId(node_id, generation_id, f"127.66.{index >> 8 & 255}.{index & 255}:9"))
+    return nodes

@@ -127,8 +127,10 @@ def _restart_nodes(draw: Draw, messages: list[bytes]) -> list[bytes]:
 
 
 def _merge_nodes(draw: Draw, messages: list[bytes]) -> list[bytes]:
-    one = id_of(draw.pick(draw.context.held)) if draw.context.held and draw.chance(50) else draw.identity()
-    return _change_records(lambda message: with_ids(message, lambda node: one), messages)
+    """Give all nodes the same ID."""
+    use_known_node = draw.context.held and draw.chance(50)
+    merged = id_of(draw.pick(draw.context.held)) if use_known_node else draw.identity()
+    return _change_records(lambda message: with_ids(message, lambda node: merged), messages)
 
 
 def _raise_numbers(draw: Draw, messages: list[bytes]) -> list[bytes]:
@@ -147,11 +149,12 @@ def raise_numbers(messages: Sequence[bytes], step: int) -> tuple[bytes, ...]:
 
 def _blur_numbers(draw: Draw, messages: list[bytes]) -> list[bytes]:
     """Change some versions and heartbeats of one message slightly."""
+
+    def blurred(number: int) -> int:
+        return draw.near(number) if draw.chance(30) else number
+
     place = draw.below(len(messages))
-    messages[place : place + 1] = _change_records(
-        lambda message: _change_numbers(message, lambda number: draw.near(number) if draw.chance(30) else number),
-        [messages[place]],
-    )
+    (messages[place],) = _change_records(lambda message: _change_numbers(message, blurred), [messages[place]])
     return messages
 
 
@@ -203,7 +206,7 @@ def only_members(messages: Sequence[bytes], node_ids: Collection[str]) -> CaseMe
 
     def reduced(message: Message) -> Message:
         digest = tuple(entry for entry in digest_of(message) if entry.node_id in node_ids)
-        delta = joined(each for each in sections(delta_of(message)) if each.node.node_id in node_ids)
+        delta = joined(section for section in sections(delta_of(message)) if section.node.node_id in node_ids)
         return structs.replace(empty, digest=digest, delta=delta)
 
     return tuple(data for data in _change_records(reduced, messages, limit=STREAM_LIMIT) if data != encode(empty))
@@ -241,10 +244,10 @@ def with_texts(messages: Sequence[bytes], change: Callable[[str, str], tuple[str
 
 
 def as_new_generations(messages: Sequence[bytes], known: Collection[ChitchatId], own: ChitchatId) -> CaseMessages:
-    """Return the messages with higher generation_ids, if the node ``own`` has ``known`` their members before."""
-    step = max(
-        (each.generation_id for each in known if each.node_id != own.node_id and each.generation_id < 2**20), default=0
-    )
+    """Raise the generation_ids above those that the node ``own`` already knows, so that the members look new to it."""
+    # Large generation_ids, such as real nodes' timestamps, are ignored.
+    generation_ids = [member.generation_id for member in known if member.node_id != own.node_id]
+    step = max((generation_id for generation_id in generation_ids if generation_id < 2**20), default=0)
 
     def raised(node: ChitchatId) -> ChitchatId:
         return node if node == own else node._replace(generation_id=min(node.generation_id + step, MAX_U64))

@@ -13,7 +13,6 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import chain
 from typing import Any, Literal, NamedTuple
 
 from scapy_chitchat.fuzz.strategies.encodings import with_other_lengths
@@ -21,13 +20,16 @@ from scapy_chitchat.fuzz.strategies.field_order import with_sorted_fields
 from scapy_chitchat.net.hosts import has_host
 
 Fault = Literal["absent", "malformed", "small", "large", "other"]
-"""What is wrong with a value. Values with the same fault in the same part mostly meet the same bug."""
+"""What is wrong with a value. Values with the same fault in the same part usually trigger the same bug."""
 
-MAX_PARTS, DEEPEST = 8, 3
-"""How many parts of a value ``fuzz generate`` makes wrong, and how many levels of parts within parts."""
+MAX_PARTS = 8
+"""How many parts of a value ``fuzz generate`` makes wrong. A campaign also tries the rest."""
+
+DEEPEST = 3
+"""How many levels of nested parts are made wrong. Each level multiplies the number of values."""
 
 DEEPEST_JSON = 30
-"""How many levels of JSON a campaign makes wrong."""
+"""The same limit for JSON in a campaign."""
 
 LARGE_NUMBERS = (2**64 - 1, 100, 101, 255, 256, 65535, 65536, 2**31 - 1, 2**31, 2**32 - 1, 2**32, 2**63 - 1, 2**63)
 """Boundaries of integer types and of percentages."""
@@ -54,40 +56,52 @@ def _with_fault(fault: Fault, *texts: object) -> Iterator[Wrong]:
     return (Wrong(str(text), fault) for text in texts)
 
 
-def _extra(wrong: Iterable[Wrong], is_extra: bool = True) -> Iterator[Wrong]:
-    return (each._replace(is_extra=each.is_extra or is_extra) for each in wrong)
+def _extra(values: Iterable[Wrong], is_extra: bool = True) -> Iterator[Wrong]:
+    return (wrong._replace(is_extra=wrong.is_extra or is_extra) for wrong in values)
 
 
-def _within(name: object, before: str, wrong: Iterable[Wrong], after: str = "") -> Iterator[Wrong]:
-    """Yield wrong values of a part as values of the whole, which has the texts ``before`` and ``after`` the part."""
-    return (each._replace(text=before + each.text + after, part=f"/{name}{each.part}") for each in wrong)
+def _within(name: object, before: str, values: Iterable[Wrong], after: str = "") -> Iterator[Wrong]:
+    """Turn wrong values for the part ``name`` into whole values, by putting them between ``before`` and ``after``."""
+    return (wrong._replace(text=before + wrong.text + after, part=f"/{name}{wrong.part}") for wrong in values)
+
+
+def _first_present(separators: str, value: str) -> str:
+    """Return the first of the ``separators`` that occurs in ``value``, or an empty string."""
+    return next((separator for separator in separators if separator in value), "")
 
 
 def wrong_values(value: str, depth: int = 0) -> Iterator[Wrong]:
-    """Yield wrong values for a real one. For each fault of a part, the most telling value comes first."""
+    """Yield wrong values for a real one. For each fault in a part, the value most likely to hit a bug comes first."""
     yield from _with_fault("malformed", GARBAGE, "")
-    separator = next((each for each in ",;| \n" if each in value.strip()), "")
-    if (parsed := _json_container(value)) is not None:
+    parsed_json = _json_container(value)
+    list_separator = _first_present(",;| \n", value.strip())
+    address = _ADDRESS.fullmatch(value)
+    if parsed_json is not None:
         yield from _with_fault("malformed", value[:-1], "[" * 10_000)
-        yield from _json(parsed, depth)
-    elif separator and depth < DEEPEST:
-        yield from parts(value, separator, depth)
-    elif has_host(value) and (address := _ADDRESS.fullmatch(value)):
+        yield from _json(parsed_json, depth)
+    elif list_separator and depth < DEEPEST:
+        yield from parts(value, list_separator, depth)
+    elif address and has_host(value):
         yield from _address(address)
     elif _NUMBER.fullmatch(value):
         yield from _number(value)
-    elif has_host(value) and not re.search("[=@]", value):
+    elif has_host(value) and not re.search("[=@]", value):  # other edits could turn it into a different valid host
         yield from _extra(_with_fault("other", *_not_ascii(value)))
-    elif (separator := next((each for each in "=@:/.-_" if each in value), "")) and depth < DEEPEST:
-        yield from _word(value)
-        yield from parts(value, separator, depth)
     else:
         yield from _word(value)
-        if number := re.fullmatch(r"(\D*)(\d{1,20})(\D*)", value, re.ASCII):  # such as v2 or 512MB
-            before, digits, after = number.groups()
-            yield from _with_fault("malformed", digits, before + after)
-            yield from _within("unit", digits, _with_fault("malformed", GARBAGE))
-            yield from _within("number", before, wrong_values(digits), after)
+        yield from _word_parts(value, depth)
+
+
+def _word_parts(value: str, depth: int) -> Iterator[Wrong]:
+    """Yield wrong values for the parts of a word such as ``eu-west``, ``v2`` or ``512MB``."""
+    separator = _first_present("=@:/.-_", value)
+    if separator and depth < DEEPEST:
+        yield from parts(value, separator, depth)
+    elif number := re.fullmatch(r"(\D*)(\d{1,20})(\D*)", value, re.ASCII):
+        before, digits, after = number.groups()
+        yield from _with_fault("malformed", digits, before + after)
+        yield from _within("unit", digits, _with_fault("malformed", GARBAGE))
+        yield from _within("number", before, wrong_values(digits), after)
 
 
 def _number(value: str) -> Iterator[Wrong]:
@@ -124,25 +138,30 @@ def _address(address: re.Match[str]) -> Iterator[Wrong]:
 
 
 def parts(value: str, separator: str, depth: int = 0, first: int = 0) -> Iterator[Wrong]:
-    """Yield a value with too few, too many or wrong parts. ``first``: how many parts at its start stay as they are."""
+    """Yield the value with too few, too many or wrong parts. ``first``: how many leading parts to leave unchanged."""
     items = value.split(separator)
     kept, rest = items[:first], items[first:]
 
     def joined(*texts: str) -> str:
         return separator.join((*kept, *texts))
 
-    yield from _with_fault(
-        "absent", *(joined(*rest[:count]) for count in range(1, min(len(rest), MAX_PARTS))), joined("", "")
-    )
+    truncated = [joined(*rest[:count]) for count in range(1, min(len(rest), MAX_PARTS))]
+    yield from _with_fault("absent", *truncated, joined("", ""))
     yield from _with_fault("other", joined(*rest, *rest), joined(*reversed(rest)), joined(*rest, ""))
     yield from _with_fault("large", joined(*rest[:1] * 300))
-    shapes = set()
+
+    # An application parses all items of a list the same way, so one item of each shape is enough.
+    is_list = separator in ",;|"
+    seen_shapes = set()
     for index, item in enumerate(rest):
-        shape = re.sub(r"\d+", "0", item) if separator in ",;|" else index  # the items of a list are read alike
-        if shape not in shapes:
-            shapes.add(shape)
-            wrong = _extra(wrong_values(item, depth + 1), index >= MAX_PARTS)
-            yield from _within(index, joined(*rest[:index], ""), wrong, separator.join(("", *rest[index + 1 :])))
+        shape = re.sub(r"\d+", "0", item)
+        if is_list and shape in seen_shapes:
+            continue
+        seen_shapes.add(shape)
+        before = joined(*rest[:index], "")
+        after = separator.join(("", *rest[index + 1 :]))
+        wrong_items = _extra(wrong_values(item, depth + 1), index >= MAX_PARTS)
+        yield from _within(index, before, wrong_items, after)
 
 
 def _json_container(value: str) -> Any:
@@ -180,27 +199,33 @@ def _json(value: Any, depth: int) -> Iterator[Wrong]:
 
 
 def _distinct_shapes(items: list[Any]) -> list[int]:
-    """Return the places of the items that differ from those before them in more than numbers and field order."""
-    places: dict[str, int] = {}
-    for place, item in enumerate(items):
+    """Return the index of the first item of each shape, ignoring differences in numbers and field order."""
+    first_index: dict[str, int] = {}
+    for index, item in enumerate(items):
         shape = with_sorted_fields(re.sub(r"\d+", "0", _dumps(item)))
-        places.setdefault(shape, place)
-    return list(places.values())
+        first_index.setdefault(shape, index)
+    return list(first_index.values())
 
 
 def _json_parts(whole: Any, names: Sequence[Any], depth: int) -> Iterator[Wrong]:
-    """Yield the JSON texts of an array or object in which one part is wrong. An empty one gets a part for that."""
-    is_array = isinstance(whole, list)
+    """Yield an array or object as JSON, with one of the parts ``names`` (indexes or field names) made wrong."""
     if depth >= DEEPEST_JSON:
         return
-    for sample in () if whole else ("a", 1):
-        filled = [sample] if is_array else {"a": sample}
-        yield from _extra([Wrong(_dumps(filled), "other"), *_json_parts(filled, [0 if is_array else "a"], depth)])
-    for place, name in enumerate(names):
+    is_array = isinstance(whole, list)
+    if not whole:  # we can't tell what it would contain, so try both a string and a number
+        for sample in ("a", 1):
+            filled, name = ([sample], 0) if is_array else ({"a": sample}, "a")
+            yield from _extra([Wrong(_dumps(filled), "other"), *_json_parts(filled, [name], depth)])
+
+    max_parts = 1 if is_array else MAX_PARTS
+    for position, name in enumerate(names):
+        # Serialize the whole with a marker in place of this part, to get the text on either side of it.
         changed = whole.copy()
         changed[name] = "\0"
         before, _, after = _dumps(changed).partition(_dumps("\0"))
-        del changed[name]
-        absent = [] if is_array else [Wrong(_dumps(changed), "absent", f"/{name}")]
-        wrong = chain(absent, _within(name, before, _json(whole[name], depth + 1), after))
-        yield from _extra(wrong, depth >= DEEPEST or place >= (1 if is_array else MAX_PARTS))
+
+        is_extra = depth >= DEEPEST or position >= max_parts
+        if not is_array:
+            del changed[name]
+            yield Wrong(_dumps(changed), "absent", f"/{name}", is_extra)
+        yield from _extra(_within(name, before, _json(whole[name], depth + 1), after), is_extra)

@@ -49,18 +49,20 @@ class Classifier:
         return self._classify(answered=True) if self._launcher.has_panicked() else None
 
     def check_failure(self, patience: float | None = None) -> Failure | None:
-        """Run the user's check. Return a failure if it fails twice or more, and for as long as the patience."""
-        launcher, patience = self._launcher, patience or self._prober.patience
+        """Run the user's check until it passes. Return a failure if it keeps failing for ``patience`` seconds."""
+        launcher = self._launcher
+        patience = patience or self._prober.patience
         if not launcher.check:
             return None
         deadline = time.monotonic() + patience
-        times = 0
-        while why := launcher.run_check(max(patience, launcher.start_timeout)):
-            times += 1
-            if failure := self.failure():
+        attempts = 0
+        while error := launcher.run_check(max(patience, launcher.start_timeout)):
+            attempts += 1
+            if failure := self.failure():  # a crash is the better explanation
                 return failure
-            if times > 1 and time.monotonic() >= deadline:
-                log = f"{launcher.log_text()}\nthe check failed: {why}\n"
+            # A check that hangs once uses up all the time, so it always gets a second attempt.
+            if attempts > 1 and time.monotonic() >= deadline:
+                log = f"{launcher.log_text()}\nthe check failed: {error}\n"
                 return replace(CHECK_FAILS, stderr=log.lstrip())
             time.sleep(CHECK_AGAIN)
         return None
@@ -80,10 +82,12 @@ class Classifier:
         if has_panicked:
             self._await_panic_text(process)
         log = process.stderr()
-        if has_panicked and (panic := find_panic(log)):
+        panic = find_panic(log) if has_panicked else None
+        if panic:
             return _panic(panic, log, answered=answered)
-        if (code := process.exit_code) is not None:
-            return _exit(code, log)
+        exit_code = process.exit_code
+        if exit_code is not None:
+            return _exit(exit_code, log)
         return self._silence(log)
 
     def _await_panic_text(self, process: Process) -> None:

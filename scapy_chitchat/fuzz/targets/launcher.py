@@ -92,8 +92,10 @@ class Launcher:
             self.process.log.begin_test()
 
     def has_crashed(self) -> bool:
-        """Return True if the process has ended or panicked, so that waiting for an answer is useless."""
-        return self.process is not None and (self.process.exit_code is not None or self.process.log.has_panic())
+        """Return True if the process has exited or panicked, so there is no point in waiting for an answer."""
+        if self.process is None:
+            return False
+        return self.process.exit_code is not None or self.process.log.has_panic()
 
     def has_panicked(self) -> bool:
         """Return True if the process has logged a panic since ``begin_test``. It may still run."""

@@ -37,8 +37,9 @@ class NodePort:
         """Sockets that share the port number but don't receive for this address, such as IPv6-only ones."""
 
     def require_free(self) -> None:
-        """Raise TargetDownError if the port is in use. A node that was just ended gets time to release it."""
-        deadline = time.monotonic() + (RELEASE_SECONDS if self._was_used else 0.0)
+        """Raise TargetDownError if the port is in use. A node that was just stopped gets some time to release it."""
+        grace_period = RELEASE_SECONDS if self._was_used else 0.0
+        deadline = time.monotonic() + grace_period
         while self._is_taken():
             if time.monotonic() >= deadline:
                 raise self._taken_error()
@@ -47,25 +48,28 @@ class NodePort:
         self._unrelated = sockets_at(self._address)
 
     def require_owner(self, process: Process) -> None:
-        """Raise TargetDownError if another process has bound the port while ``process`` was starting."""
+        """Raise TargetDownError if another process took the port. Also record whether ``process`` is a wrapper."""
         listening = sockets_at(self._address) - self._unrelated
         own = listening & process.sockets()
-        others = listening - own
-        self._was_direct |= bool(own)
-        if self._was_direct and others and process.exit_code is None and others & sockets_at(self._address):
+        foreign = listening - own
+        if own:
+            self._was_direct = True
+        # If our process has just exited or closed its socket, that socket looks foreign too. So look again.
+        seems_taken = self._was_direct and foreign and process.exit_code is None
+        if seems_taken and foreign & sockets_at(self._address):
             raise self._taken_error()
         self.is_indirect = not self._was_direct
         process.is_wrapper = not own or process.has_children()
 
     def _is_taken(self) -> bool:
-        """Return True if the port cannot be bound, also because of a socket at 0.0.0.0 or ::, or with SO_REUSEPORT."""
+        """Test the port by binding it, which also detects sockets on 0.0.0.0 or ::, and those with SO_REUSEPORT."""
         with socket.socket(socket.AF_INET6 if ":" in self._address[0] else socket.AF_INET, socket.SOCK_DGRAM) as test:
             try:
                 test.bind(self._address)
-            except OSError as error:  # other errors: a privileged port, or the address of another machine
-                return error.errno == errno.EADDRINUSE or (
-                    error.errno == errno.EACCES and bool(sockets_at(self._address))
-                )
+            except OSError as error:
+                if error.errno == errno.EACCES:  # a privileged port, which the node may still be allowed to use
+                    return bool(sockets_at(self._address))
+                return error.errno == errno.EADDRINUSE
         return False
 
     def _taken_error(self) -> TargetDownError:
@@ -102,4 +106,5 @@ def free_address(address: Address) -> Address:
 
 def is_reachable(address: Address) -> bool:
     """Return True if other machines can reach a program at this address, as far as this machine knows."""
-    return not ip_address(str(address[0]).partition("%")[0]).is_loopback or listens_for_all(address)
+    host = str(address[0]).partition("%")[0]  # without the IPv6 zone
+    return not ip_address(host).is_loopback or listens_for_all(address)

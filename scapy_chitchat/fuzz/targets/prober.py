@@ -35,22 +35,28 @@ from scapy_chitchat.wire.headers import ANSWERED_BY, type_of
 from scapy_chitchat.wire.protocol import MessageType
 
 PATIENCE = 5.0
-"""Seconds without an answer that are a failure, by default."""
+"""The default number of seconds without an answer that counts as a failure."""
 
-ASK_AGAIN, MAX_ASK_INTERVAL = 0.25, 1.0
-"""Seconds after which a probe is repeated. The time doubles with each probe, up to the second number."""
+ASK_AGAIN = 0.25
+"""Seconds before a probe is first repeated. The interval doubles each time, so that a slow node isn't flooded."""
+
+MAX_ASK_INTERVAL = 1.0
+"""The upper limit for that interval."""
 
 ANSWER_TRIES = 8
-"""The number of times that a question about certain generations is asked."""
-
-HEARTBEAT_SECONDS, MAX_HEARTBEATS = 0.3, 20
-"""Seconds between the heartbeats that make a node send a Syn, and their number. It gossips about once a second."""
-
-DEAD_STEPS = 5
-"""How many of these heartbeats are equal at first, so that the member does not become live."""
+"""How many times ``answer_to`` sends its Syn before giving up."""
 
 OBSERVER = "fuzz-observer"
-"""The node_id of the member that learns a node's cluster_id."""
+"""The node_id of the member that we simulate to learn a node's cluster ID."""
+
+HEARTBEAT_SECONDS = 0.3
+"""Seconds between the observer's messages."""
+
+MAX_HEARTBEATS = 20
+"""How many messages the observer sends. That covers several gossip rounds, which come about once a second."""
+
+DEAD_STEPS = 5
+"""The observer's first this many messages all have the same heartbeat, so that the node doesn't consider it live."""
 
 
 class Prober:
@@ -79,15 +85,16 @@ class Prober:
         """True to accept a node that knows members on other machines, and would gossip our cases to them."""
         self.probe_digest: Sequence[NodeDigest] = ()
         """The digest to send in probes. The node leaves out the keys that it lists, which keeps answers small."""
-        own = DEFAULT_RECEIVER._replace(gossip_advertise_addr=self._address_text)
-        self.context = Context(Context().cluster_id if cluster_id is None else cluster_id, own)
-        """The ids of the cluster, the node and its real members, for which cases are made."""
+        if cluster_id is None:
+            cluster_id = Context().cluster_id  # a first guess
+        self.context = Context(cluster_id, DEFAULT_RECEIVER._replace(gossip_advertise_addr=self._address_text))
+        """The IDs of the cluster, the node and the other real members. Cases are generated for these."""
         self.is_node = False
-        """True if the target answers as a chitchat node does."""
+        """True if the target answers like a chitchat node."""
         self.knows_cluster = False
-        """True if the target accepts Syns with the cluster_id of ``context``."""
+        """True if the target accepts Syns with the cluster ID in ``context``."""
         self.view = View(b"")
-        """What the target holds, by its last answer to a probe."""
+        """The node's state, according to its last answer to a probe."""
 
     # --- probes ---
 
@@ -97,26 +104,26 @@ class Prober:
 
     def ask(self, patience: float) -> bytes | None:
         """Send probes until the node answers one, and return the answer, or None after ``patience`` seconds."""
-        started = time.monotonic()
-        pause = min(ASK_AGAIN, patience)
-        times = 0
-        while (left := started + patience - time.monotonic()) > 0:
-            times += 1
+        deadline = time.monotonic() + patience
+        interval = min(ASK_AGAIN, patience)
+        is_repeat = False
+        while (remaining := deadline - time.monotonic()) > 0:
+            wait = min(interval, remaining)
             try:
-                wait = min(pause, left)
-                data = self._sockets.ask(self.question(), wait, self._is_answer, self._has_crashed)
-            except OSError:  # no program listens, or not yet
-                data = None
-                time.sleep(min(pause, left, requests.LOOK_UP))
-            if data is not None:
-                if times > 1:
+                answer = self._sockets.ask(self.question(), wait, self._is_answer, self._has_crashed)
+            except OSError:  # nothing is listening, at least not yet
+                answer = None
+                time.sleep(min(wait, requests.LOOK_UP))
+            if answer is not None:
+                if is_repeat:  # our other probes may still be answered
                     self._sockets.change_probe_port()
-                self.view = View(data)
-                return data
+                self.view = View(answer)
+                return answer
             if self._has_crashed():
                 return None
+            is_repeat = True
             self._version = next(self._versions)
-            pause = min(pause * 2, MAX_ASK_INTERVAL)
+            interval = min(interval * 2, MAX_ASK_INTERVAL)
         return None
 
     def ask_all(self) -> View:
@@ -128,18 +135,20 @@ class Prober:
         """Return the node's answer to a Syn with this digest, or b"" if there is none. This doesn't update ``view``."""
         question = requests.syn(self._version, self.context.cluster_id, digest)
         with suppress(OSError):
-            for times in range(1, ANSWER_TRIES + 1):
+            for attempt in range(ANSWER_TRIES):
                 answer = self._sockets.ask(question, ASK_AGAIN, self._is_answer, self._has_crashed)
                 if answer is not None:
-                    if times > 1:
+                    if attempt > 0:
                         self._sockets.change_probe_port()
                     return answer
         return b""
 
     def _is_answer(self, data: bytes) -> bool:
         """Return True if a datagram from the target can be the answer to a probe."""
-        kinds = (MessageType.SynAck,) if self.knows_cluster else ANSWERED_BY[MessageType.Syn]
-        return not self.is_node or type_of(data) in kinds
+        if not self.is_node:
+            return True
+        expected = (MessageType.SynAck,) if self.knows_cluster else ANSWERED_BY[MessageType.Syn]
+        return type_of(data) in expected
 
     def is_answer_too_large(self) -> bool:
         """Return True if the node is only silent because its answer to a probe doesn't fit in a datagram.
@@ -194,17 +203,22 @@ class Prober:
         self.context = replace(self.context, members=tuple(members))
 
     def learn_receiver(self, *, is_spawned: bool) -> None:
-        """Find the node's own id in its digest.
+        """Find the node's own ID in its digest, and store it in ``context``.
 
-        Unless the node ``is_spawned``, keep a known id that the digest still has: a case may have made up a newer
-        generation. Raises TargetDownError if the node has members on other machines, and ``allow_remote`` is False.
+        If we didn't start the node, we keep the ID we have as long as the digest lists it, because a newer generation
+        may have been forged by a case. Raises TargetDownError if the cluster has remote members that aren't allowed.
         """
         known = list(self.view.generations)
-        if known and (is_spawned or self.context.receiver not in known):
-            self.context = replace(self.context, receiver=max(self._own_ids(), key=lambda own: own.generation_id))
-        own_address = self.context.receiver.gossip_advertise_addr
-        others = {member.gossip_advertise_addr for member in known if member.node_id != OBSERVER} - {own_address}
-        elsewhere = sorted(address for address in others if not stays_here(address))
+        needs_new_id = is_spawned or self.context.receiver not in known
+        if known and needs_new_id:
+            newest = max(self._own_ids(), key=lambda own: own.generation_id)
+            self.context = replace(self.context, receiver=newest)
+        self._require_local(known)
+
+    def _require_local(self, members: Iterable[ChitchatId]) -> None:
+        addresses = {member.gossip_advertise_addr for member in members if member.node_id != OBSERVER}
+        addresses.discard(self.context.receiver.gossip_advertise_addr)
+        elsewhere = sorted(address for address in addresses if not stays_here(address))
         if elsewhere and not self.allow_remote:
             raise TargetDownError(
                 f"the node's cluster has members on other machines ({elsewhere[0]}), which would receive the fuzzed "

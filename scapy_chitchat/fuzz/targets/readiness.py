@@ -27,14 +27,22 @@ from scapy_chitchat.fuzz.strategies.field_order import with_sorted_fields
 Keys = Mapping[str, str]
 
 MAX_CHANGES = 12
-"""The number of times that a starting node changes the look of its keys. A node with more changes never settles."""
+"""How often a starting node's shapes may change. Beyond that, we assume that they never settle, and stop waiting."""
 
 LONGEST_START = 12.0
-"""The seconds after its first answer within which a node without a check has to show that it has started."""
+"""For how many seconds after its first answer a node without a health check may still be starting."""
+
+OVERDUE_FACTOR = 1.2
+"""We stop waiting for a late key after this many times the longest delay seen so far, plus OVERDUE_MARGIN."""
+
+OVERDUE_MARGIN = 0.5
+"""In seconds. With too little slack, a slow start is tested too early. Too much wastes time on keys that never come."""
 
 _VARYING = re.compile(r"(?:\d+(?:\.\d+){3}|\[[0-9a-f:]+\]):\d+|[^\W_]*\d[^\W_]*")
-"""What may differ between starts: an address, or a word with a digit."""
+"""The parts that may differ between starts: an IP address with a port, or a word that contains a digit."""
+
 _SHORTEST_ID = 8
+"""Shorter parts aren't translated, since they are more likely to be ordinary numbers than IDs."""
 
 
 def shapes(keys: Keys) -> list[str]:
@@ -52,79 +60,90 @@ def _varying_parts(key_value: str) -> list[str]:
 
 
 def translator(old: Keys, new: Keys) -> Callable[[str], str]:
-    """Return a function that replaces the ids and addresses in a node's ``old`` keys by those in its ``new`` ones."""
-    alike: defaultdict[str, list[str]] = defaultdict(list)
+    """Return a function that replaces the IDs and addresses from a node's ``old`` keys with those from ``new``."""
+    new_by_shape: defaultdict[str, list[str]] = defaultdict(list)
     for shape, (key, value) in zip(shapes(new), new.items(), strict=True):
-        alike[shape].append(f"{key}={value}")
+        new_by_shape[shape].append(f"{key}={value}")
+
+    # Pair each old key-value with the next new one of the same shape, and see which parts have changed.
     replacements: dict[str, str] = {}
     for shape, (key, value) in zip(shapes(old), old.items(), strict=True):
-        if alike[shape]:
-            pairs = zip(_varying_parts(f"{key}={value}"), _varying_parts(alike[shape].pop(0)), strict=False)
-            replacements.update((before, now) for before, now in pairs if before != now and len(before) >= _SHORTEST_ID)
+        if not new_by_shape[shape]:
+            continue
+        old_parts = _varying_parts(f"{key}={value}")
+        new_parts = _varying_parts(new_by_shape[shape].pop(0))
+        for old_part, new_part in zip(old_parts, new_parts, strict=False):
+            if old_part != new_part and len(old_part) >= _SHORTEST_ID:
+                replacements[old_part] = new_part
     if not replacements:
-        return str
+        return lambda text: text
     return lambda text: _VARYING.sub(lambda match: replacements.get(match[0], match[0]), text)
 
 
 class Startup(msgspec.Struct, omit_defaults=True):
-    """What a fresh node has to show before its application is tested."""
+    """What to wait for before testing a fresh node's application. Findings store these fields by name."""
 
     late_keys: dict[str, float] = {}
-    """The shapes of the key-values that it sets after it gossips, each with the seconds until then."""
+    """The shapes that only appear some time after the node's first answer, each with that delay in seconds."""
     least_age: float = 0.0
-    """Seconds after its first answer before which the application is known to miss members."""
+    """The minimum number of seconds to wait, because the application is known to miss members before then."""
 
     def is_over(self, keys: Keys, age: float) -> bool:
         """Return True if a node with these ``keys``, ``age`` seconds after its first answer, has finished starting.
 
-        A key that is long overdue is not expected again.
+        Overdue keys are removed from ``late_keys``, so that we don't wait for them again.
         """
         present = set(shapes(keys))
-        # findings from earlier releases store their shapes with unsorted fields
-        missing = {
-            shape for shape in self.late_keys if shape not in present and with_sorted_fields(shape) not in present
-        }
-        if age > 1.2 * max(self.late_keys.values(), default=0.0) + 0.5:
+        # Findings from earlier releases store their shapes with unsorted fields.
+        missing = {shape for shape in self.late_keys if present.isdisjoint((shape, with_sorted_fields(shape)))}
+        longest_delay = max(self.late_keys.values(), default=0.0)
+        if age > OVERDUE_FACTOR * longest_delay + OVERDUE_MARGIN:
             self.late_keys = {shape: seconds for shape, seconds in self.late_keys.items() if shape not in missing}
-            missing = set()
-        return not missing and age >= self.least_age
+        elif missing:
+            return False
+        return age >= self.least_age
 
 
 class StartupWatch:
-    """Learns a node's ``startup`` from its keys, of which it has these at first."""
+    """Fills in ``startup.late_keys`` by watching how a node's keys change. ``keys``: those in its first answer."""
 
     def __init__(self, startup: Startup, keys: Keys) -> None:
         self.longest = LONGEST_START
-        """The node's age after which a change of its keys is no part of its start."""
+        """Once the node is older than this many seconds, changes no longer count as part of its start."""
         self._startup = startup
-        self._seen = set(shapes(keys))
-        self._names = set(keys)
+        self._initial_keys = set(keys)
+        self._known_shapes = set(shapes(keys))
+        """The shapes seen so far, over all starts."""
         self._never_settles = False
         self.restart(keys)
 
     def restart(self, keys: Keys) -> None:
-        """Take the first keys of a fresh node. A known key is not late, even if a random id gives it a new shape."""
-        self._seen.update(shapes({key: value for key, value in keys.items() if key in self._names}))
-        self._of_this_node: set[str] = set()
-        """The shapes that the present node has had."""
+        """Begin watching a fresh node, whose first answer has these keys."""
+        # A key that was there from the beginning isn't late, even if a random ID has given it a new shape.
+        initial = {key: value for key, value in keys.items() if key in self._initial_keys}
+        self._known_shapes.update(shapes(initial))
+        self._shapes_since_restart: set[str] = set()
         self._changes = 0
 
     def see(self, keys: Keys, age: float) -> bool:
-        """Take the node's keys, ``age`` seconds after its first answer. Return True if it has only now got some."""
-        present, late = set(shapes(keys)), self._startup.late_keys
+        """Record the node's keys, ``age`` seconds after its first answer. Return True if there is a new late key."""
         if self._never_settles or age > self.longest:
             return False
-        passed = self._of_this_node - present  # steps on the way
-        self._of_this_node |= present
-        if present <= self._seen:
+        present = set(shapes(keys))
+        self._shapes_since_restart |= present
+        new_shapes = present - self._known_shapes
+        if not new_shapes:
             return False
+
+        late_keys = self._startup.late_keys
         self._changes += 1
-        self._never_settles = self._changes > MAX_CHANGES
-        if self._never_settles:
-            late.clear()
+        if self._changes > MAX_CHANGES:
+            self._never_settles = True
+            late_keys.clear()
             return False
-        for shape in passed & late.keys():
-            del late[shape]
-        late.update(dict.fromkeys(present - self._seen, round(age, 2)))
-        self._seen |= present
+        # A shape that has come and gone, such as state=loading, was only a step along the way. Don't wait for it.
+        for shape in self._shapes_since_restart - present:
+            late_keys.pop(shape, None)
+        late_keys.update(dict.fromkeys(new_shapes, round(age, 2)))
+        self._known_shapes |= present
         return True

@@ -11,8 +11,11 @@ from scapy_chitchat.node import requests
 from scapy_chitchat.util.waiting import wait_until_ready
 from scapy_chitchat.wire.protocol import MAX_DATAGRAM
 
-QUEUE_MESSAGES, QUEUE_BYTES = 160, 96 * 1024
-"""Messages and bytes that a node's socket can hold: Linux gives it 208 KiB, and 768 bytes to a small datagram."""
+QUEUE_BYTES = 96 * 1024
+"""How many bytes we send before letting the node catch up. By default, Linux gives its socket 208 KiB."""
+
+QUEUE_MESSAGES = 160
+"""The same limit in messages, because Linux charges even a small datagram 768 bytes."""
 
 SEND_TRIES = 3
 """The number of attempts to send a datagram of a case."""

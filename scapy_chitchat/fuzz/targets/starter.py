@@ -68,8 +68,8 @@ class Starter:
         self._sockets.change_probe_port()
 
         if self.starts == 1:
-            holds_made_up_member = prober.identify(answer)
-            self.is_fresh = not holds_made_up_member
+            has_met_observer = prober.identify(answer)
+            self.is_fresh = not has_met_observer
         if prober.is_node or self.starts > 1:
             prober.learn_receiver(is_spawned=launcher.process is not None)
         launcher.begin_test()
@@ -77,8 +77,12 @@ class Starter:
     def _first_answer(self) -> bytes:
         """Wait until the node answers a probe, and return the answer. Raises TargetDownError."""
         launcher = self._launcher
-        deadline = time.monotonic() + (launcher.start_timeout if launcher.command else self._prober.patience)
-        while (answer := self._prober.ask(START_ASK if launcher.command else ASK_AGAIN)) is None:
+        if launcher.command:
+            timeout, interval = launcher.start_timeout, START_ASK
+        else:
+            timeout, interval = self._prober.patience, ASK_AGAIN
+        deadline = time.monotonic() + timeout
+        while (answer := self._prober.ask(interval)) is None:
             launcher.require_running()
             self.while_starting()
             if time.monotonic() > deadline:
@@ -134,12 +138,13 @@ class Starter:
             return
         require_startable(launcher.check, "the check")
         deadline = time.monotonic() + launcher.start_timeout
-        times = 0
+        attempts = 0
         while why := launcher.run_check(launcher.start_timeout):
-            times += 1  # a check that hangs once uses up the time
+            attempts += 1
             launcher.require_running("its check passed")
             self.while_starting()
-            if times > 1 and time.monotonic() > deadline:
+            # A check that hangs once uses up all the time, so it always gets a second attempt.
+            if attempts > 1 and time.monotonic() > deadline:
                 raise TargetDownError(
                     f"the check did not pass within {launcher.start_timeout:g} s: {why}; fix it, or give the node "
                     "more time with --start-timeout"

@@ -43,10 +43,10 @@ from scapy_chitchat.replay.remote_addresses import names_elsewhere
 from scapy_chitchat.util.arguments import check_number, check_type
 
 PLAY_BATCH = 25
-"""The number of messages of members after which the node has to answer. Each may cost it a large answer."""
+"""How many messages ``play`` sends before letting the node catch up. Each of them may cost it a large answer."""
 
 Wanted = Callable[[str], bool]
-"""Gets a group's name. Returns True if oracles should look for its failures: for others, they can skip slow checks."""
+"""Says whether we are interested in a group of failures. Oracles can skip their slow checks for the other groups."""
 
 
 class Oracle(Protocol):
@@ -215,34 +215,38 @@ class Target(TargetLook):
         return self.allow_remote or not any(names_elsewhere(message, own_address) for message in messages)
 
     def send(self, messages: Iterable[bytes], patience: float | None = None) -> None:
-        """Send the messages of a case, with a probe whenever the node's socket may be full.
+        """Send a case, without overflowing the node's receive buffer.
 
-        Without an answer to the probe within ``patience`` seconds, the rest is not sent.
+        Whenever the buffer may be full, we send a probe, whose answer shows that the node has read everything before
+        it. If there is no answer within ``patience`` seconds, the rest of the case isn't sent.
         """
-        waiting = size = 0  # messages and bytes that may still be in the node's socket
+        if patience is None:
+            patience = self.patience
         messages = tuple(messages)
         if self.oracles:
             self.recent += messages
+        queued_messages = queued_bytes = 0
         for message in messages:
             if isinstance(message, Pause):
                 self.waiter.sleep(message.seconds)
                 continue
-            if waiting >= QUEUE_MESSAGES or (waiting and size + len(message) > QUEUE_BYTES):
-                if self.prober.ask(self.patience if patience is None else patience) is None:
+            would_overflow = queued_messages >= QUEUE_MESSAGES or queued_bytes + len(message) > QUEUE_BYTES
+            if queued_messages and would_overflow:
+                if self.prober.ask(patience) is None:
                     break
-                waiting = size = 0
+                queued_messages = queued_bytes = 0
             self.tell(message)
-            waiting += 1
-            size += len(message)
+            queued_messages += 1
+            queued_bytes += len(message)
         self.sockets.discard_answers()
 
     def play(self, messages: Sequence[bytes]) -> None:
-        """Send messages of played members, without pauses. The members live on until a later call ends their lives."""
-        current = self.pulse.follow(messages)
-        while some := tuple(islice(current, PLAY_BATCH)):
-            self.send(some)
+        """Send one step in the lives of simulated members. They are kept alive until a later step lets them die."""
+        pending = self.pulse.follow(messages)
+        while batch := tuple(islice(pending, PLAY_BATCH)):
+            self.send(batch)
             self.pulse.beat()
-            if len(some) == PLAY_BATCH and self.prober.ask(self.patience) is None:
+            if len(batch) == PLAY_BATCH and self.prober.ask(self.patience) is None:
                 return
 
     def tell(self, data: bytes) -> None:
@@ -288,19 +292,24 @@ class Target(TargetLook):
         return self.classifier.seen_panic()
 
     def begin_oracles(self) -> None:
-        """Let the oracles take the node's present state as correct."""
+        """Make the node's current state the oracles' baseline."""
         self._generation_start = time.monotonic()
         self.recent.clear()
-        for oracle in self.oracles if self.knows_cluster else ():
-            oracle.begin(self)
+        if self.knows_cluster:
+            for oracle in self.oracles:
+                oracle.begin(self)
 
     def verdicts(self, wanted: Wanted = lambda group: True) -> list[Failure]:
         """Return the failures that the oracles find. Call this after the target has answered a probe."""
         if not (self.oracles and self.knows_cluster):
             return []
-        failures = {failure.group: failure for oracle in self.oracles for failure in oracle.check(self, wanted)}
+        failures: dict[str, Failure] = {}
+        for oracle in self.oracles:
+            for failure in oracle.check(self, wanted):
+                failures[failure.group] = failure
         self.recent.clear()
-        if RESTARTED.group in failures or self.context.receiver not in self.view.generations:
+        was_restarted = RESTARTED.group in failures or self.context.receiver not in self.view.generations
+        if was_restarted:
             self.lived = time.monotonic() - self._generation_start
             self.prober.learn_receiver(is_spawned=self.process is not None)
             self.begin_oracles()

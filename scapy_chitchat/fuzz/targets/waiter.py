@@ -30,12 +30,13 @@ class Waiter:
 
     @contextmanager
     def until(self, deadline: float) -> Iterator[None]:
-        """Let long waits in the block raise TimeUpError after this time of the monotonic clock."""
-        usual, self._deadline = self._deadline, deadline
+        """Within the block, make long sleeps raise TimeUpError once ``time.monotonic`` has passed ``deadline``."""
+        previous = self._deadline
+        self._deadline = deadline
         try:
             yield
         finally:
-            self._deadline = usual
+            self._deadline = previous
 
     def require_time(self) -> None:
         """Raise TimeUpError if the deadline has passed."""
@@ -43,10 +44,13 @@ class Waiter:
             raise TimeUpError
 
     def sleep(self, seconds: float) -> None:
-        """Wait for so many seconds, or until the node has panicked or ended."""
+        """Sleep for ``seconds``, or until the node has panicked or exited."""
         until = time.monotonic() + seconds
-        while (left := until - time.monotonic()) > 0 and not self._has_crashed():
-            if left > LONG_WAIT:
+        while True:
+            remaining = until - time.monotonic()
+            if remaining <= 0 or self._has_crashed():
+                return
+            if remaining > LONG_WAIT:
                 self.require_time()
             self._meanwhile()
-            time.sleep(min(left, POLL))
+            time.sleep(min(remaining, POLL))

@@ -103,10 +103,14 @@ class Campaign:
 
     @property
     def seconds_needed(self) -> int:
-        """About how long a run has to be to finish the planned tests of the application; 0 if this one has."""
-        if not (self.keys and self._scheduler and (left := self.keys.seconds_left)):
+        """Roughly how long a run must be to finish the application's planned tests, or 0 if this one did."""
+        if self.keys is None or self._scheduler is None:
             return 0
-        return 10 * math.ceil((self.progress.seconds + left / self._scheduler.share) / 10)
+        seconds_left = self.keys.seconds_left
+        if not seconds_left:
+            return 0
+        total = self.progress.seconds + seconds_left / self._scheduler.share
+        return 10 * math.ceil(total / 10)
 
     def run(self) -> None:
         """Send cases until the plan is complete, or until the first finding if ``stop_on_first`` is set.
@@ -114,27 +118,39 @@ class Campaign:
         Raises TargetDownError if the node can't be tested.
         """
         self._begin()
-        with ExitStack() as opened:
-            queue = None
-            if self._crate_strategies and self.plan.cases is None:  # its process starts while the application is tested
-                queue = opened.enter_context(closing(self._sender.queue(sys.maxsize)))
-            while self.plan.cases != 0 and not (self.progress.cases and self._is_over()):
-                start, length = self.progress.seconds, self._period()
-                if KEYS in self._names:
-                    self._test_application(start + length)
-                if not self._crate_strategies and (self.plan.seconds or self.progress.seconds < start + length):
-                    break
-                if self._crate_strategies and not (self.progress.cases and self._is_over()):
-                    cases = sys.maxsize if self.plan.cases is None else self.plan.cases - self.progress.cases
-                    queue = queue or opened.enter_context(closing(self._sender.queue(cases)))
-                    self._test_crate(queue, start + length)
-        if not self.progress.cases:
-            why = (
-                " because they all contain other machines' addresses: see --allow-remote"
-                if self.progress.kept_back
-                else ""
+        self._run_periods()
+        if self.progress.cases:
+            return
+        if self.progress.kept_back:
+            raise TargetDownError(
+                "no cases were sent because they all contain other machines' addresses: see --allow-remote"
             )
-            raise TargetDownError(f"no cases were sent{why}")
+        raise TargetDownError("no cases were sent")
+
+    def _run_periods(self) -> None:
+        """Give the application and then chitchat their turn in each period, until the plan is complete."""
+        plan, progress = self.plan, self.progress
+        if plan.cases == 0:
+            return
+        with ExitStack() as cleanup:
+            queue = None
+            # Open the queue early, so that its worker process can start while the application is being tested. With a
+            # fixed number of cases, that has to wait until we know how many are left.
+            if self._crate_strategies and plan.cases is None:
+                queue = cleanup.enter_context(closing(self._sender.queue(sys.maxsize)))
+            while not self._is_done():
+                end = progress.seconds + self._period()
+                if KEYS in self._names:
+                    self._test_application(end)
+                if not self._crate_strategies:
+                    # Only a run without a time limit continues, and only if the tests filled the whole period.
+                    if plan.seconds or progress.seconds < end:
+                        return
+                elif not self._is_done():
+                    if queue is None:
+                        cases_left = sys.maxsize if plan.cases is None else plan.cases - progress.cases
+                        queue = cleanup.enter_context(closing(self._sender.queue(cases_left)))
+                    self._test_crate(queue, end)
 
     def run_cases(self, cases: Iterable[Case]) -> None:
         """Send the given cases to the running target one after the other. Raises TargetDownError."""
@@ -152,12 +168,14 @@ class Campaign:
         self._check_after(batch)
 
     def _begin(self) -> None:
-        """Start the target, and begin to count the time when it is ready."""
+        """Start the target, and start the campaign's clock once it is ready."""
         target = self.target
-        self.progress.doing, target.while_starting = "starting the node", self._watch
+        self.progress.doing = "starting the node"
+        target.while_starting = self._watch
         self._start(checks_state=KEYS not in self._names or not target.command)
         self.progress.preparing = self.progress.seconds
-        self.progress.started, self.progress.narrowing = time.monotonic(), 0.0
+        self.progress.started = time.monotonic()
+        self.progress.narrowing = 0.0
         if is_reachable(target.address):
             self._warn("other machines can reach the node: make it listen on 127.0.0.1 only")
         captured = self._captured if target.allow_remote else on_loopback(self._captured, str(target.address[0]))
@@ -166,48 +184,62 @@ class Campaign:
             self._explorer.prepare(partial(self._start, checks_state=KEYS not in self._names))
 
     def _period(self) -> float:
-        """Return the seconds that are divided next."""
+        """Return the length of the next period, in seconds."""
         if self.plan.seconds is not None:
             return self.plan.seconds - self.progress.seconds
         return CYCLE if self.plan.cases is None else math.inf
 
-    def _is_over(self) -> bool:
+    def _is_done(self) -> bool:
+        """Return True if the plan is complete. However short the time, a campaign sends at least one case."""
         plan, progress = self.plan, self.progress
-        is_time_up = plan.seconds is not None and progress.seconds >= plan.seconds
-        return is_time_up or self._findings.is_enough() or (plan.cases is not None and progress.cases >= plan.cases)
+        if not progress.cases:
+            return False
+        if plan.seconds is not None and progress.seconds >= plan.seconds:
+            return True
+        if plan.cases is not None and progress.cases >= plan.cases:
+            return True
+        return self._findings.is_enough()
+
+    def _new_key_search(self) -> KeySearch:
+        max_cases = self.plan.cases
+        if max_cases is not None and self._crate_strategies:
+            max_cases //= 2
+        start = partial(self._start, checks_state=False)
+        is_patient = self.is_patient or max_cases is None
+        return KeySearch(self.target, start, self._findings, max_cases, is_patient=is_patient, captured=self._captured)
 
     def _test_application(self, end: float) -> None:
-        """Run the tests of the strategy ``keys`` in its share of the campaign's time up to ``end``."""
+        """Run the ``keys`` strategy for its share of the period. ``end``: when that ends, on the campaign's clock."""
         plan, progress = self.plan, self.progress
         if self.keys is None:
-            most = plan.cases // 2 if plan.cases is not None and self._crate_strategies else plan.cases
-            start = partial(self._start, checks_state=False)
-            is_patient = self.is_patient or most is None
-            self.keys = KeySearch(
-                self.target, start, self._findings, most, is_patient=is_patient, captured=self._captured
-            )
-        search, sent = self.keys, self.keys.schedule.sent
-        goes_on = not self._crate_strategies or (CRATE in plan.known.patterns and plan.cases is None)
-        self._scheduler = Scheduler(
-            search, self.target, self._findings, end - progress.seconds, is_alone=not self._crate_strategies
-        )
+            self.keys = self._new_key_search()
+        search = self.keys
+        sent = search.schedule.sent
+        is_alone = not self._crate_strategies
+        accepts_crate_bugs = CRATE in plan.known.patterns
+        use_whole_share = is_alone or (accepts_crate_bugs and plan.cases is None)
+        self._scheduler = Scheduler(search, self.target, self._findings, end - progress.seconds, is_alone=is_alone)
         has_tested = True
         while has_tested:
             self._show(KEYS)
-            tested, messages = len(sent), search.player.messages
+            cases_before, messages_before = len(sent), search.player.messages
             try:
-                has_tested = self._scheduler.step(goes_on=goes_on)
-            finally:
-                progress.cases += len(sent) - tested
-                progress.messages += search.player.messages - messages
-                progress.by_strategy += {KEYS: len(sent) - tested}
+                has_tested = self._scheduler.step(goes_on=use_whole_share)
+            finally:  # an interrupted step still counts in the report
+                new_cases = len(sent) - cases_before
+                progress.cases += new_cases
+                progress.messages += search.player.messages - messages_before
+                progress.by_strategy += {KEYS: new_cases}
 
     def _test_crate(self, queue: BatchQueue, end: float) -> None:
-        """Send batches until the campaign has run for ``end`` seconds, and at least one case in all."""
-        self._findings.end, batch = end, None
-        if self.keys and self.target.command:
+        """Send batches until the plan is complete, or the campaign's clock reaches ``end``."""
+        self._findings.end = end
+        if self.keys and self.target.command:  # the application's tests ran without the oracles
             self._sender.restart()
-        while not self.progress.cases or not (self._is_over() or self.progress.seconds >= end):
+        batch = None
+        while not self._is_done():
+            if self.progress.cases and self.progress.seconds >= end:
+                break
             batch = queue.take()
             self.progress.kept_back += batch.kept_back
             self._sender.refresh_for(batch)
@@ -219,8 +251,12 @@ class Campaign:
         """Wait for a late failure after the last batch, and run the user's check once more."""
         if not batch or self._findings.is_enough() or self.target.failure():
             return
-        failure = waiting.await_failure(self.target, waiting.longer(0.0)) if self.is_patient else None
-        if failure := failure or self._sender.check_failure():
+        failure = None
+        if self.is_patient:
+            failure = waiting.await_failure(self.target, waiting.SLOWEST)
+        if failure is None:
+            failure = self._sender.check_failure()
+        if failure:
             self._sender.take_failure(failure, batch)
 
     def _start(self, *, checks_state: bool = True) -> None:

@@ -13,8 +13,11 @@ from scapy_chitchat.fuzz.strategies.pause import pause_seconds, with_times
 from scapy_chitchat.fuzz.strategies.registry import Case
 from scapy_chitchat.util.text import harmless_json
 
-MILLISECOND_NS, SECOND_NS = 10**6, 10**9
-"""In nanoseconds."""
+MILLISECOND_NS = 10**6
+"""One millisecond, in nanoseconds."""
+
+SECOND_NS = 10**9
+"""One second, in nanoseconds."""
 
 
 def write_cases(cases: Iterable[Case], out: CaptureWriter) -> None:

@@ -45,28 +45,16 @@ class Minimization:
         self._target = target
 
     def run(self, seconds: float, show: Callable[[str], None]) -> None:
-        """Reduce the case for ``seconds``, or one try. ``show``: gets what is being done. Raises TargetDownError."""
-        target, started = self._target, time.monotonic()
-        trial = Trial(target, self.finding)
-        trial.start()
-        trial.require_check()
-        deadline = started + seconds
-        show("waiting for the application's timers")
-        others: list[Failure] = []
-        try:
-            first_try = next(patient_trials(target, self.finding)).seconds + target.patience
-            with target.waiter.until(max(deadline, time.monotonic() + first_try)):
-                failing = failing_form(target, self.finding, others, is_started=True)
-        except TimeUpError:
-            advice = f"try --seconds {self._estimate(seconds)}"
-            raise TargetDownError(f"time ran out before the case failed or passed: {advice}") from None
-        if others and not failing:
-            raise TargetDownError(f"another failure hides this one, so fix that first: {title_of(others[0].group)}")
+        """Work for ``seconds``, but for at least one try. ``show``: gets progress messages. Raises TargetDownError."""
+        target = self._target
+        deadline = time.monotonic() + seconds
+        failing = self._reproduce(deadline, seconds, show)
         if failing:
             self.finding = structs.replace(failing, reproduced=1, tries=1, unfinished=not failing.cause)
         if not self.finding.deviations:
-            left = max(deadline - time.monotonic(), 0.0)
-            narrow_finding(self.finding, target, (), left, show, left + CONFIRM_SECONDS + target.start_seconds)
+            remaining = max(deadline - time.monotonic(), 0.0)
+            limit = remaining + CONFIRM_SECONDS + target.start_seconds
+            narrow_finding(self.finding, target, (), remaining, show, limit)
         elif failing:
             try:
                 with target.waiter.until(deadline):
@@ -80,8 +68,28 @@ class Minimization:
         self.finding.check = target.check
         self.finding.to = target.address_text
 
+    def _reproduce(self, deadline: float, seconds: float, show: Callable[[str], None]) -> CampaignFinding | None:
+        """Return the finding with the timing that makes it fail, or None if the node passes."""
+        target = self._target
+        trial = Trial(target, self.finding)
+        trial.start()
+        trial.require_check()
+        show("waiting for the application's timers")
+        other_failures: list[Failure] = []
+        first_try = next(patient_trials(target, self.finding)).seconds + target.patience
+        try:
+            with target.waiter.until(max(deadline, time.monotonic() + first_try)):
+                failing = failing_form(target, self.finding, other_failures, is_started=True)
+        except TimeUpError:
+            advice = f"try --seconds {self._estimate(seconds)}"
+            raise TargetDownError(f"time ran out before the case failed or passed: {advice}") from None
+        if other_failures and not failing:
+            title = title_of(other_failures[0].group)
+            raise TargetDownError(f"another failure hides this one, so fix that first: {title}")
+        return failing
+
     def _estimate(self, spent: float) -> int:
-        """Return the seconds for the work that was ``spent`` in vain, and for a search that ends with two culprits.
+        """Estimate the seconds for the next run: what this one ``spent``, plus a search that ends with two culprits.
 
         That is more than a single culprit needs, but the search stops as soon as it has found the cause.
         """

@@ -62,12 +62,19 @@ def minimize(
         status.clear()
         minimization.save()
     stored, finding = minimization.stored, minimization.finding
-    if not (code or finding.reproduced):
+    if code != INTERRUPTED and not finding.reproduced:
         print(printable(stored.title), f"failed 0 of {counted(finding.tries, 'time')}", sep="\n")
         require_reproduced(stored)
         return 0
     print(printable(finding.title), *finding.details, f"before: {stored.extent}; after: {finding.extent}", sep="\n")
     print(f"failed {finding.reproduced} of {counted(finding.tries, 'time')}" if finding.tries else finding.repetitions)
+    _print_advice(minimization, was_interrupted=code == INTERRUPTED)
+    return code or BAD_INPUT
+
+
+def _print_advice(minimization: Minimization, *, was_interrupted: bool) -> None:
+    """Tell the user what to do next, if the finding isn't finished."""
+    finding = minimization.finding
     if finding.unfinished and minimization.has_no_control:
         print("the case has no normal member to use as a control: use fuzz run to find this failure again")
     elif minimization.missing_keys:
@@ -77,11 +84,10 @@ def minimize(
         if minimization.needs_several:
             print(f"{NO_SINGLE_CULPRIT}, so it probably takes a pair of members")
         print(f"time ran out before the cause was found: run this again with --seconds {minimization.seconds_needed}")
-    elif finding.unfinished and finding.deviations and not code:
+    elif finding.unfinished and finding.deviations and not was_interrupted:
         print("no single member or pair of members explains this failure: debug it with case.py and stderr.txt")
     elif finding.unfinished:
         print("the case is not fully reduced: run this again, or increase --seconds")
-    return code or BAD_INPUT
 
 
 COMMAND = Command(

@@ -62,7 +62,8 @@ def explain_error(error: Exception) -> str:
     """
     if isinstance(error, OSError):
         why = error.strerror or type(error).__name__
-        return f"stopped by an error unrelated to the node: {f'{error.filename}: ' if error.filename else ''}{why}"
+        where = f"{error.filename}: " if error.filename else ""
+        return f"stopped by an error unrelated to the node: {where}{why}"
     if not isinstance(error, WorkerDied):
         traceback.print_exception(error)
     return f"stopped by an error in scapy-chitchat, not in the node: {type(error).__name__}: {error}"
@@ -199,9 +200,8 @@ class CaseOptions:
             sources = Sources(self.captures, as_given=self.as_given)
         except CommandFailed as error:  # its exit code would suggest that the node failed
             raise WrongUsage(str(error)) from None
-        captured = tuple(
-            each.data for each in ReadingOptions().reading_settings().datagrams(sources.frames(), sources.counters)
-        )
+        datagrams = ReadingOptions().reading_settings().datagrams(sources.frames(), sources.counters)
+        captured = tuple(datagram.data for datagram in datagrams)
         for line in notes(sources.counters):
             complain(line)
         if self.captures and not captured:
@@ -256,7 +256,9 @@ class RetryOptions:
 
     def target(self, finding: CampaignFinding, timeout: float = TIMEOUT) -> Target:
         """Return the node to test. ``timeout``: how many seconds without an answer count as its failure."""
-        command = self.spawn if self.spawn is not None else finding.spawn if self.trust else ""
+        command = self.spawn
+        if command is None:
+            command = finding.spawn if self.trust else ""
         address = address_of(self.to or finding.to, self.allow_remote)
         target = target_for(finding, address, command, self.cluster_id, timeout, allow_remote=self.allow_remote)
         target.start_timeout = self.start_timeout

@@ -56,16 +56,18 @@ def reproduce(
         print(f"{printable(finding.title)} ({one_line(finding.folder)})", flush=True)
         try:
             with closing(options.target(finding, timeout)) as target:
-                failing += _replay_and_report(target, finding, tries if target.command else 1)
+                if _replay_and_report(target, finding, tries if target.command else 1):
+                    failing += 1
         except TargetDownError as error:
             complain(str(error))
             unchecked += 1
     if len(findings) > 1:
+        passed = len(findings) - failing - unchecked
         rest = f", {unchecked} could not be checked" if unchecked else ""
-        print(
-            f"{counted(len(findings), 'finding')}: {failing} failed, {len(findings) - failing - unchecked} passed{rest}"
-        )
-    return BAD_INPUT if failing else NO_TARGET if unchecked else 0
+        print(f"{counted(len(findings), 'finding')}: {failing} failed, {passed} passed{rest}")
+    if failing:
+        return BAD_INPUT
+    return NO_TARGET if unchecked else 0
 
 
 def _findings_in(folder: Path, options: RetryOptions) -> list[CampaignFinding]:
@@ -86,7 +88,7 @@ def _replay_and_report(target: Target, finding: CampaignFinding, tries: int) -> 
         complain(
             f"a pass takes about {round(seconds, -1):.0f} s, because the fuzzer waits 10 s for timers after each step"
         )
-    failed = alike = number = 0
+    failed = matching = number = 0
     log = ""
     for number, failure in enumerate(try_again(target, finding, tries, status.update), 1):
         status.clear()
@@ -94,9 +96,10 @@ def _replay_and_report(target: Target, finding: CampaignFinding, tries: int) -> 
         if failure:
             failed += 1
             log = failure.stderr
-            alike += finding.is_like(failure.group)
-        if alike and target.command and not finding.reproduced:
-            _remember(finding, alike, number)
+            if finding.is_like(failure.group):
+                matching += 1
+        if matching and target.command and not finding.reproduced:
+            _remember(finding, matching, number)
     if number < tries:
         skipped = counted(tries - number, "more try", "more tries")
         print(f"  skipped {skipped} to save time; with --tries 6 or more, none are skipped", flush=True)

@@ -183,13 +183,17 @@ def run(options: TargetOptions, cases: CaseOptions, corpus_options: CorpusOption
         options.nodes,
         allow_remote=options.allow_remote,
     )
-    target.start_timeout, target.check = options.start_timeout, options.check or ""
+    target.start_timeout = options.start_timeout
+    target.check = options.check or ""
     folder = new_campaign_folder(Path(options.findings))
     status = StatusLine(lambda: status_line(campaign))
     explorer = corpus_options.explorer(target, corpus)
     campaign = Campaign(target, plan, folder, status.update, captured, corpus, explorer, complain)
     code, problem = _run_to_end(campaign, explorer)
-    text = fitted([*summary(campaign), *(lines_reached(explorer) if explorer else ())])
+    lines = list(summary(campaign))
+    if explorer:
+        lines += lines_reached(explorer)
+    text = fitted(lines)
     if not campaign.progress.findings:
         with suppress(OSError):  # the folder may contain other files by now
             folder.rmdir()
@@ -207,9 +211,11 @@ def run(options: TargetOptions, cases: CaseOptions, corpus_options: CorpusOption
         print(text)
     if problem:
         complain(problem)
-    if code == 0 and any(finding.fails for finding in report.findings):
+    if code:
+        return code
+    if any(finding.fails for finding in report.findings):
         return BAD_INPUT
-    return code or (NO_TARGET if problem else 0)
+    return NO_TARGET if problem else 0
 
 
 def _run_to_end(campaign: Campaign, explorer: Explorer | None) -> tuple[int, str]:

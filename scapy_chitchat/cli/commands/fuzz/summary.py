@@ -92,9 +92,9 @@ def _about_application(search: KeySearch) -> Iterable[str]:
     elif not search.real.values:
         yield "  the node set no keys; if it reads other members' keys, use --capture"
     if unvaried := search.unvaried:
-        # a part is named only if its whole is not
+        # If a whole value wasn't tested, don't list its parts as well.
         wholes = set(unvaried)
-        yield _listed("not tested", [each for each in unvaried if each.rpartition("/")[0] not in wholes])
+        yield _listed("not tested", [path for path in unvaried if path.rpartition("/")[0] not in wholes])
     live = f"{player.live_members:,} of them" if player.live_members else "none of them"
     yield f"  {counted(player.members, 'member')} simulated; the node considered {live} live"
     if not player.live_members:
@@ -127,12 +127,16 @@ def _listed(heading: str, names: list[str]) -> str:
 
 
 def fitted(lines: Iterable[str]) -> str:
-    """Return lines as one text. In a terminal, long ones keep their indentation; a command stays in one piece."""
+    """Join the lines, wrapping long ones for the terminal. Commands aren't wrapped, so that they can be copied."""
     width = terminal_width()
-    return "\n".join(
-        line if "scapy-chitchat " in line else wrapped(line, width, len(line) - len(line.lstrip()) + 3)
-        for line in lines
-    )
+
+    def fit(line: str) -> str:
+        if "scapy-chitchat " in line:
+            return line
+        indent = len(line) - len(line.lstrip())
+        return wrapped(line, width, indent + 3)
+
+    return "\n".join(map(fit, lines))
 
 
 def _all_findings(campaign: Campaign) -> Iterable[str]:
