@@ -92,13 +92,13 @@ def as_finding(messages: CaseMessages, target: Target) -> CampaignFinding:
         strategy=GIVEN,
         seed=0,
         first_case=0,
-        to=target.address_text,
-        spawn=target.command,
-        cluster_id=target.context.cluster_id,
-        receiver=target.context.receiver,
+        to=target.launcher.address_text,
+        spawn=target.launcher.command,
+        cluster_id=target.prober.context.cluster_id,
+        receiver=target.prober.context.receiver,
         messages=tuple(items),
         waits=waits,
-        kind="check" if target.check else "panic",
+        kind="check" if target.launcher.check else "panic",
         deviations={member.node_id: "" for member in simulated_members(messages)},
     )
 

@@ -77,8 +77,8 @@ class NodeUnderTest:
         if "{listen}" not in command:
             raise ValueError(f"{command!r} has no {{listen}}: put it where the node's address goes")
         self._target = Target(free_address(("127.0.0.1", 0)), command, cluster_id, patience)
-        self._target.start_timeout = start_timeout
-        self._target.check = check
+        self._target.launcher.start_timeout = start_timeout
+        self._target.launcher.check = check
         self._findings = Path(findings)
         try:
             self._target.start()
@@ -89,12 +89,12 @@ class NodeUnderTest:
     @property
     def address(self) -> str:
         """The node's address, as HOST:PORT."""
-        return self._target.address_text
+        return self._target.launcher.address_text
 
     @property
     def context(self) -> Context:
         """The node's identity and cluster ID. Pass this to ``fuzz.cases`` to generate cases for the node."""
-        return self._target.context
+        return self._target.prober.context
 
     def __enter__(self) -> NodeUnderTest:
         return self
@@ -130,7 +130,7 @@ class NodeUnderTest:
         finding can't be tested in a way that would prove the bug is fixed.
         """
         check_type("state", state, int, "True or False")
-        if state and not self._target.knows_cluster:
+        if state and not self._target.prober.knows_cluster:
             raise ValueError("the node's state cannot be checked, because its cluster ID is unknown")
         self._target.oracles = all_oracles() if state else ()
         count = cases if isinstance(cases, int) else None
@@ -182,20 +182,22 @@ class NodeUnderTest:
                     to_repeat_slowly.append(case.messages)
                 yield case
         for messages in to_repeat_slowly:
-            known = target.ask_all().generations
+            known = target.prober.ask_all().generations
             renewed = as_new_generations(messages, known, self.context.receiver)
             yield Case(GIVEN, 0, 0, with_longer_pauses(renewed))
 
     def _try_stored(self, finding: CampaignFinding) -> Failure | None:
         """Stop the running node, replay a finding on fresh ones, and return the first failure."""
         own = self._target
-        if finding.check and not own.check:
+        if finding.check and not own.launcher.check:
             raise ValueError(f"the finding needs check= or --chitchat-check; its check was: {printable(finding.check)}")
-        cluster_id = own.context.cluster_id if own.knows_cluster else None
+        cluster_id = own.prober.context.cluster_id if own.prober.knows_cluster else None
         own.end()
-        target = target_for(finding, own.address, own.command, cluster_id, own.patience, allow_remote=False)
-        target.start_timeout = own.start_timeout
-        target.check = own.check
+        target = target_for(
+            finding, own.launcher.address, own.launcher.command, cluster_id, own.prober.patience, allow_remote=False
+        )
+        target.launcher.start_timeout = own.launcher.start_timeout
+        target.launcher.check = own.launcher.check
         with closing(target):
             for number, failure in enumerate(try_again(target, finding, FIRM_TRIES), 1):
                 if not failure:
@@ -212,7 +214,7 @@ class NodeUnderTest:
         """Count a replayed finding, leave a usable node running, and raise AssertionError for an unexpected failure."""
         campaign.progress.cases += 1
         campaign.progress.messages += count_messages(finding.messages)
-        if failure or self._target.oracles or not self._target.process:
+        if failure or self._target.oracles or not self._target.launcher.process:
             self._target.start()
         if failure and not campaign.plan.known.has(failure.group, failure.symptom, failure.release):
             lines = [title_of(failure.group)]
@@ -241,7 +243,7 @@ class NodeUnderTest:
         self, captures: Sequence[str | Path], rewriting: Rewriting | None
     ) -> Iterator[CampaignFinding | CaseMessages]:
         """Yield one case for each capture of a finding, and then one for each message of the other captures."""
-        taken_addresses = {str(self._target.address[0])}
+        taken_addresses = {str(self._target.launcher.address[0])}
         changes = rewriting or Rewriting(self.context.cluster_id, loopback=LoopbackAddresses(taken_addresses))
         of_findings = [path for path in captures if isinstance(path, (str, PathLike)) and is_case_capture(Path(path))]
         for path in map(Path, of_findings):

@@ -96,7 +96,7 @@ class Trial:
         # Settings, which callers may change between tries.
         self.waits = finding.waits
         """Seconds to wait for a failure after the last message."""
-        self.backtraces = target.backtraces
+        self.backtraces = target.launcher.backtraces
         """Whether the nodes should log backtraces."""
         self.is_started = False
         """True to use the running node instead of starting a fresh one."""
@@ -117,32 +117,33 @@ class Trial:
     @property
     def has_time(self) -> bool:
         """True if another target can be started before the deadline."""
-        return time.monotonic() + self.target.start_seconds < self._deadline
+        return time.monotonic() + self.target.starter.start_seconds < self._deadline
 
     @property
     def seconds(self) -> float:
         """Roughly how long one try of the finding's case takes if the node passes."""
-        start = max(self.target.start_seconds, self.finding.startup.least_age)
+        start = max(self.target.starter.start_seconds, self.finding.startup.least_age)
         return start + pause_seconds(self.finding.messages) + self.waits
 
     @property
     def _checks_state(self) -> bool:
         """Whether to use the oracles. They are off for ``keys`` findings, so the application never sees the witness."""
-        return not (self.finding.deviations and self.target.command)
+        return not (self.finding.deviations and self.target.launcher.command)
 
     def start(self) -> None:
         """Start a fresh node with this trial's settings. Raises TargetDownError."""
         target, startup = self.target, self.finding.startup
-        saved_settings = target.backtraces, target.startup
-        target.backtraces = self.backtraces
-        target.startup = Startup(dict(startup.late_keys), startup.least_age)  # a copy, as waiting can modify it
+        saved_settings = target.launcher.backtraces, target.starter.startup
+        target.launcher.backtraces = self.backtraces
+        # Use a copy, because waiting for the application drops any late keys that never appear.
+        target.starter.startup = Startup(dict(startup.late_keys), startup.least_age)
         try:
             if self._checks_state:
                 target.start()
             else:
                 target.start_unchecked()
         finally:
-            target.backtraces, target.startup = saved_settings
+            target.launcher.backtraces, target.starter.startup = saved_settings
 
     def require_check(self) -> None:
         """Raise TargetDownError if this setup can't detect the finding's failure, which makes a pass meaningless."""
@@ -154,18 +155,18 @@ class Trial:
         needs_cluster = finding.kind not in FATAL_KINDS or finding.is_restart
         if not finding.messages:
             return "its case.pcapng contains no messages"
-        if not target.knows_cluster and (needs_cluster or target.is_node):
+        if not target.prober.knows_cluster and (needs_cluster or target.prober.is_node):
             return "the node's cluster ID is unknown; specify it with --cluster-id"
-        if finding.kind == "panic" and not target.command:
+        if finding.kind == "panic" and not target.launcher.command:
             return "the case was sent and the node still answers: look for a panic in its log, or use --spawn"
-        if finding.kind == "check" and not target.check:
+        if finding.kind == "check" and not target.launcher.check:
             return "it needs a --check command"
         if without_reason(finding.group) in groups_needing("neighbours") and not target.neighbours:
             return "it needs several nodes; use a --spawn command that contains {listen}, {node_id} and {seed}"
-        if finding.kind in COST_KINDS and not target.shows_costs:
+        if finding.kind in COST_KINDS and not target.launcher.shows_costs:
             return "memory and CPU time can only be measured on Linux, with --spawn, and not in a separate container"
         if finding.group in groups_needing("witness"):
-            node_ids = {generation.node_id for generation in target.view.generations}
+            node_ids = {generation.node_id for generation in target.prober.view.generations}
             if WITNESS not in node_ids:
                 return "the node did not accept the simulated member that is used to check its state"
         return ""
@@ -185,7 +186,7 @@ class Trial:
     def fails_alone(self, seconds: float, tries: int = 1) -> bool:
         """Run a control: return True if the failure occurs within ``seconds`` even without messages, in any try."""
         self.waits = seconds
-        return any(self.fails((), self.target.patience) for _ in range(tries))
+        return any(self.fails((), self.target.prober.patience) for _ in range(tries))
 
     def failure(self, messages: CaseMessages, patience: float | None = None) -> Failure | None:
         """Run one try, and return how the node failed, or None. Raises TimeUpError and TargetDownError."""
@@ -270,12 +271,14 @@ class Trial:
     def _for_this_node(self, messages: CaseMessages) -> CaseMessages:
         """Adapt a stored case to the running node, whose identity and keys may change with every start."""
         finding, target = self.finding, self.target
-        messages = readdress(messages, finding.context, target.context)
+        messages = readdress(messages, finding.context, target.prober.context)
         if finding.node_keys:
             translate = translator(finding.node_keys, target.prober.own_keys())
             messages = with_texts(messages, lambda key, value: (translate(key), translate(value)))
-        if finding.deviations and not target.command:  # a node that we can't restart may still know these members
-            messages = as_new_generations(messages, target.view.generations, target.context.receiver)
+        if (
+            finding.deviations and not target.launcher.command
+        ):  # a node that we can't restart may still know these members
+            messages = as_new_generations(messages, target.prober.view.generations, target.prober.context.receiver)
         return messages
 
 
@@ -372,7 +375,7 @@ class _Narrowing:
     @property
     def _patience(self) -> float:
         if self._finding.kind not in FATAL_KINDS or self._finding.is_restart:
-            return self._trial.target.patience  # the oracles need an answer, and a busy node answers late
+            return self._trial.target.prober.patience  # the oracles need an answer, and a busy node answers late
         return NARROW_PATIENCE if self._finding.is_silence else PANIC_PATIENCE
 
     def _check_time(self) -> bool:
@@ -425,7 +428,7 @@ def _count_failures(trial: Trial, deadline: float, show: Callable[[str], None], 
     finding.tries = finding.reproduced = 0
     while finding.tries < FIRM_TRIES:
         show(f"confirming: {finding.title}")
-        if trial.fails(finding.messages, trial.target.patience):
+        if trial.fails(finding.messages, trial.target.prober.patience):
             finding.reproduced += 1
         finding.tries += 1
         if has_fallback and not finding.confirmed:
@@ -506,7 +509,7 @@ def failing_form(
     """
     for number, trial in enumerate(patient_trials(target, finding)):
         trial.is_started = is_started and number == 0
-        if trial.fails(trial.finding.messages, target.patience):
+        if trial.fails(trial.finding.messages, target.prober.patience):
             waits = finding.waits
             if trial.waited > MIN_WAIT:  # store enough to cover the delay, but no more than this trial allowed
                 needed = max(finding.waits, _with_margin(trial.waited))

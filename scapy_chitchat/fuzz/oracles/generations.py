@@ -50,13 +50,13 @@ class OwnGeneration:
 
     def begin(self, target: Target) -> None:
         """Remember what the target now holds of its own generation."""
-        self._before = target.view
+        self._before = target.prober.view
         self._planted = set()
 
     def check(self, target: Target, wanted: Wanted) -> Iterator[Failure]:
         """Yield a failure if the target was restarted, and for each way in which messages changed its own state."""
-        before, self._before = self._before, target.view
-        if _is_restarted(target.context.receiver, before, target.view):
+        before, self._before = self._before, target.prober.view
+        if _is_restarted(target.prober.context.receiver, before, target.prober.view):
             yield catalogue.RESTARTED
         yield from changed_from_outside(target, before, target.recent, wanted, self._planted)
 
@@ -86,8 +86,8 @@ def changed_from_outside(
 
     ``before``: the target's state before the messages. ``planted``: updated with any newly planted key-values.
     """
-    own = target.context.receiver
-    old, new = before.generations.get(own), target.view.generations.get(own)
+    own = target.prober.context.receiver
+    old, new = before.generations.get(own), target.prober.view.generations.get(own)
     if old is None or new is None:  # the node was restarted
         return
     if new.max_version > old.max_version + FAR:
@@ -96,7 +96,7 @@ def changed_from_outside(
         yield catalogue.OWN_COLLECTED
 
     old_keys = before.keys(own)
-    changed = {_entry(op) for op in target.view.keys(own).values() if old_keys.get(op.key) != op}
+    changed = {_entry(op) for op in target.prober.view.keys(own).values() if old_keys.get(op.key) != op}
     # The check for dropped keys also needs ``planted`` to be up to date.
     if changed and (wanted(catalogue.OWN_WRITTEN.group) or wanted(catalogue.OWN_DROPPED.group)):
         forged = changed & _entries_sent_about(own, messages)
@@ -132,7 +132,7 @@ class Strangers:
     def begin(self, target: Target) -> None:
         """Remember the generations that the target knows now."""
         self._newest_generations = {}
-        for generation in (*target.view.generations, *target.context.members):
+        for generation in (*target.prober.view.generations, *target.prober.context.members):
             newest = self._newest_generations.get(generation.node_id, 0)
             self._newest_generations[generation.node_id] = max(generation.generation_id, newest)
 
@@ -142,7 +142,7 @@ class Strangers:
             return
         new = [
             generation
-            for generation in target.view.generations
+            for generation in target.prober.view.generations
             if generation.generation_id > self._newest_generations.get(generation.node_id, -1)
         ]
         if not new:  # saves decoding the messages

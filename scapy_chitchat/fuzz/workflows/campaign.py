@@ -75,7 +75,7 @@ class Campaign:
             check_type("each item in captured", message, (bytes, bytearray), "bytes")
         check_type("corpus", corpus, Corpus | None, "a Corpus")
         self.target = target
-        target.backtraces = False  # a finding is tried again, this time with a backtrace
+        target.launcher.backtraces = False  # a finding is tried again, this time with a backtrace
         self.plan = plan
         self.folder = Path(folder)
         self.progress: CampaignProgress = CampaignProgress()
@@ -160,7 +160,7 @@ class Campaign:
             if not self.target.may_send(case.messages):
                 self.progress.kept_back += 1
                 continue
-            batch = CaseBatch(case.strategy, case.number, (case.messages,), self.target.context)
+            batch = CaseBatch(case.strategy, case.number, (case.messages,), self.target.prober.context)
             self._sender.send(batch)
             self._watch()
             if self._findings.is_enough():
@@ -171,15 +171,19 @@ class Campaign:
         """Start the target, and start the campaign's clock once it is ready."""
         target = self.target
         self.progress.doing = "starting the node"
-        target.while_starting = self._watch
-        self._start(checks_state=KEYS not in self._names or not target.command)
+        target.starter.while_starting = self._watch
+        self._start(checks_state=KEYS not in self._names or not target.launcher.command)
         self.progress.preparing = self.progress.seconds
         self.progress.started = time.monotonic()
         self.progress.narrowing = 0.0
-        if is_reachable(target.address):
+        if is_reachable(target.launcher.address):
             self._warn("other machines can reach the node: make it listen on 127.0.0.1 only")
-        captured = self._captured if target.allow_remote else on_loopback(self._captured, str(target.address[0]))
-        target.context = with_captured(target.context, captured)
+        captured = (
+            self._captured
+            if target.prober.allow_remote
+            else on_loopback(self._captured, str(target.launcher.address[0]))
+        )
+        target.prober.context = with_captured(target.prober.context, captured)
         if self._explorer:
             self._explorer.prepare(partial(self._start, checks_state=KEYS not in self._names))
 
@@ -234,7 +238,7 @@ class Campaign:
     def _test_crate(self, queue: BatchQueue, end: float) -> None:
         """Send batches until the plan is complete, or the campaign's clock reaches ``end``."""
         self._findings.end = end
-        if self.keys and self.target.command:  # the application's tests ran without the oracles
+        if self.keys and self.target.launcher.command:  # the application's tests ran without the oracles
             self._sender.restart()
         batch = None
         while not self._is_done():
