@@ -15,7 +15,7 @@ from scapy_chitchat.fuzz.failures.failure import Failure
 from scapy_chitchat.fuzz.process import Usage
 from scapy_chitchat.fuzz.targets.target import Target, Wanted
 
-# The failures' groups quote these limits, and --known files match on the groups, so the limits can't change.
+# The first four limits are quoted in the failures' groups, which --known files match on, so they can't change.
 
 PEAK = 64 * 2**20
 """How many bytes of memory the node may use temporarily to handle a message."""
