@@ -13,7 +13,7 @@ from scapy_chitchat.cluster.traffic import decoding as engine
 from scapy_chitchat.report.bins import FIRST_WIDTH, Bins
 from scapy_chitchat.report.collector import Collector
 from scapy_chitchat.report.liveness import SubjectLiveness
-from scapy_chitchat.sightings import reorder_buffer, sent_messages
+from scapy_chitchat.sightings import heartbeats, sent_messages
 from tests.support.scripted_gossip import Gossip
 
 
@@ -40,7 +40,7 @@ def test_each_message_is_outlined_once(monkeypatch: pytest.MonkeyPatch) -> None:
         decoded[data] += 1
         return read(data, *more)
 
-    for module in (engine, cluster_ids, reorder_buffer):
+    for module in (engine, cluster_ids, heartbeats):
         monkeypatch.setattr(module, "outline", counted)
     cluster = Cluster()
     collector = Collector(cluster)

@@ -20,7 +20,7 @@ When a node sends a digest:
    fit in a datagram.
 6. The unexplained steps are ``not-captured`` messages, except for those that may have been rounds without a Syn.
 
-When a request still has no answer after a few rounds (see ``OpenRequests`` in traffic/requests.py):
+When a request still has no answer after a few rounds (see traffic/timeouts.py):
 
 7. It has *failed* if we captured everything that its sender or its receiver has read since, and no truncated or
    unmatched message could be the answer. It is reported as ``unanswered`` if the proof comes from the sender, and the
