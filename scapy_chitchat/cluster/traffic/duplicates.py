@@ -78,8 +78,8 @@ class CopyFilter:
             if time >= now - _REMEMBER_FOR and len(queue) <= _MAX_REMEMBERED:
                 return
             queue.popleft()
-            original = self._originals.get(key, _Original(0, False))
-            if original.time != time:
+            original = self._originals.get(key)
+            if original is None or original.time != time:
                 continue  # its copy has come, and the key may now belong to a later message
             del self._originals[key]
             if original.is_uncounted_syn_ack:
