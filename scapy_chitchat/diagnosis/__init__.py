@@ -10,7 +10,7 @@ Read the class ``Diagnosis`` below first, and then finders.py. A diagnosis takes
    - The rules in finders.py judge only the present, every few seconds: readiness.py finds nodes that are not ready,
      ignored_nodes.py those that their peers ignore, and links.py messages that are lost or late.
      log.py remembers their episodes, and gives them an end.
-3. entries.py drops the symptoms of other episodes, and adds up repeats.
+3. incidents.py drops the symptoms of other episodes, and adds up repeats.
 4. vetoes.py adds a warning for each raw count that is too high, whatever the rules have made of it.
 5. wording.py puts an entry into words, which makes it a ``Problem`` (problem.py).
 
@@ -27,20 +27,20 @@ from math import inf
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.deprecated import ProblemsInFigures
-from scapy_chitchat.diagnosis.entries import Incident, entries_of
 from scapy_chitchat.diagnosis.episode import Episode
 from scapy_chitchat.diagnosis.facts import ClusterFacts, KeptEvents
 from scapy_chitchat.diagnosis.finders import addresses_taken, find, splits
+from scapy_chitchat.diagnosis.incidents import Incident, incidents_of
 from scapy_chitchat.diagnosis.log import EpisodeLog
-from scapy_chitchat.diagnosis.outages import Outages
-from scapy_chitchat.diagnosis.problem import KINDS, SEVERITIES, Problem, ProblemKind, Severity, order
+from scapy_chitchat.diagnosis.outages import OutageRules
+from scapy_chitchat.diagnosis.problem import KINDS, SEVERITIES, Problem, ProblemKind, Severity, sort_key
 from scapy_chitchat.diagnosis.readiness import turned_ready, with_consequences
 from scapy_chitchat.diagnosis.vetoes import Occurrence, slow_answers, with_vetoes
 from scapy_chitchat.diagnosis.wording import describe, with_source_addresses
 
 __all__ = ["KINDS", "SEVERITIES", "Diagnosis", "Problem", "ProblemKind", "Severity"]
 
-_LOOK_EVERY = 5 * SECOND
+_POLL_INTERVAL = 5 * SECOND
 """The time after which the rules are asked again. Some events make that happen within a second."""
 _WATCHED_KEYS = ("readiness", "ingester.status")
 
@@ -67,23 +67,23 @@ class Diagnosis(ProblemsInFigures):
         self._events: defaultdict[str | None, KeptEvents] = defaultdict(KeptEvents)
         self._logs: defaultdict[str, EpisodeLog] = defaultdict(EpisodeLog)
         self._slow_answers: defaultdict[str, list[Occurrence]] = defaultdict(list)
-        self._time = self._next_look = 0
+        self._time = self._next_poll = 0
         self._forgotten_before = 0
         """The time before which problems had to end to be forgotten."""
-        cluster.each_second(self._look)
+        cluster.each_second(self._poll)
 
     def see(self, event: Event) -> None:
         """Process the next event from the ``Cluster``."""
         self._time = max(self._time, event.time)
         if self._events[event.cluster_id].see(event) or event.key in _WATCHED_KEYS:
-            self._next_look = 0
+            self._next_poll = 0
 
-    def _look(self, now: int) -> None:
+    def _poll(self, now: int) -> None:
         """Let the log of each cluster remember what the rules find at the time ``now``, if that is due."""
-        if now >= self._next_look:
-            self._next_look = now + _LOOK_EVERY
+        if now >= self._next_poll:
+            self._next_poll = now + _POLL_INTERVAL
             for facts in self._facts(now, with_past=False):
-                self._logs[facts.reach.cluster_id].look(find(facts), facts)
+                self._logs[facts.reach.cluster_id].update(find(facts), facts)
                 self._slow_answers[facts.reach.cluster_id] += slow_answers(facts)
 
     def problems(
@@ -112,7 +112,7 @@ class Diagnosis(ProblemsInFigures):
         for reach in (facts.reach for facts in all_facts):
             for member in (each for each in reach.past.members if each.lived and each.started):
                 starts[member.node_id][reach.cluster_id] = member.started
-        all_outages = [Outages(facts, starts, period) for facts in all_facts]
+        all_outages = [OutageRules(facts, starts, period) for facts in all_facts]
         # between two clusters, refused Syns are a part of the episode of the nodes that have moved
         moves = {move for outages in all_outages for move in outages.moves}
         problems = []
@@ -124,12 +124,12 @@ class Diagnosis(ProblemsInFigures):
                     episodes.append(outages.with_history(each))
             kept = [each for each in with_consequences(episodes) if (each.until or inf) >= self._forgotten_before]
             kept = [each for each in kept if with_dropped or not each.is_dropped]
-            entries = entries_of(kept, facts.now, period)
+            entries = incidents_of(kept, facts.now, period)
             slow = [*self._slow_answers[cluster_id], *slow_answers(facts)]
             remembered = max(period[0], self._forgotten_before), period[1]
             for entry in with_vetoes(entries, facts, slow, remembered):
                 problems.append(self._problem(entry, facts, zero, period[1]))
-        return sorted(problems, key=order)
+        return sorted(problems, key=sort_key)
 
     def forget(self, before: int) -> None:
         """Forget problems that ended before this time (in nanoseconds), and those about forgotten generations.

@@ -15,13 +15,13 @@ from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.traffic.requests import Outcome
 from scapy_chitchat.diagnosis.problem import SEVERITIES, ProblemKind, Severity
 
-OFTEN = 3
+MIN_REPEATS = 3
 """The number of times after which an event is likely to happen again."""
 MANY_REQUESTS = 10
 """The number of lost or slow requests that is no coincidence."""
-AGAIN_WITHIN = 600 * SECOND
+MAX_REPEAT_GAP = 600 * SECOND
 """The longest pause within a series of events. Kubernetes restarts a container within five minutes."""
-LAG = 20 * SECOND
+DETECTION_LAG = 20 * SECOND
 """The longest time by which a rule notices a start or an end late, including the time until it is asked."""
 
 Span = tuple[int, int]
@@ -114,7 +114,7 @@ class Episode(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     @property
     def length(self) -> int:
         """The nanoseconds of all its times."""
-        return length_of(self.times)
+        return total_length(self.times)
 
     def overlaps(self, start: float, end: float) -> bool:
         """Return whether the episode has a moment from ``start`` to ``end``, apart from the pauses in it."""
@@ -128,7 +128,7 @@ def worst(severities: Iterable[Severity]) -> Severity:
     return min(severities, key=SEVERITIES.index)
 
 
-def length_of(spans: Iterable[Span]) -> int:
+def total_length(spans: Iterable[Span]) -> int:
     """Return the sum of the lengths of spans."""
     return sum(until - since for since, until in spans)
 
@@ -144,9 +144,9 @@ def union(spans: Iterable[Span], gap: int = 0) -> list[Span]:
     return merged
 
 
-def goes_on(spans: Sequence[Span], now: int) -> bool:
+def is_likely_to_recur(spans: Sequence[Span], now: int) -> bool:
     """Return whether a series is likely to continue: it has been quiet for less than twice its recent pauses."""
-    pauses = [since - until for (_, until), (since, _) in pairwise(spans[-OFTEN:])]
-    if len(spans) < OFTEN or max(pauses) > AGAIN_WITHIN:
+    pauses = [since - until for (_, until), (since, _) in pairwise(spans[-MIN_REPEATS:])]
+    if len(spans) < MIN_REPEATS or max(pauses) > MAX_REPEAT_GAP:
         return False
-    return now - spans[-1][1] <= min(AGAIN_WITHIN, 2 * max(pauses) + LAG // 2)
+    return now - spans[-1][1] <= min(MAX_REPEAT_GAP, 2 * max(pauses) + DETECTION_LAG // 2)

@@ -14,7 +14,7 @@ from scapy_chitchat.cluster.traffic.requests import RECENT
 
 Generation = tuple[str, int]
 """A node_id and a generation_id."""
-_MOST = 1000
+_MAX_NODES = 1000
 """The number of nodes with a kind of event that are remembered. The oldest go first."""
 _KEPT = (
     *("restarted", "same-name", "address-taken", "odd-address", "stuck", "oversized-answer", "digest-near-limit"),
@@ -59,7 +59,7 @@ class KeptEvents:
             series.times += 1
             return False
         by_node[event.node_id] = EventSeries(event, event)
-        if len(by_node) > _MOST:
+        if len(by_node) > _MAX_NODES:
             del by_node[next(iter(by_node))]
         return event.event not in ("dead", "restarted")
 

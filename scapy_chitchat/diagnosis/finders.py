@@ -19,7 +19,7 @@ from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
 from scapy_chitchat.cluster.results.reachability import Isolated
 from scapy_chitchat.cluster.traffic.requests import RECENT
-from scapy_chitchat.diagnosis.episode import OFTEN, Episode
+from scapy_chitchat.diagnosis.episode import MIN_REPEATS, Episode
 from scapy_chitchat.diagnosis.facts import ClusterFacts, EventSeries
 from scapy_chitchat.diagnosis.ignored_nodes import ignored_nodes
 from scapy_chitchat.diagnosis.links import failing_links
@@ -141,7 +141,7 @@ def digests(facts: ClusterFacts) -> Iterator[Episode]:
         first, last, times = _span(unsent.values())
         says = partial(wording.unsent_answers, first, times)
         episode = Episode(kind="digest-limit", severity="problem", nodes=sorted(unsent), since=first.time, words=says)
-        if times >= OFTEN:  # a single Syn may only seem to have been read
+        if times >= MIN_REPEATS:  # a single Syn may only seem to have been read
             yield from _if_lasting(episode, False, last, facts)
 
 

@@ -50,12 +50,12 @@ class Outage(NamedTuple):
         return self.outcome == "restarted" and new is not None and new.generation_id <= self.member.generation_id
 
 
-def ended_orderly(member: Lifetime) -> bool:
+def shut_down_cleanly(member: Lifetime) -> bool:
     """Return whether a generation announced its shutdown, and not just after its start, as a failed probe makes it."""
     return member.announced > 0 and (member.announced - member.started >= _STARTUP or member.started < member.first)
 
 
-def witnesses(reach: Reach, unheard: Sequence[Lifetime], since: int, until: int) -> list[str]:
+def possibly_cut_off(reach: Reach, unheard: Sequence[Lifetime], since: int, until: int) -> list[str]:
     """Return the capturing nodes if they miss half of the cluster or more: they may be cut off themselves."""
     if all(each.is_captured for each in unheard):
         return []
@@ -119,7 +119,7 @@ class OutageHistory:
 
     def _end(self, member: Lifetime) -> Outage:
         """Return the outage after the last generation of a name."""
-        start = self.turnover.set_off.get(member)
+        start = self.turnover.matched_start.get(member)
         if start is None or member in self.turnover.missing:
             return self._outage(member, "gone", member.last, self._now, start)
         return self._outage(member, "replaced", member.last, max(member.last, start.first), start)

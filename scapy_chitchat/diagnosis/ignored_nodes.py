@@ -10,7 +10,7 @@ from scapy_chitchat.cluster.results.member_history import IgnoredNode
 from scapy_chitchat.diagnosis.episode import Episode, Words
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.problem import duration, short
-from scapy_chitchat.diagnosis.wording import only
+from scapy_chitchat.diagnosis.wording import node_option
 
 _ADVICE = "Give it a higher generation ID every time it starts, such as the current time."
 _ADVICE_WHILE_IGNORED = "Restart it with a higher generation ID, and use a new one for every start."
@@ -55,5 +55,5 @@ def _describe(node: IgnoredNode, episode: Episode) -> Words:
 
     advice = _ADVICE if is_over else _ADVICE_WHILE_IGNORED
     # This shows the node's own heartbeat next to the one that its peers have for it.
-    command = f"read --rows --fields time,source,digest.node_id,digest.heartbeat{only(episode.nodes)}"
+    command = f"read --rows --fields time,source,digest.node_id,digest.heartbeat{node_option(episode.nodes)}"
     return Words(text, [f"frame {run.first_frame}: {evidence}"], command, advice)

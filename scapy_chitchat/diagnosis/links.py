@@ -2,7 +2,7 @@
 """Find requests between live nodes that are lost or answered late.
 
 Each rule says which of the recent requests failed. ``_series`` groups these by the nodes that their links have in
-common. If they have a larger reason, such as a wrong address, entries.py drops the episode.
+common. If they have a larger reason, such as a wrong address, incidents.py drops the episode.
 """
 
 from __future__ import annotations

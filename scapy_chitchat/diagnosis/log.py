@@ -34,7 +34,7 @@ class EpisodeLog:
         self._lasting: _Lasting = {}
         self._ended: deque[Episode] = deque()
 
-    def look(self, found: Iterable[Episode], facts: ClusterFacts) -> None:
+    def update(self, found: Iterable[Episode], facts: ClusterFacts) -> None:
         """Remember the episodes that the rules have ``found`` in these facts."""
         self._lasting, ended = self._compare(found, facts)
         self._ended += ended

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from itertools import accumulate
 
 from scapy_chitchat.cluster.base.units import SECOND
-from scapy_chitchat.diagnosis.episode import Episode, Span, Words, length_of, union
+from scapy_chitchat.diagnosis.episode import Episode, Span, Words, total_length, union
 from scapy_chitchat.diagnosis.history import Outage, OutageHistory
 from scapy_chitchat.diagnosis.problem import duration, extent, how_often, names, short
 from scapy_chitchat.diagnosis.roles import Role
@@ -16,7 +16,7 @@ from scapy_chitchat.diagnosis.wording import (
     CRASHES_OR_ROLLOUTS,
     EITHER_SIDE,
     STALLED_OR_CUT_OFF,
-    only,
+    node_option,
     read_from,
     timeline,
     verb,
@@ -84,7 +84,7 @@ def _role_counts(history: OutageHistory, outages: Sequence[Outage]) -> str:
         who = counted(ended, f"{short('+'.join(sorted(role)))} node") if role else counted(ended, "node")
         text += f" {who}{'' if role else ' of unknown role'} left and {started:,} joined"
         is_over = all(each.outcome == "replaced" for each in group)
-        if is_over and (fewest or not role) and (short_for := length_of(_spans(group))) >= SECOND:
+        if is_over and (fewest or not role) and (short_for := total_length(_spans(group))) >= SECOND:
             missing = f"up to {most:,} nodes" if (most := _most_at_once(group)) > 1 else "1 node"
             length = _total(short_for, _timed(group))
             text += f". For {length}, {'this role' if role else 'the cluster'} was {missing} short"
@@ -122,7 +122,7 @@ def gone(command: str, history: OutageHistory, group: Sequence[Outage], episode:
     if any(each.start for each in group):
         text += _role_counts(history, group)
     evidence = [f"{_silent(episode.nodes)}, while other nodes' heartbeats kept increasing", fatal]
-    return Words(text, list(filter(None, evidence)), command + only(episode.nodes), check)
+    return Words(text, list(filter(None, evidence)), command + node_option(episode.nodes), check)
 
 
 def too_few_younger(successors: int, history: OutageHistory, group: Sequence[Outage], episode: Episode) -> Words:
@@ -229,7 +229,7 @@ def replaced_often(history: OutageHistory, ends: Sequence[Outage], episode: Epis
 def shut_down(_: OutageHistory, __: Sequence[Outage], episode: Episode) -> Words:
     """Describe nodes that announced their end. That proves SIGTERM, and not why it was sent."""
     text = f"{names(episode.nodes)} left after an announced shutdown."
-    return Words(text, ["the ingester.status key announced the shutdown"], f"state --wide{only(episode.nodes)}")
+    return Words(text, ["the ingester.status key announced the shutdown"], f"state --wide{node_option(episode.nodes)}")
 
 
 def draining(history: OutageHistory, drains: Sequence[Outage], episode: Episode) -> Words:
@@ -238,7 +238,7 @@ def draining(history: OutageHistory, drains: Sequence[Outage], episode: Episode)
     return Words(
         f"{names(episode.nodes)} {was} shutting down for {_length(drains)}.{_vacancy(history, drains)}",
         ["the ingester.status key announced the shutdown, but the heartbeat kept increasing"],
-        f"timeline --key ingester.status{only(episode.nodes)}",
+        f"timeline --key ingester.status{node_option(episode.nodes)}",
         "Check its log, and whether it can upload and publish its splits.",
     )
 

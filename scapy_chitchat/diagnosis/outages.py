@@ -33,9 +33,17 @@ from msgspec.structs import replace
 import scapy_chitchat.diagnosis.outage_wording as wording
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
-from scapy_chitchat.diagnosis.episode import AGAIN_WITHIN, LAG, OFTEN, Episode, Words, goes_on, union
+from scapy_chitchat.diagnosis.episode import (
+    DETECTION_LAG,
+    MAX_REPEAT_GAP,
+    MIN_REPEATS,
+    Episode,
+    Words,
+    is_likely_to_recur,
+    union,
+)
 from scapy_chitchat.diagnosis.facts import ClusterFacts
-from scapy_chitchat.diagnosis.history import Outage, OutageEnd, OutageHistory, ended_orderly, witnesses
+from scapy_chitchat.diagnosis.history import Outage, OutageEnd, OutageHistory, possibly_cut_off, shut_down_cleanly
 from scapy_chitchat.diagnosis.problem import ProblemKind, Severity
 from scapy_chitchat.diagnosis.readiness import with_startup
 from scapy_chitchat.diagnosis.roles import UNKNOWN
@@ -49,7 +57,7 @@ Wording = Callable[[OutageHistory, Sequence[Outage], Episode], Words]
 _Key = TypeVar("_Key", bound=Hashable)
 
 
-class Outages:
+class OutageRules:
     """Applies the rules to the outages of one cluster."""
 
     def __init__(
@@ -105,7 +113,7 @@ class Outages:
         if len(heard) != 1 or not unheard:
             return
         now = self._facts.now
-        capturing = witnesses(self._reach, [outage.member for outage in unheard], unheard[0].since, now)
+        capturing = possibly_cut_off(self._reach, [outage.member for outage in unheard], unheard[0].since, now)
         if not capturing:
             return
         # If the node has only just started, turnover.py has taken it for the successor of a peer.
@@ -132,12 +140,12 @@ class Outages:
         lasts = is_urgent = False
         for subject, series in _grouped(self._left(outcome), key).items():
             turns = _turns(series)
-            unannounced = sum(any(not ended_orderly(each.member) for each in turn) for turn in turns)
-            if unannounced < OFTEN and (len(turns) == 1 or self._downtime(turns) < _LONG_OUTAGE):
+            unannounced = sum(any(not shut_down_cleanly(each.member) for each in turn) for turn in turns)
+            if unannounced < MIN_REPEATS and (len(turns) == 1 or self._downtime(turns) < _LONG_OUTAGE):
                 continue
-            is_loop = unannounced > OFTEN
-            down = [each for each in gone[subject] if is_loop and now - each.member.started <= AGAIN_WITHIN]
-            is_going_on = bool(down) or goes_on([(turn[0].since, turn[-1].end) for turn in turns], now)
+            is_loop = unannounced > MIN_REPEATS
+            down = [each for each in gone[subject] if is_loop and now - each.member.started <= MAX_REPEAT_GAP]
+            is_going_on = bool(down) or is_likely_to_recur([(turn[0].since, turn[-1].end) for turn in turns], now)
             if self._in_period(series) or (is_going_on and series[-1].since <= self._period[1]):
                 found += series + down
                 lasts |= is_going_on
@@ -226,7 +234,7 @@ class Outages:
         if episode.is_starting:
             episode = with_startup(episode, self._history, self._reach)
         if episode.until is not None and (episode.ending == "recovered" or episode.links):
-            earliest = max(episode.since, episode.until - self._reach.silence - LAG)
+            earliest = max(episode.since, episode.until - self._reach.silence - DETECTION_LAG)
             for outage in (each for node_id in episode.nodes for each in self._by_name[node_id]):
                 if outage.outcome in ("gone", "restarted", "replaced") and earliest < outage.since <= episode.until:
                     is_restart = outage.outcome == "restarted"
@@ -319,7 +327,7 @@ class Outages:
         is_explained = all(each.fatal or 0 < each.announced <= first.since for each in members)
         if is_explained or any(each.start for each in group):
             return episode
-        if capturing := witnesses(self._reach, members, first.since, first.end):
+        if capturing := possibly_cut_off(self._reach, members, first.since, first.end):
             others = sorted({each.member.node_id for each in unseen})
             return replace(episode, nodes=capturing, others=others, words=partial(wording.not_heard, command, unseen))
         return episode

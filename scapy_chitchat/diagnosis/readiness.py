@@ -13,10 +13,10 @@ import scapy_chitchat.diagnosis.wording as wording
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.cluster.results.reachability import Reach
-from scapy_chitchat.diagnosis.entries import OUTAGES
 from scapy_chitchat.diagnosis.episode import Episode, union, worst
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.history import OutageHistory
+from scapy_chitchat.diagnosis.incidents import OUTAGES
 from scapy_chitchat.diagnosis.problem import Severity
 from scapy_chitchat.diagnosis.roles import Roles
 

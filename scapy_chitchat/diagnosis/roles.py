@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from scapy_chitchat.cluster.nodes.life import Absence
 from scapy_chitchat.cluster.results.member_history import Lifetime
-from scapy_chitchat.diagnosis.episode import Span, length_of, union
+from scapy_chitchat.diagnosis.episode import Span, total_length, union
 
 Role = frozenset[str]
 """The services of a node, or the name of its workload."""
@@ -116,7 +116,7 @@ class Roles:
         for spans in (self._served.get(service, []) for service in services):
             first, last = bisect_left(spans, since, key=itemgetter(1)), bisect_left(spans, until, key=itemgetter(0))
             served += [(max(start, since), min(end, until)) for start, end in spans[first:last]]
-        return until - since - length_of(union(served))
+        return until - since - total_length(union(served))
 
 
 def _pod_name(node_id: str, node_ids: Collection[str]) -> PodName:

@@ -54,7 +54,7 @@ class YoungerNodes(NamedTuple):
 class _Ledger(NamedTuple):
     """The result of matching starts with ends. The fields are those of ``Turnover``, for a single role."""
 
-    set_off: dict[Lifetime, Lifetime]
+    matched_start: dict[Lifetime, Lifetime]
     missing: set[Lifetime]
 
 
@@ -63,7 +63,7 @@ class Turnover:
 
     def __init__(self, by_name: Iterable[Sequence[Lifetime]], roles: Roles) -> None:
         """``by_name``: the generations of each node_id, oldest first."""
-        self.set_off: dict[Lifetime, Lifetime] = {}
+        self.matched_start: dict[Lifetime, Lifetime] = {}
         """The start that is set off against an end."""
         self.missing: set[Lifetime] = set()
         """The ends after which their role has not got its number of nodes back."""
@@ -80,7 +80,7 @@ class Turnover:
         for role in self._ends.keys() - {UNKNOWN}:
             self._settle(role)
         # A capture has the keys of new nodes, and often not those of old ones. These may have had any role.
-        used = set(self.set_off.values())
+        used = set(self.matched_start.values())
         starts = (each for some in self._starts.values() for each in some)
         self._starts[UNKNOWN] = [each for each in starts if each not in used and not roles.pod(each).workload]
         self._settle(UNKNOWN)
@@ -88,7 +88,9 @@ class Turnover:
     def count(self, ended: Sequence[Lifetime]) -> RoleCount:
         """Return the totals of a role, from the first to the last of these ends and of the starts that they count."""
         role = self._roles.of(ended[0])
-        times = [each.last for each in ended] + [self.set_off[each].started for each in ended if each in self.set_off]
+        times = [each.last for each in ended] + [
+            self.matched_start[each].started for each in ended if each in self.matched_start
+        ]
         since, until = min(times), max(times)
         are_all_seen = all(end.lived for end in ended)
         # Ends from before the capture that went without a start are reported separately.
@@ -106,7 +108,7 @@ class Turnover:
 
         The result only includes the nodes that ended before the capture, and that are older than a possible successor.
         """
-        taken = {start for end, start in self.set_off.items() if end.lived or end not in self.missing}
+        taken = {start for end, start in self.matched_start.items() if end.lived or end not in self.missing}
         starts = [start for start in self._starts[self._roles.of(ends[0])] if start.lived and start not in taken]
         unseen = [end for end in ends if not end.lived and self._roles.pod(end).number is None]
         ended = [end for end in unseen if any(_is_younger(start, end) for start in starts)]
@@ -119,7 +121,7 @@ class Turnover:
         ledger = _match(starts, ends)
         if any(end.lived for end in ledger.missing):
             ledger = _match_seen_ends_first(starts, ends) or ledger
-        self.set_off.update(ledger.set_off)
+        self.matched_start.update(ledger.matched_start)
         self.missing.update(ledger.missing)
 
 
@@ -127,7 +129,7 @@ def _match(starts: Sequence[Lifetime], ends: Sequence[Lifetime]) -> _Ledger:
     """Match starts with ends in chronological order."""
     events = [(start.started, "start", start) for start in starts]
     events += [(end.last, "end", end) for end in ends]
-    set_off: dict[Lifetime, Lifetime] = {}
+    matched_start: dict[Lifetime, Lifetime] = {}
     spare: deque[Lifetime] = deque()
     shortages: list[list[Lifetime]] = []  # ends close to each other, of which some still lack a start
     waiting: list[deque[Lifetime]] = []  # for each shortage: the ends that lack a start
@@ -137,11 +139,11 @@ def _match(starts: Sequence[Lifetime], ends: Sequence[Lifetime]) -> _Ledger:
         if event == "start" and not shortages:
             spare.append(member)
         elif event == "start":
-            set_off[waiting[-1].popleft()] = member
+            matched_start[waiting[-1].popleft()] = member
             if not waiting[-1]:
                 del shortages[-1], waiting[-1]
         elif start := _take_start(spare, member):
-            set_off[member] = start
+            matched_start[member] = start
         elif shortages and member.last - shortages[-1][-1].last <= _OVERLAP:
             shortages[-1].append(member)
             waiting[-1].append(member)
@@ -150,8 +152,8 @@ def _match(starts: Sequence[Lifetime], ends: Sequence[Lifetime]) -> _Ledger:
             waiting.append(deque([member]))
     missing: set[Lifetime] = set()
     for shortage in shortages:
-        missing.update(shortage, _interchangeable(shortage[0], set_off))
-    return _Ledger(set_off, missing)
+        missing.update(shortage, _interchangeable(shortage[0], matched_start))
+    return _Ledger(matched_start, missing)
 
 
 def _match_seen_ends_first(starts: Sequence[Lifetime], ends: Sequence[Lifetime]) -> _Ledger | None:
@@ -161,7 +163,7 @@ def _match_seen_ends_first(starts: Sequence[Lifetime], ends: Sequence[Lifetime])
     first = _match(starts, seen)
     if first.missing:
         return None
-    taken = set(first.set_off.values())
+    taken = set(first.matched_start.values())
     left = [start for start in starts if start not in taken]
     # A node that started before the capture may just as well have replaced one of the earlier ends. It only excuses
     # a later end if the earlier ones have other successors, or else a crash soon after a rollout would go unreported.
@@ -170,12 +172,12 @@ def _match_seen_ends_first(starts: Sequence[Lifetime], ends: Sequence[Lifetime])
         if _count_successors(newer, unseen) < len(unseen):
             return None
     second = _match(left, unseen)
-    return _Ledger(first.set_off | second.set_off, second.missing)
+    return _Ledger(first.matched_start | second.matched_start, second.missing)
 
 
-def _interchangeable(end: Lifetime, set_off: Mapping[Lifetime, Lifetime]) -> Iterable[Lifetime]:
+def _interchangeable(end: Lifetime, matched_start: Mapping[Lifetime, Lifetime]) -> Iterable[Lifetime]:
     """Yield the earlier ends whose start may as well count for this one. Any of them may be the missing node."""
-    for other, start in set_off.items():
+    for other, start in matched_start.items():
         if start.started <= other.last <= end.last and _may_count(start, end):
             yield other
 

@@ -19,10 +19,10 @@ from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.cluster.traffic.requests import SLOW
-from scapy_chitchat.diagnosis.entries import Incident
-from scapy_chitchat.diagnosis.episode import MANY_REQUESTS, OFTEN, Episode, Words, goes_on, union
+from scapy_chitchat.diagnosis.episode import MANY_REQUESTS, MIN_REPEATS, Episode, Words, is_likely_to_recur, union
 from scapy_chitchat.diagnosis.facts import ClusterFacts
-from scapy_chitchat.diagnosis.history import ended_orderly, witnesses
+from scapy_chitchat.diagnosis.history import possibly_cut_off, shut_down_cleanly
+from scapy_chitchat.diagnosis.incidents import Incident
 from scapy_chitchat.diagnosis.problem import ProblemKind
 
 _SLOW_ROUNDS = 0.25
@@ -60,7 +60,7 @@ def with_vetoes(
     """Return the entries, and a warning for each count that is too high. ``slow``: from ``slow_answers`` so far."""
     result = list(entries)
     for count in (
-        _Count("restarted", _restarts(facts.reach), wording.restarts, warns_at=OFTEN),
+        _Count("restarted", _restarts(facts.reach), wording.restarts, warns_at=MIN_REPEATS),
         _Count("unreachable", _silences(facts.reach), wording.silences, warns_at=2),
         _Count("lossy", _loss_bursts(facts.reach), wording.loss_bursts, warns_at=2),
         _Count("slow", slow, wording.slow_answers, warns_at=1),
@@ -116,18 +116,20 @@ def _may_join(kind: ProblemKind, node_id: str, main: Episode) -> bool:
 
 def _joined(entry: Incident, veto: Incident, now: int) -> Incident:
     times = union([*entry.times, *veto.times])
-    until = None if entry.until is None or goes_on(times, now) else times[-1][1]
+    until = None if entry.until is None or is_likely_to_recur(times, now) else times[-1][1]
     return entry._replace(episodes=[*entry.episodes, veto.main], times=times, until=until)
 
 
 def _warning(count: _Count, by_node: Mapping[str, list[Occurrence]], facts: ClusterFacts) -> Incident:
     times = union((each.since, each.until) for own in by_node.values() for each in own)
-    lasts = goes_on(times, facts.now) or (count.kind == "slow" and facts.now - times[-1][1] < facts.reach.silence)
+    lasts = is_likely_to_recur(times, facts.now) or (
+        count.kind == "slow" and facts.now - times[-1][1] < facts.reach.silence
+    )
     amounts = {node_id: [each.amount for each in own] for node_id, own in by_node.items()}
     nodes, others = list(by_node), []
     if count.kind == "unreachable":
         unheard = [each for each in facts.reach.past.members if each.node_id in by_node]
-        if capturing := witnesses(facts.reach, unheard, *times[0]):
+        if capturing := possibly_cut_off(facts.reach, unheard, *times[0]):
             nodes, others = capturing, nodes
     episode = Episode(
         kind=count.kind,
@@ -148,7 +150,7 @@ def _restarts(reach: Reach) -> Iterator[Occurrence]:
     """Yield each generation that follows another one of its name, unless that one shut down in an orderly way."""
     previous: dict[str, Lifetime] = {}
     for member in sorted(reach.past.members, key=lambda each: (each.first, each.generation_id)):
-        if member.node_id in previous and not ended_orderly(previous[member.node_id]):
+        if member.node_id in previous and not shut_down_cleanly(previous[member.node_id]):
             yield Occurrence(member.node_id, member.first, member.first)
         previous[member.node_id] = member
 

@@ -15,8 +15,8 @@ from scapy_chitchat.cluster.base.units import MILLISECOND, SECOND
 from scapy_chitchat.cluster.inference.partitions import Split
 from scapy_chitchat.cluster.results.reachability import Isolated, Misaddressed
 from scapy_chitchat.cluster.traffic.requests import LATE_AFTER
-from scapy_chitchat.diagnosis.entries import OUTAGES, Incident
-from scapy_chitchat.diagnosis.episode import Episode, Words, length_of
+from scapy_chitchat.diagnosis.episode import Episode, Words, total_length
+from scapy_chitchat.diagnosis.incidents import OUTAGES, Incident
 from scapy_chitchat.diagnosis.problem import (
     ProblemKind,
     duration,
@@ -117,7 +117,7 @@ def _repeats(entry: Incident) -> str:
 
 def _ending(entry: Incident) -> str:
     """Return sentences that say how long an entry lasted, unless its own words do, and how it was seen to end."""
-    last, length = max(entry.episodes, key=lambda each: each.end), length_of(entry.times)
+    last, length = max(entry.episodes, key=lambda each: each.end), total_length(entry.times)
     has_length = entry.main.kind == "not-ready" and entry.main.words is not ingester_failed
     lasted = _total_length(entry)
     text = f" This lasted {lasted}{' in total' * (len(entry.times) > 1)}." if length and not has_length else ""
@@ -128,7 +128,7 @@ def _ending(entry: Incident) -> str:
 
 def _total_length(entry: Incident) -> str:
     """Return how long all episodes of an entry lasted: ``about 40 s`` or ``at least 40.2 s``."""
-    length = length_of(entry.times)
+    length = total_length(entry.times)
     if any(episode.is_partly_unseen or episode.until is None for episode in entry.episodes):
         return f"at least {duration(length)}"
     return _about(length)
@@ -150,14 +150,14 @@ def verb(episode: Episode, forms: str, subjects: int = 0) -> str:
     return past[0] if is_one else past[-1]
 
 
-def only(nodes: Sequence[str]) -> str:
+def node_option(nodes: Sequence[str]) -> str:
     """Return the option ``--node`` for a command if there is a single node, or else an empty text."""
     return f" --node {shell.quote(nodes[0])}" if len(nodes) == 1 else ""
 
 
 def timeline(kinds: str, episode: Episode) -> str:
     """Return the command that shows these kinds of events about the nodes of an episode."""
-    return f"timeline --kind {kinds}{only(episode.nodes)}"
+    return f"timeline --kind {kinds}{node_option(episode.nodes)}"
 
 
 def read_from(sender: str) -> str:
@@ -221,7 +221,7 @@ def strangers(found: Split, cluster_id: str, episode: Episode) -> Words:
         return Words(text, evidence, "state")
     why = f" when {names(found.joined_by)} joined" if found.joined_by else ""
     text = f"Separate clusters merged{why}: until then, {groups} did not know about each other."
-    return Words(text, evidence, f"timeline --kind alive{only(found.joined_by)}")
+    return Words(text, evidence, f"timeline --kind alive{node_option(found.joined_by)}")
 
 
 def alone(isolated: Sequence[Isolated], episode: Episode) -> Words:
@@ -252,7 +252,7 @@ def not_ready(episode: Episode, lengths: Sequence[int] = ()) -> Words:
         length = f"at least {duration(min(lengths or [episode.length]))}"
     text += f"{verb(episode, 'has been/have been/was/were')} NOT_READY for {length.replace('to about', 'to')}."
     evidence = f"the readiness key {verb(episode, 'is/is/was')} NOT_READY"
-    return Words(text, [evidence], f"timeline --key readiness{only(episode.nodes)}", _readiness_advice(episode))
+    return Words(text, [evidence], f"timeline --key readiness{node_option(episode.nodes)}", _readiness_advice(episode))
 
 
 def _readiness_advice(episode: Episode) -> str:
@@ -272,7 +272,7 @@ def ingester_failed(episode: Episode) -> Words:
     return Words(
         f'The ingester on {names(episode.nodes)} {has} failed: ingester.status {was} "failed".',
         [f'the latest value of the ingester.status key {was} "failed"'],
-        f"timeline --key ingester.status --key readiness{only(episode.nodes)}",
+        f"timeline --key ingester.status --key readiness{node_option(episode.nodes)}",
         "Check the node's log, and the disk that holds its write-ahead log.",
     )
 
@@ -302,7 +302,7 @@ def lagging(versions: int, episode: Episode) -> Words:
         f"{names(episode.nodes)} {changes} its keys faster than gossip {can} spread them: all its peers {are} at least "
         f"{counted(versions, 'version')} behind.",
         ["no peer's digest has reached the version that the node was at five rounds earlier"],
-        f"state --wide{only(episode.nodes)}",
+        f"state --wide{node_option(episode.nodes)}",
     )
 
 

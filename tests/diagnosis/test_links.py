@@ -130,7 +130,7 @@ def test_large_messages_are_not_said_to_come_from_a_node_that_sent_none(are_larg
 def test_only_an_answer_shows_the_end_of_a_loss(later: list[float | None], ending: str) -> None:
     losing, log = link("ab", [None] * 20), EpisodeLog()
     losing.outcomes.pop()
-    log.look(failing_links(facts(links=[losing])), facts())
+    log.update(failing_links(facts(links=[losing])), facts())
     (episode,) = log.episodes([], facts(links=[link("ab", later), *OTHERS]))
     assert episode.ending == ending
 
@@ -141,7 +141,7 @@ def test_a_loss_is_not_over_while_requests_keep_failing(later: list[float | None
     losing, log = link("ab", requests), EpisodeLog()
     del losing.outcomes[-len(later) :]
     earlier = facts(links=[losing])._replace(now=(100 - len(later)) * SECOND)
-    log.look(failing_links(earlier), earlier)
+    log.update(failing_links(earlier), earlier)
     (episode,) = log.episodes([], facts(links=[link("ab", requests)]))
     assert (episode.until is not None) == is_over
 

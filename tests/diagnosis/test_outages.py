@@ -12,7 +12,7 @@ from scapy_chitchat.cluster import Settings
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.inference.partitions import Split
 from scapy_chitchat.cluster.results.member_history import Lifetime, Past
-from scapy_chitchat.diagnosis.episode import goes_on
+from scapy_chitchat.diagnosis.episode import is_likely_to_recur
 from scapy_chitchat.diagnosis.finders import behind, splits
 from tests.support.diagnosing import facts
 from tests.support.histories import found, node, problems, restarting
@@ -44,9 +44,9 @@ def test_outages_of_a_node_add_up_whatever_their_kinds():
 
 def test_a_series_goes_on_until_it_has_been_quiet_for_twice_its_pauses():
     spans = [(since * SECOND, (since + 20) * SECOND) for since in (0, 70, 140)]
-    assert goes_on(spans, 260 * SECOND)
-    assert not goes_on(spans, 280 * SECOND)
-    assert not goes_on(spans[1:], 160 * SECOND)
+    assert is_likely_to_recur(spans, 260 * SECOND)
+    assert not is_likely_to_recur(spans, 280 * SECOND)
+    assert not is_likely_to_recur(spans[1:], 160 * SECOND)
 
 
 def test_three_restarts_are_one_warning_for_all_such_nodes_whatever_the_others_do():

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from scapy_chitchat.cluster.base.units import SECOND
-from scapy_chitchat.diagnosis.episode import LAG, Episode, Span, goes_on, length_of, union
+from scapy_chitchat.diagnosis.episode import DETECTION_LAG, Episode, Span, is_likely_to_recur, total_length, union
 from scapy_chitchat.diagnosis.problem import SEVERITIES, ProblemKind, Severity
 
 _LONG_EPISODE = 30 * SECOND
@@ -36,18 +36,18 @@ class Incident(NamedTuple):
     """None if an episode lasts, or if another one is likely."""
 
 
-def entries_of(episodes: Sequence[Episode], now: int, period: tuple[float, float]) -> Iterator[Incident]:
+def incidents_of(episodes: Sequence[Episode], now: int, period: tuple[float, float]) -> Iterator[Incident]:
     """Yield the entries with an episode in a period."""
-    for same in _by_subjects(list(_unexplained(episodes))):
+    for same in _group_by_fault(list(_unexplained(episodes))):
         if within := [each for each in same if each.overlaps(*period)]:
             main = min(
                 within, key=lambda each: (each.until is not None, SEVERITIES.index(_severity(each)), -each.length)
             )
             times = main.times if len(same) == 1 else union((span for each in same for span in each.times), SECOND)
             severity = _severity(main)
-            if severity == "note" and (len(same) > 1 and length_of(times) >= _LONG_EPISODE):
+            if severity == "note" and (len(same) > 1 and total_length(times) >= _LONG_EPISODE):
                 severity = "warning"
-            lasts = any(each.until is None for each in same) or (severity != "note" and goes_on(times, now))
+            lasts = any(each.until is None for each in same) or (severity != "note" and is_likely_to_recur(times, now))
             yield Incident(main, same, times, severity, None if lasts else times[-1][1])
 
 
@@ -78,18 +78,18 @@ def _unexplained(episodes: Sequence[Episode]) -> Iterator[Episode]:
         if episode.ending in ("restarted", "gone") and _severity(episode) == "note":
             continue  # the last seconds of a node are a part of its end
         causes = (
-            (since - LAG, until + LAG)
+            (since - DETECTION_LAG, until + DETECTION_LAG)
             for node_id in episode.nodes
             for kind in _causes_of(episode)
             for since, until in times_of.get((node_id, kind), ())
         )
         shared = [(max(since, episode.since), min(until, episode.end)) for since, until in union(causes)]
         shared = [(since, until) for since, until in shared if since <= until]
-        if not shared or 4 * length_of(shared) < 3 * episode.length:
+        if not shared or 4 * total_length(shared) < 3 * episode.length:
             yield episode
 
 
-def _by_subjects(episodes: Sequence[Episode]) -> Iterable[list[Episode]]:
+def _group_by_fault(episodes: Sequence[Episode]) -> Iterable[list[Episode]]:
     """Return the episodes of each fault: outages of the same nodes, and episodes of one kind with mostly the same."""
     parents = list(range(len(episodes)))
 
