@@ -117,18 +117,9 @@ class Diagnosis(ProblemsInFigures):
         moves = {move for outages in all_outages for move in outages.moves}
         problems = []
         for facts, outages in zip(all_facts, all_outages, strict=True):
-            cluster_id = facts.reach.cluster_id
-            episodes = [*outages.episodes, *splits(facts), *turned_ready(facts), *addresses_taken(facts)]
-            for each in self._logs[cluster_id].episodes(find(facts), facts):
-                if frozenset((cluster_id, *each.others)) not in moves:
-                    episodes.append(outages.with_history(each))
-            kept = [each for each in with_consequences(episodes) if (each.until or inf) >= self._forgotten_before]
-            kept = [each for each in kept if with_dropped or not each.is_dropped]
-            entries = incidents_of(kept, facts.now, period)
-            slow = [*self._slow_answers[cluster_id], *slow_answers(facts)]
-            remembered = max(period[0], self._forgotten_before), period[1]
-            for entry in with_vetoes(entries, facts, slow, remembered):
-                problems.append(self._problem(entry, facts, zero, period[1]))
+            episodes = self._episodes(facts, outages, moves)
+            for incident in self._judge(episodes, facts, period, with_dropped=with_dropped):
+                problems.append(self._problem(incident, facts, zero, period[1]))
         return sorted(problems, key=sort_key)
 
     def forget(self, before: int) -> None:
@@ -148,6 +139,38 @@ class Diagnosis(ProblemsInFigures):
     def _facts(self, now: int, *, with_past: bool) -> Iterator[ClusterFacts]:
         for cluster_id, reach in self._cluster.facts(with_past=with_past).items():
             yield ClusterFacts(max(now, reach.ended), self._events[cluster_id], reach)
+
+    def _episodes(self, facts: ClusterFacts, outages: OutageRules, moves: set[frozenset[str]]) -> list[Episode]:
+        """Return what all the rules have found in one cluster. ``moves`` is as in ``OutageRules``, for all clusters."""
+        cluster_id = facts.reach.cluster_id
+        episodes = [*outages.episodes, *splits(facts), *turned_ready(facts), *addresses_taken(facts)]
+        for episode in self._logs[cluster_id].episodes(find(facts), facts):
+            # When nodes move to another cluster, Syns between the two get rejected. The move is reported already.
+            if frozenset((cluster_id, *episode.others)) not in moves:
+                episodes.append(outages.with_history(episode))
+        return episodes
+
+    def _judge(
+        self, episodes: list[Episode], facts: ClusterFacts, period: tuple[float, float], *, with_dropped: bool
+    ) -> list[Incident]:
+        """Turn the episodes of one cluster into incidents, and decide how severe each one is.
+
+        Each episode arrives with the severity that its rule has proposed. Only these three steps can overrule that.
+        """
+        # 1. Consequences: an ongoing outage that has made other nodes NOT_READY is a problem.
+        episodes = with_consequences(episodes)
+
+        episodes = [episode for episode in episodes if (episode.until or inf) >= self._forgotten_before]
+        if not with_dropped:
+            episodes = [episode for episode in episodes if not episode.is_dropped]
+
+        # 2. Duration: a fault that is over is at most a warning, and a minor one is a note unless it took 30 s in all.
+        incidents = incidents_of(episodes, facts.now, period)
+
+        # 3. Vetoes: too many restarts, silences, losses or slow answers get a warning, if they don't have one by now.
+        slow = [*self._slow_answers[facts.reach.cluster_id], *slow_answers(facts)]
+        start, end = period
+        return with_vetoes(incidents, facts, slow, (max(start, self._forgotten_before), end))
 
     def _problem(self, entry: Incident, facts: ClusterFacts, zero: int | None, end: float) -> Problem:
         """Return an entry in words. ``zero`` and ``end`` are as in ``_time_option``."""

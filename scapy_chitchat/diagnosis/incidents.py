@@ -22,6 +22,11 @@ _SYMPTOMS: dict[ProblemKind, Sequence[ProblemKind]] = {
     "behind": (*_FAULTS, "alone", "lossy"),
 }
 """The kinds of episodes that may be symptoms, each with the kinds that cause it."""
+_HARMLESS_IF_BRIEF: tuple[ProblemKind, ...] = ("alone", "ignored", "lossy", "slow", "behind", "other-cluster")
+"""The kinds that are only a note if they were over quickly. "apart" is not among them: it may have begun long before
+the capture, and two clusters that have merged stay merged."""
+_NOT_RAISED_BY_LENGTH: tuple[ProblemKind, ...] = (*OUTAGES, "address-taken")
+"""The kinds whose notes stay notes, however long they took. The outage rules have already considered the length."""
 
 
 class Incident(NamedTuple):
@@ -41,25 +46,35 @@ def incidents_of(episodes: Sequence[Episode], now: int, period: tuple[float, flo
     for same in _group_by_fault(list(_unexplained(episodes))):
         if within := [each for each in same if each.overlaps(*period)]:
             main = min(
-                within, key=lambda each: (each.until is not None, SEVERITIES.index(_severity(each)), -each.length)
+                within,
+                key=lambda each: (each.until is not None, SEVERITIES.index(_episode_severity(each)), -each.length),
             )
             times = main.times if len(same) == 1 else union((span for each in same for span in each.times), SECOND)
-            severity = _severity(main)
-            if severity == "note" and (len(same) > 1 and total_length(times) >= _LONG_EPISODE):
-                severity = "warning"
+            severity = _incident_severity(main, same, times)
             lasts = any(each.until is None for each in same) or (severity != "note" and is_likely_to_recur(times, now))
             yield Incident(main, same, times, severity, None if lasts else times[-1][1])
 
 
-def _severity(episode: Episode) -> Severity:
-    """Return how bad an episode is. What is over is at most a warning, and a short symptom is a note."""
+def _incident_severity(main: Episode, episodes: Sequence[Episode], spans: Sequence[Span]) -> Severity:
+    """Return the severity of an incident's main episode, or a warning if mere notes add up to a long time."""
+    severity = _episode_severity(main)
+    if severity == "note" and len(episodes) > 1 and total_length(spans) >= _LONG_EPISODE:
+        return "warning"
+    return severity
+
+
+def _episode_severity(episode: Episode) -> Severity:
+    """Return the severity that an episode's rule has proposed, corrected for its length once it is over."""
     if episode.until is None:
         return episode.severity
-    # "apart" may have lasted since before the capture, and a merger of two clusters stays
-    if episode.kind in (*_SYMPTOMS, "other-cluster") and episode.kind != "apart" and episode.length < _LONG_EPISODE:
+    is_long = episode.length >= _LONG_EPISODE
+    if episode.kind in _HARMLESS_IF_BRIEF and not is_long:
         return "note"
-    is_long = episode.length >= _LONG_EPISODE and episode.kind not in (*OUTAGES, "address-taken")
-    return "warning" if episode.severity == "problem" or is_long else episode.severity
+    if episode.severity == "problem":
+        return "warning"
+    if is_long and episode.kind not in _NOT_RAISED_BY_LENGTH:
+        return "warning"
+    return episode.severity
 
 
 def _causes_of(episode: Episode) -> Sequence[ProblemKind]:
@@ -75,7 +90,7 @@ def _unexplained(episodes: Sequence[Episode]) -> Iterator[Episode]:
             for node_id in (*episode.nodes, *episode.others):
                 times_of[node_id, episode.kind] += episode.times
     for episode in episodes:
-        if episode.ending in ("restarted", "gone") and _severity(episode) == "note":
+        if episode.ending in ("restarted", "gone") and _episode_severity(episode) == "note":
             continue  # the last seconds of a node are a part of its end
         causes = (
             (since - DETECTION_LAG, until + DETECTION_LAG)
