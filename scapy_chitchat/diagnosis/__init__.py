@@ -1,48 +1,68 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Find out what is wrong with a cluster, and what was: many events become a few episodes.
+"""Find out what is wrong with a cluster, or was: boil thousands of events down to a few problems.
 
-Read the class ``Diagnosis`` below first, and then finders.py. A diagnosis takes five steps:
+One fault shows up in many ways. When a node dies, its heartbeat stops, requests to it go unanswered, and other nodes
+may become NOT_READY. The operator wants to hear about that once. A routine rollout looks much the same, and shouldn't
+raise an alarm at all. So we first collect everything that looks wrong, and then merge what belongs together:
 
-1. facts.py keeps the facts of a cluster.
-2. Rules find episodes (episode.py) in the facts.
-   - outages.py judges who was gone, when a result is wanted. history.py lists these outages, with the help of
-     roles.py and turnover.py, which count the nodes of each role.
-   - The rules in finders.py judge only the present, every few seconds: readiness.py finds nodes that are not ready,
-     ignored_nodes.py those that their peers ignore, and links.py messages that are lost or late.
-     log.py remembers their episodes, and gives them an end.
-3. incidents.py drops the symptoms of other episodes, and adds up repeats.
-4. vetoes.py adds a warning for each raw count that is too high, whatever the rules have made of it.
-5. wording.py puts an entry into words, which makes it a ``Problem`` (problem.py).
+    facts  --rules-->  episodes  --merging-->  incidents  --wording-->  problems
 
-caveats.py says what an all-clear proves.
+- The *facts* (facts.py) are what the ``Cluster`` knows about its members and their links, plus a few kinds of events.
+- An *episode* (episode.py) is a stretch of time in which one rule saw something wrong with some nodes.
+- An *incident* (incidents.py) is all the episodes of one fault, with repeats added up and symptoms left out.
+- A ``Problem`` (problem.py) is an incident in words, with its evidence and a command that shows more.
+
+There are two families of rules:
+
+- Whether a node's disappearance matters depends on what happens next, so the *outage rules* (outages.py) run over the
+  whole history each time a result is requested. They build on history.py, roles.py and turnover.py.
+- The *finders* (finders.py, readiness.py, links.py, ignored_nodes.py) only say what is wrong right now. We poll them
+  every few seconds, and log.py works out when each of their episodes began and ended.
+
+Any rule that explains something away can be wrong, so vetoes.py has the last word, based on plain counts. If nothing
+is left to report, caveats.py says how much that proves.
+
+For example, in pcaps/quickwit-metastore-killed.pcap.gz, the only metastore is killed 8 s into the capture:
+
+1. history.py lists one outage, which is still going on. The node announced no shutdown and has no successor, so the
+   outage rules make it an episode with the severity "problem".
+2. The six other nodes become NOT_READY, and the readiness finder yields an episode for each.
+3. Those six began soon after the last metastore was lost, so they are folded into the outage, leaving one incident.
+4. The user reads: "quickwit-metastore-5d8f7c9b6-x2k4p (10.42.2.11:7282) has been gone for 58.5 s. Meanwhile, 6 nodes
+   became NOT_READY."
+
+Read ``Diagnosis`` below first, and then episode.py and finders.py. ``Diagnosis._judge`` shows how a problem gets its
+severity. The sentences are in wording.py and the other modules with "wording" in their names. All times are in
+nanoseconds, and a *round* is the cluster's gossip interval, which is usually one second.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
-from datetime import datetime, timezone
+from collections.abc import Iterable, Iterator
 from math import inf
 
 from scapy_chitchat.cluster import Cluster, Event
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.deprecated import ProblemsInFigures
-from scapy_chitchat.diagnosis.episode import Episode
+from scapy_chitchat.diagnosis.commands import time_option, with_source_addresses
+from scapy_chitchat.diagnosis.episode import Episode, Period
 from scapy_chitchat.diagnosis.facts import ClusterFacts, KeptEvents
 from scapy_chitchat.diagnosis.finders import addresses_taken, find, splits
+from scapy_chitchat.diagnosis.incident_wording import describe
 from scapy_chitchat.diagnosis.incidents import Incident, incidents_of
 from scapy_chitchat.diagnosis.log import EpisodeLog
 from scapy_chitchat.diagnosis.outages import OutageRules
 from scapy_chitchat.diagnosis.problem import KINDS, SEVERITIES, Problem, ProblemKind, Severity, sort_key
-from scapy_chitchat.diagnosis.readiness import turned_ready, with_consequences
+from scapy_chitchat.diagnosis.readiness import turned_ready, with_consequences, with_startup
 from scapy_chitchat.diagnosis.vetoes import Occurrence, slow_answers, with_vetoes
-from scapy_chitchat.diagnosis.wording import describe, with_source_addresses
 
 __all__ = ["KINDS", "SEVERITIES", "Diagnosis", "Problem", "ProblemKind", "Severity"]
 
 _POLL_INTERVAL = 5 * SECOND
-"""The time after which the rules are asked again. Some events make that happen within a second."""
+"""How often the finders run. Polling more often costs CPU time; polling less often misses short episodes."""
 _WATCHED_KEYS = ("readiness", "ingester.status")
+"""When one of these keys changes, the finders run within a second."""
 
 
 class Diagnosis(ProblemsInFigures):
@@ -67,24 +87,27 @@ class Diagnosis(ProblemsInFigures):
         self._events: defaultdict[str | None, KeptEvents] = defaultdict(KeptEvents)
         self._logs: defaultdict[str, EpisodeLog] = defaultdict(EpisodeLog)
         self._slow_answers: defaultdict[str, list[Occurrence]] = defaultdict(list)
-        self._time = self._next_poll = 0
+        self._time = 0
+        self._next_poll = 0
         self._forgotten_before = 0
-        """The time before which problems had to end to be forgotten."""
         cluster.each_second(self._poll)
 
     def see(self, event: Event) -> None:
         """Process the next event from the ``Cluster``."""
         self._time = max(self._time, event.time)
-        if self._events[event.cluster_id].see(event) or event.key in _WATCHED_KEYS:
+        is_urgent = self._events[event.cluster_id].see(event)
+        if is_urgent or event.key in _WATCHED_KEYS:
             self._next_poll = 0
 
     def _poll(self, now: int) -> None:
-        """Let the log of each cluster remember what the rules find at the time ``now``, if that is due."""
-        if now >= self._next_poll:
-            self._next_poll = now + _POLL_INTERVAL
-            for facts in self._facts(now, with_past=False):
-                self._logs[facts.reach.cluster_id].update(find(facts), facts)
-                self._slow_answers[facts.reach.cluster_id] += slow_answers(facts)
+        """Run the finders if they are due, and log what they find. The ``Cluster`` calls this once a second."""
+        if now < self._next_poll:
+            return
+        self._next_poll = now + _POLL_INTERVAL
+        for facts in self._facts(now, with_past=False):
+            cluster_id = facts.reach.cluster_id
+            self._logs[cluster_id].update(find(facts), facts)
+            self._slow_answers[cluster_id] += slow_answers(facts)
 
     def problems(
         self,
@@ -107,19 +130,21 @@ class Diagnosis(ProblemsInFigures):
         All times are in nanoseconds since 1970.
         """
         all_facts = list(self._facts(max(now or 0, self._time), with_past=True))
-        zero = None if dates else origin or min((facts.reach.began for facts in all_facts), default=0)
-        starts: defaultdict[str, dict[str, int]] = defaultdict(dict)
-        for reach in (facts.reach for facts in all_facts):
-            for member in (each for each in reach.past.members if each.lived and each.started):
-                starts[member.node_id][reach.cluster_id] = member.started
+        if dates:
+            origin = None
+        elif not origin:
+            origin = min((facts.reach.began for facts in all_facts), default=0)
+
+        # A node can move from one cluster to another, so the outage rules need to know about all of them.
+        starts = _node_starts(all_facts)
         all_outages = [OutageRules(facts, starts, period) for facts in all_facts]
-        # between two clusters, refused Syns are a part of the episode of the nodes that have moved
         moves = {move for outages in all_outages for move in outages.moves}
+
         problems = []
         for facts, outages in zip(all_facts, all_outages, strict=True):
             episodes = self._episodes(facts, outages, moves)
             for incident in self._judge(episodes, facts, period, with_dropped=with_dropped):
-                problems.append(self._problem(incident, facts, zero, period[1]))
+                problems.append(self._problem(incident, facts, origin, period))
         return sorted(problems, key=sort_key)
 
     def forget(self, before: int) -> None:
@@ -134,7 +159,7 @@ class Diagnosis(ProblemsInFigures):
         for log in self._logs.values():
             log.forget(before)
         for slow in self._slow_answers.values():
-            slow[:] = [each for each in slow if each.until >= before]
+            slow[:] = [occurrence for occurrence in slow if occurrence.until >= before]
 
     def _facts(self, now: int, *, with_past: bool) -> Iterator[ClusterFacts]:
         for cluster_id, reach in self._cluster.facts(with_past=with_past).items():
@@ -146,12 +171,15 @@ class Diagnosis(ProblemsInFigures):
         episodes = [*outages.episodes, *splits(facts), *turned_ready(facts), *addresses_taken(facts)]
         for episode in self._logs[cluster_id].episodes(find(facts), facts):
             # When nodes move to another cluster, Syns between the two get rejected. The move is reported already.
-            if frozenset((cluster_id, *episode.others)) not in moves:
-                episodes.append(outages.with_history(episode))
+            if frozenset((cluster_id, *episode.others)) in moves:
+                continue
+            if episode.is_starting:
+                episode = with_startup(episode, outages.history, facts.reach)
+            episodes.append(outages.history.with_true_ending(episode))
         return episodes
 
     def _judge(
-        self, episodes: list[Episode], facts: ClusterFacts, period: tuple[float, float], *, with_dropped: bool
+        self, episodes: list[Episode], facts: ClusterFacts, period: Period, *, with_dropped: bool
     ) -> list[Incident]:
         """Turn the episodes of one cluster into incidents, and decide how severe each one is.
 
@@ -172,39 +200,34 @@ class Diagnosis(ProblemsInFigures):
         start, end = period
         return with_vetoes(incidents, facts, slow, (max(start, self._forgotten_before), end))
 
-    def _problem(self, entry: Incident, facts: ClusterFacts, zero: int | None, end: float) -> Problem:
-        """Return an entry in words. ``zero`` and ``end`` are as in ``_time_option``."""
-        text, evidence, command, check = describe(entry)
-        command = with_source_addresses(command, facts.reach.past.sends_from)
-        first = min(entry.episodes, key=lambda each: each.since)
+    def _problem(self, incident: Incident, facts: ClusterFacts, origin: int | None, period: Period) -> Problem:
+        """Put an incident into words. Times in its command count from ``origin``, or are dates if that is None."""
+        words = describe(incident)
+        command = with_source_addresses(words.command, facts.reach.past.sends_from)
+        command += time_option(command, incident.main, origin, period)
+        first = min(incident.episodes, key=lambda episode: episode.since)
         return Problem(
-            kind=entry.main.kind,
-            severity=entry.severity,
+            kind=incident.main.kind,
+            severity=incident.severity,
             cluster_id=facts.reach.cluster_id,
-            nodes=entry.main.nodes,
+            nodes=incident.main.nodes,
             since=first.since,
-            until=entry.until,
-            text=text,
-            evidence=evidence,
-            next=f"scapy-chitchat {command}{_time_option(command, entry.main, zero, end)} {self._capture}",
-            check=check,
-            sides=entry.main.sides,
+            until=incident.until,
+            text=words.text,
+            evidence=words.evidence,
+            next=f"scapy-chitchat {command} {self._capture}",
+            check=words.check,
+            sides=incident.main.sides,
             from_start=first.from_start,
             decimals=facts.events.decimals,
         )
 
 
-def _time_option(command: str, episode: Episode, zero: int | None, end: float) -> str:
-    """Return the option that takes a command to the time of an episode; empty if it needs none.
-
-    Times count from ``zero``, or are dates if that is None. ``end``: the end of the period that was asked for.
-    """
-    option, time = "--since", episode.since - SECOND
-    if command.startswith("state"):
-        if episode.until is None and episode.end <= end:
-            return ""
-        option, time = "--at", int(min(episode.end, end))
-    if zero is None:
-        return f" {option} {datetime.fromtimestamp(time // SECOND, timezone.utc):%Y-%m-%dT%H:%M:%SZ}"
-    seconds = (time - zero) // SECOND
-    return f" {option} +{seconds}" if seconds > 0 else ""
+def _node_starts(all_facts: Iterable[ClusterFacts]) -> dict[str, dict[str, int]]:
+    """Return when each node last started in each cluster, by node_id and then by cluster_id."""
+    starts: defaultdict[str, dict[str, int]] = defaultdict(dict)
+    for facts in all_facts:
+        for member in facts.reach.past.members:
+            if member.lived and member.started:
+                starts[member.node_id][facts.reach.cluster_id] = member.started
+    return starts

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Define what the rules find: episodes, which have a start, and an end once they are over."""
+"""Define ``Episode``, which is what every rule yields, and the arithmetic on spans of time that the rules share."""
 
 from __future__ import annotations
 
@@ -16,27 +16,31 @@ from scapy_chitchat.cluster.traffic.requests import Outcome
 from scapy_chitchat.diagnosis.problem import SEVERITIES, ProblemKind, Severity
 
 MIN_REPEATS = 3
-"""The number of times after which an event is likely to happen again."""
+"""How often something has to happen to count as a pattern. Fewer would turn coincidences into warnings."""
 MANY_REQUESTS = 10
-"""The number of lost or slow requests that is no coincidence."""
+"""How many requests have to be lost or slow before we rule out bad luck. With more, a fault takes longer to show."""
 MAX_REPEAT_GAP = 600 * SECOND
-"""The longest pause within a series of events. Kubernetes restarts a container within five minutes."""
+"""The longest pause between repeats of the same fault. It has to cover a crash loop, in which Kubernetes waits up to
+five minutes before a restart. It also limits how long a fault that has stopped can still be reported as ongoing."""
 DETECTION_LAG = 20 * SECOND
-"""The longest time by which a rule notices a start or an end late, including the time until it is asked."""
+"""How late a rule may notice that something began or ended, including the wait for the next poll. Times from different
+rules are compared with this much slack. Too little reports one fault twice, and too much merges unrelated ones."""
 
 Span = tuple[int, int]
-"""A start and an end."""
+"""A start and an end time."""
+Period = tuple[float, float]
+"""The start and the end of the part of the capture that the user asked about. Either may be infinite."""
 
 
 class Words(NamedTuple):
-    """What is said about an episode."""
+    """The description of an episode."""
 
     text: str
     evidence: list[str]
     command: str
-    """The subcommand that shows more, without times and without the capture."""
+    """The subcommand that shows the details. Its time option and the file name are added later."""
     check: str = ""
-    """What to check first, if that is not the usual advice for the kind."""
+    """What to check first. If this is empty, the standard advice for the kind is used."""
 
 
 class Failures(NamedTuple):
@@ -44,55 +48,66 @@ class Failures(NamedTuple):
 
     has_failed: Callable[[Outcome], bool]
     patience: int
-    """The nanoseconds without a failed request after which the episode is over."""
+    """The episode is over once no request has failed for this long."""
 
 
 class Episode(msgspec.Struct, frozen=True, kw_only=True, eq=False):
-    """A time in which something is or was wrong with some nodes."""
+    """A stretch of time in which something was wrong with some nodes. A simple rule only sets the first five fields."""
 
     kind: ProblemKind
     severity: Severity
+    """The severity that the rule proposes. ``Diagnosis._judge`` decides the final one."""
     nodes: list[str]
     since: int
-    until: int | None = None
-    """None if it lasts."""
     words: Callable[[Episode], Words]
-    """A function of wording.py, which has the details of the episode."""
-    from_start: bool = False
-    sides: list[list[str]] | UnsetType = UNSET
-    subjects: Sequence[str] = ()
-    """The nodes that a repeat of the episode would be about, if they are not all of ``nodes``."""
-    others: Sequence[str] = ()
-    """The nodes or the cluster on the other side, if the fault may as well be theirs."""
-    spans: Sequence[Span] = ()
-    """The start and the end of each time, if the rule has added up several. Then it is an entry of its own."""
-    last: int = 0
-    """The time of its latest evidence, if the rule finds it for a while after that. The log makes that its end."""
-    links: Sequence[tuple[str, str]] = ()
-    """The senders and receivers of its failed requests. Only a later answer between them shows its end."""
-    loses_metastore: bool = False
-    """Whether its nodes include the last metastore."""
-    is_dropped: bool = False
-    """Whether it is about nodes that the digests no longer name."""
+    """A wording function, with the rule's details bound to it. It is called late, when the tense is known."""
 
-    seen: int = 0
-    """The last time at which a rule found the episode."""
-    ending: Literal["recovered", "restarted", "gone", "unknown"] = "recovered"
-    """What became of the nodes when the rule stopped finding the episode."""
-    not_ready: Sequence[str] = ()
-    """The nodes that turned NOT_READY as a consequence."""
-    failures: Failures | None = None
-    """Set for an episode with ``links``."""
+    # When it happened.
+    until: int | None = None
+    """None while the episode is ongoing."""
+    spans: Sequence[Span] = ()
+    """The separate occurrences, if the rule has added up several. Such an episode isn't merged with any other."""
+    from_start: bool = False
+    """Whether it certainly began before the capture."""
     may_be_older: bool = False
-    """Whether it may have begun before ``since``. With ``from_start``, that is certain."""
+    """Whether it may have begun before ``since``."""
+    last_evidence: int = 0
+    """The time of the latest evidence, for a rule that goes on finding the episode after that. It becomes the end."""
+    last_found: int = 0
+    """When a rule last found the episode."""
+    ending: Literal["recovered", "restarted", "gone", "unknown"] = "recovered"
+    """What had become of the nodes when the rule stopped finding the episode."""
+
+    # Who else was involved.
+    subjects: Sequence[str] = ()
+    """The nodes by which to recognize a repeat of this episode. The default is all of ``nodes``."""
+    others: Sequence[str] = ()
+    """The nodes or the cluster on the other side, if the fault could just as well be theirs."""
+    sides: list[list[str]] | UnsetType = UNSET
+    """The nodes on each side of a split."""
+
+    # Only for failing links.
+    links: Sequence[tuple[str, str]] = ()
+    """The senders and receivers of the failed requests. Only a later answer on these links proves a recovery."""
+    failures: Failures | None = None
     has_eased: bool = False
-    """Whether its requests still fail, but too rarely for its rule, so that the figures in its words are outdated."""
+    """Whether requests still fail, but too rarely for the rule, so that the figures in ``words`` are out of date."""
+
+    # Only for outages.
+    loses_metastore: bool = False
+    """Whether the nodes include the last metastore."""
+    is_dropped: bool = False
+    """Whether the nodes are gone and no longer listed in the digests."""
     is_ignored: bool = False
-    """Whether its node is running, but is ignored by its peers."""
+    """Whether the node is running, but is ignored by its peers."""
+    not_ready: Sequence[str] = ()
+    """The nodes that became NOT_READY as a consequence."""
+
+    # Only for nodes that are NOT_READY.
     is_starting: bool = False
-    """Whether its node has been NOT_READY ever since it started."""
+    """Whether the node has been NOT_READY ever since it started."""
     needs_control_plane: bool = False
-    """Whether one of its nodes is starting, and can't become READY without Quickwit's control plane."""
+    """Whether one of the nodes is starting, and can't become READY without Quickwit's control plane."""
     absent_control_planes: Sequence[str] = ()
     """The control planes that were gone while such a node was waiting."""
 
@@ -103,50 +118,56 @@ class Episode(msgspec.Struct, frozen=True, kw_only=True, eq=False):
 
     @property
     def end(self) -> int:
-        """The end of the episode, or else the last time at which it was found."""
-        return self.seen if self.until is None else self.until
+        """When the episode ended or, if it is ongoing, when it was last found."""
+        return self.last_found if self.until is None else self.until
 
     @property
-    def times(self) -> Sequence[Span]:
-        """The start and the end of each time that it happened."""
+    def all_spans(self) -> Sequence[Span]:
+        """The start and the end of each occurrence. Most episodes have only one."""
         return self.spans or [(self.since, self.end)]
 
     @property
     def length(self) -> int:
-        """The nanoseconds of all its times."""
-        return total_length(self.times)
+        """The total length of its occurrences."""
+        return total_length(self.all_spans)
 
     def overlaps(self, start: float, end: float) -> bool:
-        """Return whether the episode has a moment from ``start`` to ``end``, apart from the pauses in it."""
-        *earlier, (since, until) = self.times
-        last = since, inf if self.until is None and until >= self.seen else until
+        """Return whether any of its occurrences overlaps the time from ``start`` to ``end``."""
+        *earlier, (last_since, last_until) = self.all_spans
+        is_open_ended = self.until is None and last_until >= self.last_found
+        last = (last_since, inf if is_open_ended else last_until)
         return any(since <= end and start <= until for since, until in (*earlier, last))
 
 
 def worst(severities: Iterable[Severity]) -> Severity:
-    """Return the worst of several severities."""
+    """Return the most serious of several severities."""
     return min(severities, key=SEVERITIES.index)
 
 
 def total_length(spans: Iterable[Span]) -> int:
-    """Return the sum of the lengths of spans."""
+    """Add up the lengths of some spans."""
     return sum(until - since for since, until in spans)
 
 
 def union(spans: Iterable[Span], gap: int = 0) -> list[Span]:
-    """Return the sorted spans. Those that overlap, or are at most ``gap`` nanoseconds apart, become one."""
+    """Sort spans, and merge those that overlap or are at most ``gap`` apart."""
     merged: list[Span] = []
     for since, until in sorted(spans):
         if merged and since <= merged[-1][1] + gap:
-            merged[-1] = merged[-1][0], max(merged[-1][1], until)
+            previous_since, previous_until = merged[-1]
+            merged[-1] = (previous_since, max(previous_until, until))
         else:
             merged.append((since, until))
     return merged
 
 
 def is_likely_to_recur(spans: Sequence[Span], now: int) -> bool:
-    """Return whether a series is likely to continue: it has been quiet for less than twice its recent pauses."""
-    pauses = [since - until for (_, until), (since, _) in pairwise(spans[-MIN_REPEATS:])]
-    if len(spans) < MIN_REPEATS or max(pauses) > MAX_REPEAT_GAP:
+    """Return whether a fault keeps coming back, and hasn't yet stayed away for twice as long as it recently did."""
+    if len(spans) < MIN_REPEATS:
         return False
-    return now - spans[-1][1] <= min(MAX_REPEAT_GAP, 2 * max(pauses) + DETECTION_LAG // 2)
+    recent = spans[-MIN_REPEATS:]
+    longest_gap = max(since - until for (_, until), (since, _) in pairwise(recent))
+    if longest_gap > MAX_REPEAT_GAP:
+        return False
+    _, last_end = spans[-1]
+    return now - last_end <= min(MAX_REPEAT_GAP, 2 * longest_gap + DETECTION_LAG // 2)

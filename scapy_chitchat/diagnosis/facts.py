@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Keep what the problems of a cluster follow from: some of its events, and which nodes reach each other."""
+"""Define the facts that the rules work from: what the ``Cluster`` knows, and a summary of some of its events."""
 
 from __future__ import annotations
 
@@ -15,12 +15,19 @@ from scapy_chitchat.cluster.traffic.requests import RECENT
 Generation = tuple[str, int]
 """A node_id and a generation_id."""
 _MAX_NODES = 1000
-"""The number of nodes with a kind of event that are remembered. The oldest go first."""
+"""How many nodes we remember for each kind of event, to limit memory use. The oldest are forgotten first."""
 _KEPT = (
-    *("restarted", "same-name", "address-taken", "odd-address", "stuck", "oversized-answer", "digest-near-limit"),
-    *("bad-cluster", "dead"),
+    "restarted",
+    "same-name",
+    "address-taken",
+    "odd-address",
+    "stuck",
+    "oversized-answer",
+    "digest-near-limit",
+    "bad-cluster",
+    "dead",
 )
-"""The kinds of events from which problems follow."""
+"""The kinds of events that the rules need."""
 
 
 class EventSeries(msgspec.Struct):
@@ -37,21 +44,22 @@ class EventSeries(msgspec.Struct):
 
 
 class KeptEvents:
-    """The events of one cluster from which problems follow."""
+    """The latest series of events for each node in one cluster, for each kind of event that the rules need."""
 
     def __init__(self) -> None:
         self.decimals = 6
-        """The decimals of a second in the capture."""
+        """The number of decimal places in the capture's timestamps."""
         self.by_kind: dict[str, dict[str, EventSeries]] = {kind: {} for kind in _KEPT}
         """The events by kind, then by node_id."""
 
     def see(self, event: Event) -> bool:
-        """Keep the next event, if a problem may follow from it. Return whether the rules should look at once."""
+        """Record an event if the rules need it. Return whether the finders should run right away."""
         self.decimals = event.decimals
         if event.node_id is None or event.generation_id is None or event.event not in self.by_kind:
             return False
         if event.event == "bad-cluster" and event.why:
-            return False  # no seed is wrong: nodes try the addresses of former members, which other pods may have now
+            # This isn't a wrong seed. Nodes keep trying the addresses of former members, which other pods may have now.
+            return False
         by_node = self.by_kind[event.event]
         series = by_node.get(event.node_id)
         if series and event.time - series.last.time <= RECENT:
@@ -64,7 +72,7 @@ class KeptEvents:
         return event.event not in ("dead", "restarted")
 
     def forget(self, generations: Set[Generation]) -> None:
-        """Forget the events about all but these ``generations``."""
+        """Forget all events except those about these ``generations``."""
         for by_node in self.by_kind.values():
             for node_id, series in list(by_node.items()):
                 if series.generation not in generations:
@@ -72,7 +80,7 @@ class KeptEvents:
 
 
 class ClusterFacts(NamedTuple):
-    """All facts from which the problems of one cluster follow."""
+    """Everything that the rules know about one cluster."""
 
     now: int
     """The time of the facts, in nanoseconds since the epoch."""
@@ -80,6 +88,9 @@ class ClusterFacts(NamedTuple):
     reach: Reach
 
     def has_come_back(self, node_id: str) -> bool:
-        """Return whether a generation that another had replaced lives again, so that there was no restart after all."""
-        both, restart = (self.events.by_kind[kind].get(node_id) for kind in ("same-name", "restarted"))
-        return bool(both and restart and restart.times == 1 and restart.generation == both.generation)
+        """Return whether a node's only "restart" was really a second node with its name, and the first is back."""
+        clash = self.events.by_kind["same-name"].get(node_id)
+        restart = self.events.by_kind["restarted"].get(node_id)
+        if clash is None or restart is None:
+            return False
+        return restart.times == 1 and restart.generation == clash.generation

@@ -1,23 +1,28 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""List the rules that find episodes, and define those that need no file of their own.
+"""List the *finders*, the rules that say what is wrong right now, and define those that are short.
 
-To add a rule, write a function that takes the facts and yields the episodes that last now, and add it to ``FINDERS``.
-The log (log.py) ends and remembers them. docs/extending.md has an example.
+To add one, write a function that takes the facts and yields the ongoing episodes, and add it to ``FINDERS``. You don't
+have to keep track of the past, because log.py does that. docs/extending.md has an example.
+
+``splits`` and ``addresses_taken`` aren't in ``FINDERS``. The facts already have their history, so they only need to run
+when a result is requested.
 """
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from functools import partial
+from operator import attrgetter
 
 from msgspec.structs import replace
 
 import scapy_chitchat.diagnosis.wording as wording
 from scapy_chitchat.cluster import Event
 from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.inference.partitions import Split
 from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
-from scapy_chitchat.cluster.results.reachability import Isolated
+from scapy_chitchat.cluster.results.reachability import Isolated, Reach
 from scapy_chitchat.cluster.traffic.requests import RECENT
 from scapy_chitchat.diagnosis.episode import MIN_REPEATS, Episode
 from scapy_chitchat.diagnosis.facts import ClusterFacts, EventSeries
@@ -26,193 +31,226 @@ from scapy_chitchat.diagnosis.links import failing_links
 from scapy_chitchat.diagnosis.readiness import not_ready
 
 _OVER_AFTER = 10 * SECOND
-"""The time after which a repeated event is over."""
+"""How long we keep finding an episode after its last event. This has to be longer than the time between two polls, or
+the log could miss it. The longer it is, the later a recovery shows."""
 _MANY_CHANGES = 100
-"""The number of key changes per second that is a problem. Nodes of Quickwit have a few."""
+"""How many key changes per second deserve a warning. Quickwit nodes make only a few."""
 
 
 def find(facts: ClusterFacts) -> list[Episode]:
-    """Return the episodes that last now, apart from outages and splits."""
+    """Run all the finders."""
     return [episode for finder in FINDERS for episode in finder(facts)]
 
 
-def _if_lasting(episode: Episode, lasts: bool, last: Event, facts: ClusterFacts) -> Iterator[Episode]:
-    """Yield an episode if it ``lasts``, or if its ``last`` event is so recent that the log may not have it yet."""
-    if lasts:
+def _if_current(episode: Episode, last: Event, facts: ClusterFacts, *, is_ongoing: bool = False) -> Iterator[Episode]:
+    """Yield an episode if it is ongoing, or if its ``last`` event is so recent that the log may not have it yet."""
+    if is_ongoing:
         yield episode
     elif facts.now - last.time < _OVER_AFTER:
-        yield replace(episode, last=last.time)
+        yield replace(episode, last_evidence=last.time)
 
 
-def _span(all_series: Iterable[EventSeries]) -> tuple[Event, Event, int]:
-    """Return the earliest and the latest event of several series, and the number of all their events."""
-    listed = list(all_series)
-    first = min((series.first for series in listed), key=lambda event: event.time)
-    last = max((series.last for series in listed), key=lambda event: event.time)
-    return first, last, sum(series.times for series in listed)
+def _combined(all_series: Collection[EventSeries]) -> EventSeries:
+    """Combine the series of several nodes into one."""
+    first = min((series.first for series in all_series), key=attrgetter("time"))
+    last = max((series.last for series in all_series), key=attrgetter("time"))
+    return EventSeries(first, last, times=sum(series.times for series in all_series))
 
 
 def _latest(by_node: dict[str, EventSeries]) -> dict[str, EventSeries]:
-    """Return the series of the latest incident: those that ended after the newest one began, or just before."""
+    """Leave out the series that were over long before the newest one began, since they belong to an earlier fault."""
     began = max((series.first.time for series in by_node.values()), default=0)
     return {node_id: series for node_id, series in by_node.items() if series.last.time >= began - RECENT}
 
 
-# --- nodes that do not hear each other ---
+# --- nodes that don't hear each other ---
 
 
 def splits(facts: ClusterFacts) -> Iterator[Episode]:
-    """Yield an episode for each partition, and for each time in which groups of nodes did not know each other."""
+    """Yield an episode for each partition, and for each time that groups of nodes didn't know about each other."""
     for split in facts.reach.splits:
-        nodes = sorted(name for side in split.sides for name in side)
+        largest, *smaller = split.sides
+        # We normally blame the smaller sides, but if it is close, the largest one could just as well be at fault.
+        is_close = 3 * len(smaller[0]) >= 2 * len(largest)
         episode = Episode(
             kind="split",
             severity="problem",
-            nodes=nodes,
+            nodes=sorted(name for side in split.sides for name in side),
             since=split.since,
             until=split.until,
             from_start=split.from_start,
-            seen=facts.now,
+            last_found=facts.now,
             sides=split.sides,
-            subjects=[name for side in split.sides[1:] for name in side],
-            others=split.sides[0] if 3 * len(split.sides[1]) >= 2 * len(split.sides[0]) else (),
+            subjects=[name for side in smaller for name in side],
+            others=largest if is_close else (),
             words=partial(wording.split, split),
         )
-        if split.are_strangers:
-            words = partial(wording.strangers, split, facts.reach.cluster_id)
-            episode = replace(episode, kind="apart", severity="warning", words=words)
-            # it takes two groups, and the second one may have started during the capture
-            members = facts.reach.past.members
-            starts = (
-                min((each.started for each in members if each.node_id in side), default=0) for side in split.sides
-            )
-            if (second := sorted(starts)[1]) > split.since + longest_pause(facts.reach.interval):
-                episode = replace(episode, since=second, from_start=False)
-        yield episode
+        yield _as_strangers(episode, split, facts.reach) if split.are_strangers else episode
+
+
+def _as_strangers(episode: Episode, split: Split, reach: Reach) -> Episode:
+    """Turn the episode for a split into one for groups of nodes that have never met."""
+    episode = replace(
+        episode, kind="apart", severity="warning", words=partial(wording.strangers, split, reach.cluster_id)
+    )
+    # It takes two groups to be apart, and the second one may have started during the capture.
+    starts = sorted(_first_start(side, reach) for side in split.sides)
+    if starts[1] > split.since + longest_pause(reach.interval):
+        return replace(episode, since=starts[1], from_start=False)
+    return episode
+
+
+def _first_start(node_ids: Collection[str], reach: Reach) -> int:
+    return min((member.started for member in reach.past.members if member.node_id in node_ids), default=0)
 
 
 def alone(facts: ClusterFacts) -> Iterator[Episode]:
-    """Yield an episode for the nodes that know no other node. Nodes with the same seeds share one."""
+    """Yield the nodes that haven't found any peers, in one episode for each set of seeds."""
     by_seeds: defaultdict[tuple[str, ...], list[Isolated]] = defaultdict(list)
     for node in facts.reach.isolated:
         if facts.reach.ended - node.since >= facts.reach.silence:
             by_seeds[tuple(sorted(node.seeds))].append(node)
-    for found in by_seeds.values():
+    for nodes in by_seeds.values():
         yield Episode(
             kind="alone",
             severity="warning",
-            nodes=sorted(node.node_id for node in found),
-            since=min(node.since for node in found),
-            words=partial(wording.alone, found),
+            nodes=sorted(node.node_id for node in nodes),
+            since=min(node.since for node in nodes),
+            words=partial(wording.alone, nodes),
         )
 
 
-# --- keys and digests that do not spread ---
+# --- keys and digests that don't spread ---
 
 
 def stuck(facts: ClusterFacts) -> Iterator[Episode]:
     """Yield an episode for each node with a key-value that is too large for a datagram."""
     for node_id, series in facts.events.by_kind["stuck"].items():
-        lacking = facts.reach.stuck.get(node_id, 0)
-        words = partial(wording.stuck, series.last, lacking)
+        missing_versions = facts.reach.stuck.get(node_id, 0)
+        words = partial(wording.stuck, series.last, missing_versions)
         episode = Episode(kind="stuck", severity="problem", nodes=[node_id], since=series.last.time, words=words)
-        yield from _if_lasting(episode, lacking > 0, series.last, facts)
+        yield from _if_current(episode, series.last, facts, is_ongoing=missing_versions > 0)
 
 
 def behind(facts: ClusterFacts) -> Iterator[Episode]:
     """Yield an episode for each node that changes its keys 100 times a second, or faster than gossip spreads them."""
-    reach, since = facts.reach, max(facts.reach.began, facts.now - facts.reach.silence)
-    found = {name: partial(wording.lagging, versions) for name, versions in reach.lags.items()}
-    for node_id, changes in reach.changes.items():
-        if changes >= _MANY_CHANGES and node_id not in reach.lags:
-            found[node_id] = partial(wording.many_changes, changes)
-    for node_id, words in found.items():
+    reach = facts.reach
+    words_by_node = {node_id: partial(wording.lagging, versions) for node_id, versions in reach.lags.items()}
+    for node_id, rate in reach.changes.items():
+        if rate >= _MANY_CHANGES and node_id not in reach.lags:
+            words_by_node[node_id] = partial(wording.many_changes, rate)
+    since = max(reach.began, facts.now - reach.silence)
+    for node_id, words in words_by_node.items():
         yield Episode(kind="behind", severity="warning", nodes=[node_id], since=since, words=words)
 
 
 def digests(facts: ClusterFacts) -> Iterator[Episode]:
     """Yield an episode if digests nearly fill a datagram, or else if answers were too large for one."""
-    if near := _latest(facts.events.by_kind["digest-near-limit"]):
-        words = partial(wording.large_digest, [series.last for series in near.values()])
-        since = min(series.first.time for series in near.values())
-        episode = Episode(kind="digest-limit", severity="problem", nodes=sorted(near), since=since, words=words)
-        yield from _if_lasting(episode, facts.reach.is_near_limit, _span(near.values())[1], facts)
-    elif unsent := _latest(facts.events.by_kind["oversized-answer"]):
-        first, last, times = _span(unsent.values())
-        says = partial(wording.unsent_answers, first, times)
-        episode = Episode(kind="digest-limit", severity="problem", nodes=sorted(unsent), since=first.time, words=says)
-        if times >= MIN_REPEATS:  # a single Syn may only seem to have been read
-            yield from _if_lasting(episode, False, last, facts)
+    near_limit = _latest(facts.events.by_kind["digest-near-limit"])
+    if near_limit:
+        yield from _large_digests(near_limit, facts)
+        return
+    unsent = _latest(facts.events.by_kind["oversized-answer"])
+    if unsent:
+        yield from _unsent_answers(unsent, facts)
+
+
+def _large_digests(by_node: dict[str, EventSeries], facts: ClusterFacts) -> Iterator[Episode]:
+    events = _combined(by_node.values())
+    words = partial(wording.large_digest, [series.last for series in by_node.values()])
+    episode = Episode(
+        kind="digest-limit", severity="problem", nodes=sorted(by_node), since=events.first.time, words=words
+    )
+    yield from _if_current(episode, events.last, facts, is_ongoing=facts.reach.is_near_limit)
+
+
+def _unsent_answers(by_node: dict[str, EventSeries], facts: ClusterFacts) -> Iterator[Episode]:
+    events = _combined(by_node.values())
+    if events.times < MIN_REPEATS:
+        return  # We may be wrong in thinking that the node read a Syn, so one missing answer proves nothing.
+    words = partial(wording.unsent_answers, events.first, events.times)
+    episode = Episode(
+        kind="digest-limit", severity="problem", nodes=sorted(by_node), since=events.first.time, words=words
+    )
+    yield from _if_current(episode, events.last, facts)
 
 
 # --- names, addresses and cluster_ids ---
 
 
 def same_names(facts: ClusterFacts) -> Iterator[Episode]:
-    """Yield an episode for each node_id that two live nodes have."""
-    living = Counter(each.node_id for each in facts.reach.living)
+    """Yield an episode for each node_id that two live nodes share."""
+    live_counts = Counter(identity.node_id for identity in facts.reach.living)
     for node_id, series in facts.events.by_kind["same-name"].items():
         words = partial(wording.same_name, series.last, facts.has_come_back(node_id))
         episode = Episode(kind="same-name", severity="problem", nodes=[node_id], since=series.first.time, words=words)
-        yield from _if_lasting(episode, living[node_id] > 1, series.last, facts)
+        yield from _if_current(episode, series.last, facts, is_ongoing=live_counts[node_id] > 1)
 
 
 def addresses(facts: ClusterFacts) -> Iterator[Episode]:
-    """Yield an episode for each node that cannot be reached at its address."""
+    """Yield an episode for each node that can't be reached at the address that it advertises."""
     odd = facts.events.by_kind["odd-address"]
     living = {(name, address) for name, _, address in facts.reach.living}
     for node_id, series in odd.items():
         event = series.last
-        other = event.earlier_node_id
-        if isinstance(other, str):
-            nodes, words = sorted((node_id, other)), wording.shared_address
-            lasts = all((name, *(event.addresses or ())) in living for name in nodes)
+        if isinstance(event.earlier_node_id, str):  # Another node advertises the same address.
+            nodes = sorted((node_id, event.earlier_node_id))
+            words = partial(wording.shared_address, event)
+            shared = event.addresses or ()
+            is_ongoing = all((name, *shared) in living for name in nodes)
         else:
-            nodes, words, lasts = [node_id], wording.odd_address, series.generation in facts.reach.members
-        episode = Episode(
-            kind="bad-address", severity="problem", nodes=nodes, since=series.first.time, words=partial(words, event)
-        )
-        yield from _if_lasting(episode, lasts, event, facts)
+            nodes = [node_id]
+            words = partial(wording.odd_address, event)
+            is_ongoing = series.generation in facts.reach.members
+        episode = Episode(kind="bad-address", severity="problem", nodes=nodes, since=series.first.time, words=words)
+        yield from _if_current(episode, event, facts, is_ongoing=is_ongoing)
+
     for node in facts.reach.misaddressed:
         if node.node_id not in odd:
-            says = partial(wording.misaddressed, node)
-            yield Episode(kind="bad-address", severity="problem", nodes=[node.node_id], since=node.since, words=says)
+            words = partial(wording.misaddressed, node)
+            yield Episode(kind="bad-address", severity="problem", nodes=[node.node_id], since=node.since, words=words)
 
 
 def addresses_taken(facts: ClusterFacts) -> Iterator[Episode]:
-    """Yield a note about all addresses that new nodes took from nodes that are gone."""
-    if taken := sorted(
-        (series.last for series in facts.events.by_kind["address-taken"].values()), key=lambda each: each.time
-    ):
-        nodes = [*(each.node_id or "" for each in taken), *(str(each.earlier_node_id) for each in taken)]
-        yield Episode(
-            kind="address-taken",
-            severity="note",
-            nodes=list(dict.fromkeys(nodes)),
-            since=taken[0].time,
-            until=taken[-1].time,
-            spans=[(each.time, each.time) for each in taken],
-            words=partial(wording.addresses_taken, taken),
-        )
+    """Yield one note about all the addresses that new nodes have taken over from nodes that are gone."""
+    events = [series.last for series in facts.events.by_kind["address-taken"].values()]
+    if not events:
+        return
+    events.sort(key=attrgetter("time"))
+    new_owners = [event.node_id or "" for event in events]
+    old_owners = [str(event.earlier_node_id) for event in events]
+    yield Episode(
+        kind="address-taken",
+        severity="note",
+        nodes=list(dict.fromkeys(new_owners + old_owners)),
+        since=events[0].time,
+        until=events[-1].time,
+        spans=[(event.time, event.time) for event in events],
+        words=partial(wording.addresses_taken, events),
+    )
 
 
 def other_clusters(facts: ClusterFacts) -> Iterator[Episode]:
-    """Yield an episode for each other cluster whose nodes were asked by nodes of this cluster."""
-    by_cluster: defaultdict[tuple[str | None, bool], dict[str, EventSeries]] = defaultdict(dict)
+    """Yield an episode for each other cluster that rejects Syns from this one.
+
+    Nodes that have no peers in their own cluster are worse off, so they get a separate episode.
+    """
+    groups: defaultdict[tuple[str | None, bool], dict[str, EventSeries]] = defaultdict(dict)
     for node_id, series in _latest(facts.events.by_kind["bad-cluster"]).items():
         other = series.last.other_cluster if isinstance(series.last.other_cluster, str) else None
-        by_cluster[other, node_id in facts.reach.knows_nobody][node_id] = series
-    for (other, is_alone), asking in by_cluster.items():
-        first, last, times = _span(asking.values())
+        is_alone = node_id in facts.reach.knows_nobody
+        groups[other, is_alone][node_id] = series
+    for (other, is_alone), by_node in groups.items():
+        events = _combined(by_node.values())
         episode = Episode(
             kind="other-cluster",
             severity="problem" if is_alone else "warning",
-            nodes=sorted(asking),
+            nodes=sorted(by_node),
             others=[other or ""],
-            since=first.time,
-            words=partial(wording.refused, first, times, other, is_alone),
+            since=events.first.time,
+            words=partial(wording.rejected, events.first, events.times, other, is_alone),
         )
-        yield from _if_lasting(episode, False, last, facts)
+        yield from _if_current(episode, events.last, facts)
 
 
 FINDERS: tuple[Callable[[ClusterFacts], Iterator[Episode]], ...] = (
@@ -227,4 +265,4 @@ FINDERS: tuple[Callable[[ClusterFacts], Iterator[Episode]], ...] = (
     other_clusters,
     failing_links,
 )
-"""The rules that judge the present."""
+"""The rules that are polled every few seconds."""

@@ -1,5 +1,15 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""List the outages of a cluster's nodes, without judging them. The rules are in outages.py."""
+"""List the outages of a cluster's nodes. Deciding which of them matter is left to outages.py.
+
+The ``Cluster`` gives us one ``Lifetime`` per *generation*, that is, per run of a node. Outages come from three places:
+
+- Within a generation: the node fell silent, and was later heard again.
+- Between two generations with the same node_id: the node restarted.
+- After the last generation with a node_id: either a new node took over its role (see turnover.py), or it is gone.
+
+Digests go on listing a generation long after it has exited, so some of them ended before the capture began. For those,
+``Lifetime.lived`` is false.
+"""
 
 from __future__ import annotations
 
@@ -10,127 +20,201 @@ from itertools import zip_longest
 from operator import attrgetter
 from typing import Literal, NamedTuple
 
+from msgspec.structs import replace
+
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.cluster.results.reachability import Reach
+from scapy_chitchat.diagnosis.episode import DETECTION_LAG, Episode
 from scapy_chitchat.diagnosis.roles import Roles
 from scapy_chitchat.diagnosis.turnover import Turnover
 
 _STARTUP = 30 * SECOND
-"""The time after a start in which an announced shutdown means that the start has failed."""
+"""A node that announces its shutdown this soon after starting has failed to start. If this is too short, a crash loop
+passes for a series of clean shutdowns. If it is too long, quick rollouts pass for a crash loop."""
 
 OutageEnd = Literal["gone", "heard-again", "stalled", "restarted", "replaced", "shut-down"]
-"""``gone``: the outage lasts. ``replaced``: the node's role has got its number of nodes back."""
+"""How an outage turned out.
+
+- gone: it is still going on.
+- heard-again: the same generation came back. It may have been cut off.
+- stalled: the same generation came back, and its heartbeat proves that it did nothing in the meantime.
+- restarted: the node started again under the same node_id.
+- replaced: a node with another node_id started, and brought the role back to its former size.
+- shut-down: the node left after announcing it. Only outages.py assigns this one.
+"""
 
 
 class Outage(NamedTuple):
-    """A time in which the heartbeat of a node rose in no digest."""
+    """A stretch of time in which no digest showed a new heartbeat for a node."""
 
     member: Lifetime
     outcome: OutageEnd
     since: int
     end: int
-    """The present time if it lasts."""
+    """The current time, if the outage is still going on."""
     length: int
-    """The nanoseconds of it in which the capture could have shown the node."""
+    """How long it lasted, not counting gaps in the capture. It is 0 if we can't tell."""
     from_start: bool = False
-    start: Lifetime | None = None
-    """The next generation of the name, or else the new node that turnover.py has set off against this one."""
-
-    @property
-    def span(self) -> tuple[Lifetime, int, int]:
-        """The generation, the start and the end."""
-        return self.member, self.since, self.end
+    """Whether it began before the capture."""
+    successor: Lifetime | None = None
+    """The node's next generation, or else the new node that turnover.py has matched with this one."""
 
     @property
     def has_bad_id(self) -> bool:
         """Whether the node restarted without a higher generation_id."""
-        new = self.start
-        return self.outcome == "restarted" and new is not None and new.generation_id <= self.member.generation_id
+        if self.outcome != "restarted" or self.successor is None:
+            return False
+        return self.successor.generation_id <= self.member.generation_id
 
 
 def shut_down_cleanly(member: Lifetime) -> bool:
-    """Return whether a generation announced its shutdown, and not just after its start, as a failed probe makes it."""
-    return member.announced > 0 and (member.announced - member.started >= _STARTUP or member.started < member.first)
+    """Return whether a generation announced its shutdown after running normally.
+
+    A node that fails its Kubernetes probe gets SIGTERM too, and announces that, but does so soon after starting.
+    """
+    if member.announced <= 0:
+        return False
+    started_before_capture = member.started < member.first
+    return started_before_capture or member.announced - member.started >= _STARTUP
 
 
 def possibly_cut_off(reach: Reach, unheard: Sequence[Lifetime], since: int, until: int) -> list[str]:
-    """Return the capturing nodes if they miss half of the cluster or more: they may be cut off themselves."""
-    if all(each.is_captured for each in unheard):
+    """Return the capturing nodes if they lost touch with at least half of the cluster at once, and otherwise nothing.
+
+    The *capturing* nodes are those whose traffic is in the capture. We only know the others through them, so when that
+    many fall silent together, the fault could just as well be on the capturing side.
+    """
+    if all(member.is_captured for member in unheard):
         return []
     pause = longest_pause(reach.interval)
-    present = [each for each in reach.past.members if each.lived and each.last >= since]
-    briefly_unheard = (each for each in present if any(abs(start - since) <= pause for start, _ in each.silences))
-    missed = {each.node_id for each in (*unheard, *briefly_unheard) if not each.is_captured}
-    cluster = missed | {each.node_id for each in present if each.first <= since + pause}
+    present = [member for member in reach.past.members if member.lived and member.last >= since]
+
+    def fell_silent_too(member: Lifetime) -> bool:
+        return any(abs(start - since) <= pause for start, _ in member.silences)
+
+    silent = [*unheard, *filter(fell_silent_too, present)]
+    missed = {member.node_id for member in silent if not member.is_captured}
+    cluster = missed | {member.node_id for member in present if member.first <= since + pause}
     if 2 * len(missed) < len(cluster):
         return []
-    return sorted({each.node_id for each in present if each.is_captured and each.first <= until and each.last > since})
+    running = [member for member in present if member.first <= until and member.last > since]
+    return sorted({member.node_id for member in running if member.is_captured})
 
 
 class OutageHistory:
-    """The outages of one cluster up to the time ``now``, and its roles."""
+    """The outages in one cluster up to the time ``now``, in the order in which they began."""
 
     def __init__(self, reach: Reach, now: int) -> None:
         self._reach = reach
         self._now = now
         self._pause = longest_pause(reach.interval)
-        by_name: defaultdict[str, list[Lifetime]] = defaultdict(list)
-        for member in sorted(reach.past.members, key=self._order_of_ending):
-            by_name[member.node_id].append(member)
-        self.roles = Roles(reach.past.members)
-        self.turnover = Turnover(by_name.values(), self.roles)
+        members = reach.past.members
 
-        outages = [outage for member in reach.past.members for outage in self._absences(member)]
-        cuts = sorted((each for each in outages if each.outcome == "heard-again"), key=attrgetter("end"))
-        for generations in by_name.values():
-            for member, following in zip_longest(generations, generations[1:]):
-                if member.is_gone and (end := self._restart(member, following) if following else self._end(member)):
-                    outages += self._behind_cuts(end, cuts)
+        generations_by_name: defaultdict[str, list[Lifetime]] = defaultdict(list)
+        for member in sorted(members, key=self._order_of_ending):
+            generations_by_name[member.node_id].append(member)
+        self.roles = Roles(members)
+        self.turnover = Turnover(generations_by_name.values(), self.roles)
+
+        outages = [outage for member in members for outage in self._absences(member)]
+        cuts = [outage for outage in outages if outage.outcome == "heard-again"]
+        cuts.sort(key=attrgetter("end"))
+        for generations in generations_by_name.values():
+            for outage in self._exits(generations):
+                outages += self._allow_for_cuts(outage, cuts)
         self.outages = sorted(outages, key=attrgetter("since"))
 
+        self._outages_by_name: defaultdict[str, list[Outage]] = defaultdict(list)
+        for outage in self.outages:
+            self._outages_by_name[outage.member.node_id].append(outage)
+
+    def with_true_ending(self, episode: Episode) -> Episode:
+        """Correct the end of a finder's episode, if it only stopped being found because one of its nodes exited."""
+        if episode.until is None:
+            return episode
+        if episode.ending != "recovered" and not episode.links:
+            return episode
+        # The finder keeps reporting a node until it counts as gone, which is well after it exits.
+        earliest = max(episode.since, episode.until - self._reach.silence - DETECTION_LAG)
+        for node_id in episode.nodes:
+            for outage in self._outages_by_name[node_id]:
+                if not earliest < outage.since <= episode.until:
+                    continue
+                if outage.outcome == "restarted":
+                    return replace(episode, until=outage.since, ending="restarted")
+                if outage.outcome in ("gone", "replaced"):
+                    return replace(episode, until=outage.since, ending="gone")
+        return episode
+
     def _order_of_ending(self, member: Lifetime) -> tuple[int, int]:
+        # We can't tell when the generations from before the capture ended, so those tie, and their IDs decide.
         return max(member.last, self._reach.began + SECOND), member.generation_id
 
-    def _outage(self, member: Lifetime, outcome: OutageEnd, since: int, end: int, start: Lifetime | None) -> Outage:
-        length = end - since
-        if outcome != "stalled":
-            length = self._reach.past.watched(since, end, of_restart=outcome in ("restarted", "replaced"))
-        from_start = since <= min(member.first, self._reach.began + self._pause)
-        return Outage(member, outcome, since, end, length, from_start, start)
-
     def _absences(self, member: Lifetime) -> Iterator[Outage]:
-        """Yield the outages after which the same generation_id went on."""
+        """Yield the outages after which a node came back with the same generation_id."""
         for since, until, has_stalled, has_restarted in member.absences:
             if has_restarted:
-                yield self._outage(member, "restarted", since, until, member)
+                yield self._outage(member, "restarted", since, until, successor=member)
+            elif has_stalled:
+                yield self._outage(member, "stalled", since, until)
             else:
-                yield self._outage(member, "stalled" if has_stalled else "heard-again", since, until, None)
+                yield self._outage(member, "heard-again", since, until)
 
-    def _restart(self, old: Lifetime, new: Lifetime) -> Outage | None:
-        """Return the outage between two generations of a name; None if both lived at the same time."""
-        if new.first < old.last - self._reach.silence:
-            return None
-        if not old.lived and new.started <= self._reach.began:
+    def _exits(self, generations: Sequence[Lifetime]) -> Iterator[Outage]:
+        """Yield the outage that followed each of one node's generations."""
+        for member, following in zip_longest(generations, generations[1:]):
+            if not member.is_gone:
+                continue
+            if following is None:
+                yield self._final_exit(member)
+                continue
+            ran_side_by_side = following.first < member.last - self._reach.silence
+            if not ran_side_by_side:
+                yield self._restart(member, following)
+
+    def _restart(self, old: Lifetime, new: Lifetime) -> Outage:
+        """Return the outage between two generations of a node."""
+        was_before_capture = not old.lived and new.started <= self._reach.began
+        if was_before_capture:
             time = new.started or self._reach.began
             return self._outage(old, "restarted", time, time, new)
         return self._outage(old, "restarted", old.last, max(old.last, new.first), new)
 
-    def _end(self, member: Lifetime) -> Outage:
-        """Return the outage after the last generation of a name."""
-        start = self.turnover.matched_start.get(member)
-        if start is None or member in self.turnover.missing:
-            return self._outage(member, "gone", member.last, self._now, start)
-        return self._outage(member, "replaced", member.last, max(member.last, start.first), start)
+    def _final_exit(self, member: Lifetime) -> Outage:
+        """Return the outage after a node's last generation."""
+        successor = self.turnover.matched_start.get(member)
+        if successor is None or member in self.turnover.missing:
+            return self._outage(member, "gone", member.last, self._now, successor)
+        return self._outage(member, "replaced", member.last, max(member.last, successor.first), successor)
 
-    def _behind_cuts(self, outage: Outage, cuts: Sequence[Outage]) -> list[Outage]:
-        """Return an outage. If the node ended while it was cut off with others, return the cut and an untimed end."""
+    def _allow_for_cuts(self, outage: Outage, cuts: Sequence[Outage]) -> list[Outage]:
+        """Return the outages to list for an exit, which may have happened while the node was cut off from the capture.
+
+        In that case we can't tell how long the node was really down, so the exit gets a length of 0. ``cuts`` are the
+        "heard-again" outages of all nodes, sorted by their ends.
+        """
+        if outage.outcome == "gone":
+            return [outage]
         first = bisect_left(cuts, outage.end - self._pause, key=attrgetter("end"))
         last = bisect_left(cuts, outage.end + self._pause, key=attrgetter("end"))
-        for cut in cuts[first:last] if outage.outcome != "gone" else ():
-            if cut.member is outage.member:  # its last heartbeat arrived only after the cut
+        for cut in cuts[first:last]:
+            if cut.member is outage.member:
+                # The node's last heartbeat only reached us after the cut.
                 return [outage._replace(since=cut.since, length=0)]
             if outage.outcome == "restarted" and abs(cut.since - outage.since) <= self._pause:
-                return [outage._replace(outcome="heard-again", start=None), outage._replace(length=0)]
+                # It vanished and came back together with another node, so it was behind the same cut.
+                own_cut = outage._replace(outcome="heard-again", successor=None)
+                return [own_cut, outage._replace(length=0)]
         return [outage]
+
+    def _outage(
+        self, member: Lifetime, outcome: OutageEnd, since: int, end: int, successor: Lifetime | None = None
+    ) -> Outage:
+        if outcome == "stalled":
+            length = end - since  # The heartbeat proves the stall, even across a gap in the capture.
+        else:
+            length = self._reach.past.watched(since, end, of_restart=outcome in ("restarted", "replaced"))
+        from_start = since <= min(member.first, self._reach.began + self._pause)
+        return Outage(member, outcome, since, end, length, from_start, successor)

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from functools import partial
 
 from scapy_chitchat.cluster.results.member_history import IgnoredNode
+from scapy_chitchat.diagnosis.commands import node_option
 from scapy_chitchat.diagnosis.episode import Episode, Words
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.problem import duration, short
-from scapy_chitchat.diagnosis.wording import node_option
 
 _ADVICE = "Give it a higher generation ID every time it starts, such as the current time."
 _ADVICE_WHILE_IGNORED = "Restart it with a higher generation ID, and use a new one for every start."
@@ -27,7 +27,7 @@ def ignored_nodes(facts: ClusterFacts) -> Iterator[Episode]:
             severity="problem",
             nodes=[node.node_id],
             since=node.run.since,
-            last=node.run.last,
+            last_evidence=node.run.last,
             from_start=was_ignored_at_once and not node.has_restarted,
             is_ignored=True,
             words=partial(_describe, node),

@@ -1,27 +1,49 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Make one entry of all episodes of one fault: drop its symptoms, and add up its repeats."""
+"""Merge all the episodes of one fault into an *incident*, so that the user hears about it once.
+
+This takes three steps:
+
+1. Drop the symptoms. If a node advertises the wrong address, requests to it are lost as well, but the "lossy" episode
+   tells the user nothing new.
+2. Group the remaining episodes by the nodes that they are about.
+3. Correct each group's severity for its length. A link that was slow for 20 s is only a note, but a second spell of
+   20 s takes the total past 30 s and makes it a warning.
+"""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from scapy_chitchat.cluster.base.units import SECOND
-from scapy_chitchat.diagnosis.episode import DETECTION_LAG, Episode, Span, is_likely_to_recur, total_length, union
+from scapy_chitchat.diagnosis.episode import (
+    DETECTION_LAG,
+    Episode,
+    Period,
+    Span,
+    is_likely_to_recur,
+    total_length,
+    union,
+)
 from scapy_chitchat.diagnosis.problem import SEVERITIES, ProblemKind, Severity
 
 _LONG_EPISODE = 30 * SECOND
-"""The length from which an episode, or the sum of its repeats, is at least a warning for good."""
+"""A fault that lasted this long in total stays a warning after it is over. Lower it, and passing glitches spoil the
+all-clear; raise it, and real trouble ends up as a note."""
+
 OUTAGES: frozenset[ProblemKind] = frozenset(("split", "dead", "unreachable", "paused", "restarted", "removed"))
-"""The kinds of episodes in which nodes are out of service. They add up, whatever their kinds."""
-_FAULTS: tuple[ProblemKind, ...] = (*OUTAGES, "other-cluster", "same-name", "bad-address", "digest-limit", "stuck")
-_SYMPTOMS: dict[ProblemKind, Sequence[ProblemKind]] = {
-    **dict.fromkeys(("apart", "alone"), _FAULTS),
-    **dict.fromkeys(("ignored", "lossy", "slow"), (*_FAULTS, "alone")),
-    "behind": (*_FAULTS, "alone", "lossy"),
+"""The kinds of episodes in which nodes are out of service. They count as repeats of each other."""
+_ROOT_CAUSES: tuple[ProblemKind, ...] = (*OUTAGES, "other-cluster", "same-name", "bad-address", "digest-limit", "stuck")
+_CAUSES: dict[ProblemKind, Sequence[ProblemKind]] = {
+    "apart": _ROOT_CAUSES,
+    "alone": _ROOT_CAUSES,
+    "ignored": (*_ROOT_CAUSES, "alone"),
+    "lossy": (*_ROOT_CAUSES, "alone"),
+    "slow": (*_ROOT_CAUSES, "alone"),
+    "behind": (*_ROOT_CAUSES, "alone", "lossy"),
 }
-"""The kinds of episodes that may be symptoms, each with the kinds that cause it."""
+"""For each kind of episode that may be only a symptom, the kinds that can cause it."""
 _HARMLESS_IF_BRIEF: tuple[ProblemKind, ...] = ("alone", "ignored", "lossy", "slow", "behind", "other-cluster")
 """The kinds that are only a note if they were over quickly. "apart" is not among them: it may have begun long before
 the capture, and two clusters that have merged stay merged."""
@@ -30,29 +52,46 @@ _NOT_RAISED_BY_LENGTH: tuple[ProblemKind, ...] = (*OUTAGES, "address-taken")
 
 
 class Incident(NamedTuple):
-    """All episodes of one fault."""
+    """All the episodes of one fault."""
 
     main: Episode
-    """The episode that stands for all: one that lasts, or else the worst and longest."""
+    """The episode that we describe to the user: an ongoing one if possible, and otherwise the worst and longest."""
     episodes: Sequence[Episode]
-    times: Sequence[Span]
+    spans: Sequence[Span]
+    """Each time that the fault occurred."""
     severity: Severity
     until: int | None
-    """None if an episode lasts, or if another one is likely."""
+    """None if an episode is ongoing, or if another one is likely to follow."""
 
 
-def incidents_of(episodes: Sequence[Episode], now: int, period: tuple[float, float]) -> Iterator[Incident]:
-    """Yield the entries with an episode in a period."""
-    for same in _group_by_fault(list(_unexplained(episodes))):
-        if within := [each for each in same if each.overlaps(*period)]:
-            main = min(
-                within,
-                key=lambda each: (each.until is not None, SEVERITIES.index(_episode_severity(each)), -each.length),
-            )
-            times = main.times if len(same) == 1 else union((span for each in same for span in each.times), SECOND)
-            severity = _incident_severity(main, same, times)
-            lasts = any(each.until is None for each in same) or (severity != "note" and is_likely_to_recur(times, now))
-            yield Incident(main, same, times, severity, None if lasts else times[-1][1])
+def incidents_of(episodes: Sequence[Episode], now: int, period: Period) -> Iterator[Incident]:
+    """Merge episodes into incidents, and yield those that overlap the period."""
+    for group in _group_by_fault(_without_symptoms(episodes)):
+        in_period = [episode for episode in group if episode.overlaps(*period)]
+        if in_period:
+            main = min(in_period, key=_most_important_first)
+            yield _incident(main, group, now)
+
+
+def _most_important_first(episode: Episode) -> tuple[bool, int, int]:
+    is_over = episode.until is not None
+    return is_over, SEVERITIES.index(_episode_severity(episode)), -episode.length
+
+
+def _incident(main: Episode, episodes: Sequence[Episode], now: int) -> Incident:
+    spans = main.all_spans
+    if len(episodes) > 1:
+        spans = union((span for episode in episodes for span in episode.all_spans), gap=SECOND)
+    severity = _incident_severity(main, episodes, spans)
+
+    is_ongoing = any(episode.until is None for episode in episodes)
+    will_recur = severity != "note" and is_likely_to_recur(spans, now)
+    _, last_end = spans[-1]
+    until = None if is_ongoing or will_recur else last_end
+    return Incident(main, episodes, spans, severity, until)
+
+
+# --- severity ---
 
 
 def _incident_severity(main: Episode, episodes: Sequence[Episode], spans: Sequence[Span]) -> Severity:
@@ -77,69 +116,116 @@ def _episode_severity(episode: Episode) -> Severity:
     return episode.severity
 
 
-def _causes_of(episode: Episode) -> Sequence[ProblemKind]:
-    # without ARP replies, a node on the far side of a partition cannot even send
-    return ("split",) if episode.kind == "unreachable" and episode.until else _SYMPTOMS.get(episode.kind, ())
+# --- symptoms ---
+
+_SpansByNodeAndKind = Mapping[tuple[str, ProblemKind], Sequence[Span]]
 
 
-def _unexplained(episodes: Sequence[Episode]) -> Iterator[Episode]:
-    """Yield the episodes, without those whose nodes had a cause of them for nearly all of their time."""
-    times_of: defaultdict[tuple[str, ProblemKind], list[Span]] = defaultdict(list)
+def _without_symptoms(episodes: Sequence[Episode]) -> list[Episode]:
+    """Return the episodes that aren't explained by another one."""
+    faults: defaultdict[tuple[str, ProblemKind], list[Span]] = defaultdict(list)
     for episode in episodes:
         if episode.severity != "note":
             for node_id in (*episode.nodes, *episode.others):
-                times_of[node_id, episode.kind] += episode.times
-    for episode in episodes:
-        if episode.ending in ("restarted", "gone") and _episode_severity(episode) == "note":
-            continue  # the last seconds of a node are a part of its end
-        causes = (
-            (since - DETECTION_LAG, until + DETECTION_LAG)
-            for node_id in episode.nodes
-            for kind in _causes_of(episode)
-            for since, until in times_of.get((node_id, kind), ())
-        )
-        shared = [(max(since, episode.since), min(until, episode.end)) for since, until in union(causes)]
-        shared = [(since, until) for since, until in shared if since <= until]
-        if not shared or 4 * total_length(shared) < 3 * episode.length:
-            yield episode
+                faults[node_id, episode.kind] += episode.all_spans
+    return [episode for episode in episodes if not _is_symptom(episode, faults)]
+
+
+def _is_symptom(episode: Episode, faults: _SpansByNodeAndKind) -> bool:
+    """Return whether an episode's nodes had a fault that can cause it, for at least three quarters of its length."""
+    if episode.ending in ("restarted", "gone") and _episode_severity(episode) == "note":
+        return True  # Brief trouble just before a node exits is part of that exit.
+
+    causes: list[Span] = []
+    for node_id in episode.nodes:
+        for kind in _possible_causes(episode):
+            spans = faults.get((node_id, kind), ())
+            causes += [(since - DETECTION_LAG, until + DETECTION_LAG) for since, until in spans]
+
+    clipped = [(max(since, episode.since), min(until, episode.end)) for since, until in union(causes)]
+    explained = [(since, until) for since, until in clipped if since <= until]
+    if not explained:
+        return False
+    return 4 * total_length(explained) >= 3 * episode.length
+
+
+def _possible_causes(episode: Episode) -> Sequence[ProblemKind]:
+    if episode.kind == "unreachable" and episode.until:
+        # A node on the far side of a partition gets no ARP replies, so it can't even send.
+        return ("split",)
+    return _CAUSES.get(episode.kind, ())
+
+
+# --- repeats ---
 
 
 def _group_by_fault(episodes: Sequence[Episode]) -> Iterable[list[Episode]]:
-    """Return the episodes of each fault: outages of the same nodes, and episodes of one kind with mostly the same."""
-    parents = list(range(len(episodes)))
+    """Group the episodes that are repeats of each other, directly or by way of a third one.
 
-    def root(place: int) -> int:
-        while parents[place] != place:
-            place = parents[place]
-        return place
-
-    first: dict[tuple[str, frozenset[str]], int] = {}
-    by_kind: defaultdict[ProblemKind, _Groups] = defaultdict(_Groups)
-    for place, episode in enumerate(episodes):
+    Two episodes are repeats if they have the same kind and mostly the same nodes. Outages may also be of different
+    kinds, if they have exactly the same nodes.
+    """
+    partition = _UnionFind(len(episodes))
+    node_sets: defaultdict[ProblemKind, _NodeSets] = defaultdict(_NodeSets)
+    first_index: dict[tuple[str, frozenset[str]], int] = {}
+    for index, episode in enumerate(episodes):
         if episode.spans:
-            continue
+            continue  # Its rule has already added up the repeats.
         family = "outage" if episode.kind in OUTAGES else episode.kind
-        for names in filter(None, (episode.subjects or episode.nodes, episode.others)):
-            for other in by_kind[episode.kind].add(frozenset(names)):
-                parents[root(place)] = root(first.setdefault((family, other), place))
-    faults: defaultdict[int, list[Episode]] = defaultdict(list)
-    for place, episode in enumerate(episodes):
-        faults[root(place)].append(episode)
-    return faults.values()
+        for nodes in _identifying_nodes(episode):
+            node_sets[episode.kind].add(nodes)
+            for similar in node_sets[episode.kind].similar_to(nodes):
+                earlier = first_index.setdefault((family, similar), index)
+                partition.join(index, earlier)
+
+    groups: defaultdict[int, list[Episode]] = defaultdict(list)
+    for index, episode in enumerate(episodes):
+        groups[partition.root(index)].append(episode)
+    return groups.values()
 
 
-class _Groups:
-    """Groups of nodes. Two are similar if at least half of all their nodes are in both."""
+def _identifying_nodes(episode: Episode) -> list[frozenset[str]]:
+    """Return the sets of nodes by which we recognize a repeat: the episode's own, and those on the other side."""
+    own = episode.subjects or episode.nodes
+    return [frozenset(nodes) for nodes in (own, episode.others) if nodes]
+
+
+class _UnionFind:
+    """Disjoint sets of the numbers below ``size``. At first, each number is in a set of its own."""
+
+    def __init__(self, size: int) -> None:
+        self._parents = list(range(size))
+
+    def root(self, number: int) -> int:
+        """Return the number that represents this number's set."""
+        while self._parents[number] != number:
+            number = self._parents[number]
+        return number
+
+    def join(self, one: int, other: int) -> None:
+        self._parents[self.root(one)] = self.root(other)
+
+
+class _NodeSets:
+    """An index of sets of nodes. Two sets are *similar* if at least half of all their nodes are in both."""
 
     def __init__(self) -> None:
-        self._by_node: defaultdict[str, set[frozenset[str]]] = defaultdict(set)
+        self._containing: defaultdict[str, set[frozenset[str]]] = defaultdict(set)
 
-    def add(self, group: frozenset[str]) -> list[frozenset[str]]:
-        """Add a group, and return all that are similar to it, including itself."""
-        for node in group:
-            self._by_node[node].add(group)
-        # One node may be in thousands of groups. If similar groups share only that node, one has no other.
-        *rarer, commonest = sorted(group, key=lambda node: len(self._by_node[node]))
-        candidates = {other for node in rarer or [commonest] for other in self._by_node[node]}
-        candidates |= {frozenset([commonest])} & self._by_node[commonest]
-        return [other for other in candidates if 2 * len(other & group) >= len(other | group)]
+    def add(self, nodes: frozenset[str]) -> None:
+        for node in nodes:
+            self._containing[node].add(nodes)
+
+    def similar_to(self, nodes: frozenset[str]) -> list[frozenset[str]]:
+        """Return the sets in the index that are similar to this one."""
+        # One node may be in thousands of sets, so avoid going through those of the commonest node. If two similar
+        # sets share nothing but that node, one of them must consist of that node alone.
+        *rarer, commonest = sorted(nodes, key=lambda node: len(self._containing[node]))
+        if rarer:
+            candidates = {other for node in rarer for other in self._containing[node]}
+            alone = frozenset([commonest])
+            if alone in self._containing[commonest]:
+                candidates.add(alone)
+        else:
+            candidates = self._containing[commonest]
+        return [other for other in candidates if 2 * len(other & nodes) >= len(other | nodes)]

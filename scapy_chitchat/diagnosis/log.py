@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Remember the episodes of the rules that judge only the present.
+"""Give the finders a memory: work out when each of their episodes began and ended.
 
-These rules are asked every few seconds, and an episode that they no longer find has ended. The exception is an episode
-whose requests keep failing: a rule needs strong evidence to report a link, but weaker evidence doesn't mean recovery.
+A finder only says what is wrong right now. An episode begins at the first poll that finds it, or earlier if the finder
+says so, and it is over when a poll no longer finds it. The exception is a link whose requests keep failing. A finder
+needs strong evidence to report a link, but weaker evidence doesn't mean that the link has recovered.
 """
 
 from __future__ import annotations
@@ -20,80 +21,89 @@ from scapy_chitchat.diagnosis.episode import Episode
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 
 _MAX_ENDED = 1000
-"""The number of ended episodes that are remembered. The shortest are forgotten first."""
+"""How many past episodes we remember, to limit memory use. The shortest are forgotten first."""
 
-_Key = tuple[object, ...]
-_Lasting = dict[_Key, Episode]
-"""Episodes by their kind and their nodes."""
+_Ongoing = dict[tuple[str, ...], Episode]
+"""Episodes by their kind and their nodes, which is how we recognize them from one poll to the next."""
 
 
 class EpisodeLog:
-    """The episodes of one cluster that lasted at the last look, and those that have ended."""
+    """The episodes in one cluster that were ongoing at the last poll, and those that have ended."""
 
     def __init__(self) -> None:
-        self._lasting: _Lasting = {}
+        self._ongoing: _Ongoing = {}
         self._ended: deque[Episode] = deque()
 
     def update(self, found: Iterable[Episode], facts: ClusterFacts) -> None:
-        """Remember the episodes that the rules have ``found`` in these facts."""
-        self._lasting, ended = self._compare(found, facts)
+        """Record the episodes that the finders have ``found`` in these facts."""
+        self._ongoing, ended = self._compare(found, facts)
         self._ended += ended
-        shortest = set(nsmallest(len(self._ended) - _MAX_ENDED, self._ended, key=lambda each: each.end - each.since))
-        if shortest:
-            self._ended = deque(each for each in self._ended if each not in shortest)
+        excess = len(self._ended) - _MAX_ENDED
+        if excess > 0:
+            shortest = set(nsmallest(excess, self._ended, key=lambda episode: episode.end - episode.since))
+            self._ended = deque(episode for episode in self._ended if episode not in shortest)
 
     def episodes(self, found: Iterable[Episode], facts: ClusterFacts) -> list[Episode]:
-        """Return the earlier episodes, and those that the rules have ``found`` now.
+        """Return the past episodes, and those that the finders have ``found`` just now.
 
-        This changes nothing in the log, so that the result does not depend on how often a view asks for it.
+        This leaves the log unchanged, so that the result doesn't depend on how often a live view asks for it.
         """
-        lasting, ended = self._compare(found, facts)
-        return [*self._ended, *ended, *lasting.values()]
+        ongoing, ended = self._compare(found, facts)
+        return [*self._ended, *ended, *ongoing.values()]
 
     def forget(self, before: int) -> None:
         """Forget the episodes that ended before this time."""
-        self._ended = deque(each for each in self._ended if each.end >= before)
+        self._ended = deque(episode for episode in self._ended if episode.end >= before)
 
-    def _compare(self, found: Iterable[Episode], facts: ClusterFacts) -> tuple[_Lasting, list[Episode]]:
-        """Return the ``found`` episodes with their true starts, and those of the last look that have ended since."""
-        lasting: _Lasting = {}
+    def _compare(self, found: Iterable[Episode], facts: ClusterFacts) -> tuple[_Ongoing, list[Episode]]:
+        """Return the episodes that are ongoing now, and those that have ended since the last poll."""
+        ongoing: _Ongoing = {}
         for episode in found:
-            key: _Key = episode.kind, *episode.nodes, *episode.others
-            earliest = min(self._lasting.get(key, episode), episode, key=attrgetter("since"))
+            key = (episode.kind, *episode.nodes, *episode.others)
+            previous = self._ongoing.get(key, episode)
+            earliest = min(previous, episode, key=attrgetter("since"))
             may_be_older = earliest.may_be_older or _begins_with_capture(earliest, facts.reach)
-            lasting[key] = replace(episode, since=earliest.since, may_be_older=may_be_older, seen=facts.now)
-        reported_links = {link for episode in lasting.values() for link in episode.links}
+            ongoing[key] = replace(episode, since=earliest.since, may_be_older=may_be_older, last_found=facts.now)
+
+        reported_links = {link for episode in ongoing.values() for link in episode.links}
         ended = []
-        for key, before in self._lasting.items():
-            if key in lasting:
+        for key, previous in self._ongoing.items():
+            if key in ongoing:
                 continue
-            if reported_links.isdisjoint(before.links) and (continued := _still_failing(before, facts)):
-                lasting[key] = continued
+            is_superseded = not reported_links.isdisjoint(previous.links)
+            continued = None if is_superseded else _continued(previous, facts)
+            if continued:
+                ongoing[key] = continued
             else:
-                ended.append(_closed(before, facts))
-        return lasting, ended
+                ended.append(_closed(previous, facts))
+        return ongoing, ended
 
 
 def _begins_with_capture(episode: Episode, reach: Reach) -> bool:
     """Return whether an episode shows up so soon after the capture starts or resumes that it may be older."""
     if episode.kind == "not-ready":
-        return False  # its start is the change of a key, which needs no time to be noticed
+        return False  # It begins when a key changes, and we notice that at once.
     starts = (reach.began, *(until for _, until in reach.gaps))
     return any(0 <= episode.since - start <= reach.silence for start in starts)
 
 
-def _still_failing(episode: Episode, facts: ClusterFacts) -> Episode | None:
+def _continued(episode: Episode, facts: ClusterFacts) -> Episode | None:
     """Return the episode, brought up to date, if requests on its links have kept failing without a long pause."""
     if episode.failures is None:
         return None
     has_failed, patience = episode.failures
     outcomes = [outcome for link in _links_of(episode, facts.reach) for outcome in link.outcomes]
     if all(outcome.response_time is None for outcome in outcomes):
-        return None  # the rules never miss a total loss, so the record of these links must have been reset
-    times = sorted(outcome.time for outcome in outcomes if outcome.time >= episode.last and has_failed(outcome))
-    if not times or any(later - time > patience for time, later in pairwise([episode.last, *times, facts.now])):
+        return None  # The finders never miss a total loss, so the record of these links must have been reset.
+    times = sorted(
+        outcome.time for outcome in outcomes if outcome.time >= episode.last_evidence and has_failed(outcome)
+    )
+    if not times:
         return None
-    return replace(episode, last=times[-1], seen=facts.now, has_eased=True)
+    longest_gap = max(later - earlier for earlier, later in pairwise([episode.last_evidence, *times, facts.now]))
+    if longest_gap > patience:
+        return None
+    return replace(episode, last_evidence=times[-1], last_found=facts.now, has_eased=True)
 
 
 def _links_of(episode: Episode, reach: Reach) -> list[Link]:
@@ -101,13 +111,20 @@ def _links_of(episode: Episode, reach: Reach) -> list[Link]:
 
 
 def _closed(episode: Episode, facts: ClusterFacts) -> Episode:
-    """Return an episode that its rule no longer finds, with its end."""
+    """Give an end to an episode that is no longer found. We may have lost sight of it, rather than seen it end."""
     reach = facts.reach
-    has_lost_track = episode.kind == "not-ready" and not set(episode.nodes).isdisjoint(reach.unknown_readiness)
-    if has_lost_track or any(until > episode.seen for _, until in reach.gaps):
-        return replace(episode, until=episode.seen, ending="unknown")
+    is_readiness_unknown = episode.kind == "not-ready" and not set(episode.nodes).isdisjoint(reach.unknown_readiness)
+    has_capture_gap = any(until > episode.last_found for _, until in reach.gaps)
+    if is_readiness_unknown or has_capture_gap:
+        return replace(episode, until=episode.last_found, ending="unknown")
+
     links = _links_of(episode, reach)
-    later = (each for link in links for each in link.outcomes if each.time > episode.last)
-    if links and all(each.response_time is None for each in later):
-        return replace(episode, until=episode.last, ending="unknown")
-    return replace(episode, until=max(episode.since, episode.last or facts.now))
+    if links and not any(_has_answer_after(link, episode.last_evidence) for link in links):
+        return replace(episode, until=episode.last_evidence, ending="unknown")
+
+    end = episode.last_evidence or facts.now
+    return replace(episode, until=max(episode.since, end))
+
+
+def _has_answer_after(link: Link, time: int) -> bool:
+    return any(outcome.time > time and outcome.response_time is not None for outcome in link.outcomes)

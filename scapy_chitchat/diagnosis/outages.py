@@ -1,23 +1,21 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Judge the outages of nodes (history.py).
+"""Decide which outages matter. history.py lists them, and the rules here turn them into episodes.
 
-Each outage belongs to the first rule that fits it. No rule asks what an operator meant: gossip does not show that.
+Nodes disappear in every rollout, and gossip doesn't show what the operator intended. So the rules go by the damage:
+how long a node was away, how often that happened, and whether its role (roles.py) was left without a node.
 
-1. The node started with another cluster_id: a warning.
-2. The same generation was heard again: a warning, of the kind ``paused`` if its heartbeat proves a stall.
-3. A name restarted, or a role was renewed, three times without an announcement, or several times with a long outage in
-   all: one warning for the names, and one for the roles. Four restarts are a problem while the series lasts.
-4. The outage was long, the generation_id did not rise, or the role of the old node is unknown: a warning.
-5. Any other restart or renewal: a note.
-6. The node announced its shutdown: a note, unless it leaves a service without a node or a hole in a StatefulSet for
-   long, or does not end. An announcement right after the start does not count in rule 3.
-7. The node has not come back: a problem. It is a warning if its role has new nodes, if it ended before the capture and
-   its role has enough younger nodes, or if its Deployment or StatefulSet still has pods and no hole.
+The rules run in the order of ``OutageRules._apply_rules``. Each one *claims* the outages that it recognizes from a pool
+(outage_pool.py), and the later rules only see what is left. For example, here is what becomes of indexer-1 if it exits
+without announcing a shutdown:
 
-If the capturing node receives nothing at all, rules 3 to 7 can't say what became of the others, so it gets one entry.
+    it is back after 5 s                _routine_exits      note
+    it is back after 45 s               _slow_restarts      warning
+    it has restarted three times        _repeated_exits     warning
+    it keeps on restarting              _repeated_exits     problem
+    it is gone, and indexer-0 is left   _gone               warning, since this may be a scale-down
+    it is gone, but indexer-2 isn't     _gone               problem, since it leaves a *hole* in the StatefulSet
 
-Outages that begin within five rounds are one entry. If the capturing nodes miss half of the cluster or more, the entry
-is about them, because they may be cut off themselves. Leaving the digests ends an outage only for the metrics.
+These severities are proposals. ``Diagnosis._judge`` has the steps that can still change them.
 """
 
 from __future__ import annotations
@@ -26,311 +24,333 @@ from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from operator import attrgetter
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
 import scapy_chitchat.diagnosis.outage_wording as wording
 from scapy_chitchat.cluster.base.units import SECOND
 from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
-from scapy_chitchat.diagnosis.episode import (
-    DETECTION_LAG,
-    MAX_REPEAT_GAP,
-    MIN_REPEATS,
-    Episode,
-    Words,
-    is_likely_to_recur,
-    union,
-)
+from scapy_chitchat.cluster.results.member_history import Lifetime
+from scapy_chitchat.diagnosis.episode import MAX_REPEAT_GAP, MIN_REPEATS, Episode, Period, is_likely_to_recur
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.history import Outage, OutageEnd, OutageHistory, possibly_cut_off, shut_down_cleanly
+from scapy_chitchat.diagnosis.outage_pool import OutagePool, Wording
 from scapy_chitchat.diagnosis.problem import ProblemKind, Severity
-from scapy_chitchat.diagnosis.readiness import with_startup
-from scapy_chitchat.diagnosis.roles import UNKNOWN
+from scapy_chitchat.diagnosis.roles import UNKNOWN, Role
 
 _LONG_OUTAGE = 30 * SECOND
-"""The time without a node from which a restart, a renewal or a shutdown is no longer routine."""
-_LONGEST_DRAIN = 300 * SECOND
-"""The time after which Quickwit gives up draining an indexer."""
+"""The downtime at which a restart, a replacement or a shutdown is no longer routine. Lower it, and ordinary rollouts
+get warnings; raise it, and real downtime is only a note."""
+_MAX_DRAIN = 300 * SECOND
+"""How long Quickwit tries to drain an indexer before it gives up."""
 
-Wording = Callable[[OutageHistory, Sequence[Outage], Episode], Words]
 _Key = TypeVar("_Key", bound=Hashable)
 
 
-class OutageRules:
-    """Applies the rules to the outages of one cluster."""
+class _Repetition(NamedTuple):
+    """The repeated exits of one node or role."""
 
-    def __init__(
-        self, facts: ClusterFacts, elsewhere: Mapping[str, Mapping[str, int]], period: tuple[float, float]
-    ) -> None:
-        """``elsewhere``: by node_id and cluster_id, the latest start of a node. ``period``: the part that is wanted."""
-        self._facts = facts
+    outages: list[Outage]
+    is_ongoing: bool
+    is_urgent: bool
+    """Whether this is a problem rather than a warning."""
+
+
+class OutageRules:
+    """Applies the rules to the outages in one cluster. The result is in ``episodes``."""
+
+    def __init__(self, facts: ClusterFacts, starts: Mapping[str, Mapping[str, int]], period: Period) -> None:
+        """Run the rules. ``starts`` has the latest start of every node, by node_id and then by cluster_id."""
+        self.history = OutageHistory(facts.reach, facts.now)
+        self._now = facts.now
         self._reach = facts.reach
+        self._starts = starts
         self._period = period
-        self._history = OutageHistory(facts.reach, facts.now)
-        self._roles = self._history.roles
-        self._by_name = _grouped(self._history.outages, self._name_of)
-        self._unjudged = dict.fromkeys(self._history.outages)
+        self._roles = self.history.roles
+        self._pool = OutagePool(self.history, facts)
         self.moves: set[frozenset[str]] = set()
         """The pairs of cluster_ids between which nodes have moved."""
-        self.episodes = [
-            *self._moved(elsewhere),
-            *self._came_back(),
-            *self._cut_off(),
-            *self._repeated("restarted", "restarted", self._name_of, wording.restarted_often),
-            *self._repeated("replaced", "removed", self._role_of, wording.replaced_often),
-            *self._slow(),
-            *self._calm(),
-            *self._announced(),
-            *self._draining(),
-            *self._gone(),
-        ]
+        self.episodes = list(self._apply_rules())
 
-    def _moved(self, elsewhere: Mapping[str, Mapping[str, int]]) -> Iterator[Episode]:
-        """Rule 1: a node started in another cluster meanwhile."""
+    def _apply_rules(self) -> Iterator[Episode]:
+        # Nodes that may not have exited at all, or have turned up elsewhere.
+        yield from self._moved()
+        yield from self._came_back()
+        yield from self._capturing_node_cut_off()
+        # Nodes that restarted or were replaced.
+        yield from self._repeated_exits("restarted", "restarted", self._name_of, wording.restarted_often)
+        yield from self._repeated_exits("replaced", "removed", self._role_of, wording.replaced_often)
+        yield from self._slow_restarts()
+        yield from self._slow_replacements()
+        yield from self._routine_exits()
+        # Nodes that are leaving, or haven't come back.
+        yield from self._announced_shutdowns()
+        yield from self._long_drains()
+        yield from self._gone_before_capture()
+        yield from self._partly_replaced()
+        yield from self._gone()
+
+    # --- the rules ---
+
+    def _moved(self) -> Iterator[Episode]:
+        """Warn about nodes that started in another cluster while they were missing from this one."""
         own = self._reach.cluster_id
-        by_cluster: defaultdict[str, list[Outage]] = defaultdict(list)
-        for outage in self._left("gone", "restarted", "replaced"):
-            for other, started in elsewhere.get(outage.member.node_id, {}).items():
-                if other != own and (outage.from_start or outage.since <= started <= outage.end):
-                    by_cluster[other].append(outage)
-        for other, group in by_cluster.items():
-            self.moves.add(frozenset((own, other)))
-            episode = self._judge("other-cluster", "warning", group, partial(wording.moved, own, other))
-            yield replace(episode, others=[other])
+        by_new_cluster: defaultdict[str, list[Outage]] = defaultdict(list)
+        for outage in self._pool.unclaimed("gone", "restarted", "replaced"):
+            for cluster_id, started in self._starts.get(outage.member.node_id, {}).items():
+                started_meanwhile = outage.from_start or outage.since <= started <= outage.end
+                if cluster_id != own and started_meanwhile:
+                    by_new_cluster[cluster_id].append(outage)
+        for cluster_id, outages in by_new_cluster.items():
+            self.moves.add(frozenset((own, cluster_id)))
+            episode = self._pool.claim("other-cluster", "warning", outages, partial(wording.moved, own, cluster_id))
+            yield replace(episode, others=[cluster_id])
 
     def _came_back(self) -> Iterator[Episode]:
-        """Rule 2: the same generation was heard again."""
-        for group in self._together(self._left("stalled")):
-            yield self._judge("paused", "warning", group, wording.stalled)
-        for group in self._together(self._left("heard-again")):
-            yield self._judge_silence("warning", group)
+        """Warn about nodes that were heard again without having restarted."""
+        for outages in self._simultaneous(self._pool.unclaimed("stalled")):
+            yield self._pool.claim("paused", "warning", outages, wording.stalled)
+        for outages in self._simultaneous(self._pool.unclaimed("heard-again")):
+            yield self._pool.claim_silence("warning", outages)
 
-    def _cut_off(self) -> Iterator[Episode]:
-        """Report a capturing node that hasn't heard from any other node during the whole capture."""
+    def _capturing_node_cut_off(self) -> Iterator[Episode]:
+        """Report a capturing node that never hears from anyone. We can't say what became of the others in that case."""
         heard = {member.node_id for member in self._reach.past.members if member.lived}
-        unheard = [outage for outage in self._left("gone") if not outage.member.lived and not outage.member.announced]
+        gone = self._pool.unclaimed("gone")
+        unheard = [outage for outage in gone if not outage.member.lived and not outage.member.announced]
         if len(heard) != 1 or not unheard:
             return
-        now = self._facts.now
-        capturing = possibly_cut_off(self._reach, [outage.member for outage in unheard], unheard[0].since, now)
+        first = unheard[0]
+        capturing = possibly_cut_off(self._reach, _members(unheard), first.since, self._now)
         if not capturing:
             return
-        # If the node has only just started, turnover.py has taken it for the successor of a peer.
-        for outage in self._left("replaced"):
-            if outage.start and outage.start.lived:
-                del self._unjudged[outage]
-                unheard.append(unheard[0]._replace(member=outage.member))
+
+        # If the node has only just started, turnover.py has mistaken it for the successor of a peer.
+        for outage in self._pool.unclaimed("replaced"):
+            if outage.successor and outage.successor.lived:
+                self._pool.discard(outage)
+                unheard.append(first._replace(member=outage.member))
+
         # In a cluster of one, the node also hears nobody if it has simply replaced its predecessor.
-        may_be_successor = len(unheard) == 1 and self._history.turnover.younger_nodes([unheard[0].member]).successors
-        severity: Severity = "warning" if may_be_successor or self._is_spare(unheard) else "problem"
-        episode = self._judge("unreachable", severity, unheard, partial(wording.gone, "state --wide"))
-        words = partial(
-            wording.not_heard_or_replaced if may_be_successor else wording.not_heard, "state --wide", unheard
-        )
-        yield replace(episode, nodes=capturing, others=episode.nodes, words=words)
+        may_be_successor = len(unheard) == 1 and self.history.turnover.younger_nodes([first.member]).successors > 0
+        severity: Severity = "warning" if may_be_successor or self._may_be_scale_down(unheard) else "problem"
+        describe = wording.not_heard_or_replaced if may_be_successor else wording.not_heard
+        episode = self._pool.claim("unreachable", severity, unheard, partial(wording.gone, "state --wide"))
+        yield replace(episode, nodes=capturing, others=episode.nodes, words=partial(describe, "state --wide", unheard))
 
-    def _repeated(
-        self, outcome: OutageEnd, kind: ProblemKind, key: Callable[[Outage], Hashable], words: Wording
+    def _repeated_exits(
+        self, outcome: OutageEnd, kind: ProblemKind, subject_of: Callable[[Outage], Hashable], words: Wording
     ) -> Iterator[Episode]:
-        """Rule 3: a name restarted, or a role was renewed, again and again. ``key`` returns that name or role."""
-        now = self._facts.now
-        gone = _grouped(self._left("gone"), key)
-        found: list[Outage] = []
-        lasts = is_urgent = False
-        for subject, series in _grouped(self._left(outcome), key).items():
-            turns = _turns(series)
-            unannounced = sum(any(not shut_down_cleanly(each.member) for each in turn) for turn in turns)
-            if unannounced < MIN_REPEATS and (len(turns) == 1 or self._downtime(turns) < _LONG_OUTAGE):
+        """Report all the nodes that keep restarting, or all the roles whose nodes keep being replaced, as one episode.
+
+        ``subject_of`` returns the node or the role that an outage counts against.
+        """
+        gone = _grouped(self._pool.unclaimed("gone"), subject_of)
+        repetitions = []
+        for subject, exits in _grouped(self._pool.unclaimed(outcome), subject_of).items():
+            repetition = self._repetition(exits, gone[subject])
+            if repetition:
+                repetitions.append(repetition)
+        if not repetitions:
+            return
+
+        outages = [outage for repetition in repetitions for outage in repetition.outages]
+        is_urgent = any(repetition.is_urgent for repetition in repetitions)
+        episode = self._pool.claim_series(kind, "problem" if is_urgent else "warning", outages, words)
+        if any(repetition.is_ongoing for repetition in repetitions):
+            episode = replace(episode, until=None)
+        yield episode
+
+    def _repetition(self, exits: list[Outage], gone: list[Outage]) -> _Repetition | None:
+        """Judge the exits of one node or role. Return None if they aren't worth reporting as a repeated fault.
+
+        ``exits`` are the outages from which it recovered, and ``gone`` are those from which it hasn't so far.
+        """
+        waves = _waves(exits)
+        unclean_waves = sum(_has_unclean_exit(wave) for wave in waves)
+        is_frequent = unclean_waves >= MIN_REPEATS
+        adds_up = len(waves) > 1 and self._total_downtime(waves) >= _LONG_OUTAGE
+        if not is_frequent and not adds_up:
+            return None
+
+        # In a crash loop, a young node that is gone is probably just waiting for its next restart.
+        is_crash_loop = unclean_waves > MIN_REPEATS
+        down_again = []
+        if is_crash_loop:
+            down_again = [outage for outage in gone if self._now - outage.member.started <= MAX_REPEAT_GAP]
+        spans = [(wave[0].since, wave[-1].end) for wave in waves]
+        is_ongoing = bool(down_again) or is_likely_to_recur(spans, self._now)
+
+        _, period_end = self._period
+        continues_into_period = is_ongoing and exits[-1].since <= period_end
+        if not self._in_period(exits) and not continues_into_period:
+            return None
+
+        keeps_restarting = is_crash_loop and is_ongoing and exits[0].outcome == "restarted"
+        is_needed_now = bool(down_again) and not self._may_be_scale_down(down_again)
+        return _Repetition(exits + down_again, is_ongoing, is_urgent=keeps_restarting or is_needed_now)
+
+    def _slow_restarts(self) -> Iterator[Episode]:
+        """Warn about restarts that took long, or that didn't increase the generation_id."""
+        restarts = self._in_period(self._pool.unclaimed("restarted"))
+        bad = [outage for outage in restarts if self._downtime(outage) >= _LONG_OUTAGE or outage.has_bad_id]
+        for outages in self._simultaneous(bad):
+            yield self._pool.claim("restarted", "warning", outages, wording.restarted)
+
+    def _slow_replacements(self) -> Iterator[Episode]:
+        """Warn about replacements that took long, or where we can't be sure that the new node has the same role."""
+        replaced = self._in_period(self._pool.unclaimed("replaced"))
+        bad: list[Outage] = []
+        for role, outages in _grouped(replaced, self._role_of).items():
+            is_uncertain = role == UNKNOWN and not all(outage.member.announced for outage in outages)
+            if is_uncertain or max(map(self._downtime, outages)) >= _LONG_OUTAGE:
+                bad += outages
+        if bad:
+            yield self._pool.claim_series("removed", "warning", bad, wording.replaced)
+
+    def _routine_exits(self) -> Iterator[Episode]:
+        """Make one note of all the remaining restarts during the capture, and one of all the replacements."""
+        restarts = self._in_period(self._pool.unclaimed("restarted"))
+        restarts = [outage for outage in restarts if outage.end > self._reach.began]
+        if restarts:
+            yield self._pool.claim_series("restarted", "note", restarts, wording.restarted)
+        replaced = self._in_period(self._pool.unclaimed("replaced"))
+        if replaced:
+            yield self._pool.claim_series("removed", "note", replaced, wording.replaced)
+
+    def _announced_shutdowns(self) -> Iterator[Episode]:
+        """Make a note of nodes that announced their shutdown, unless they have been missed for long."""
+        shutdowns = []
+        for outage in self._pool.unclaimed("gone"):
+            member = outage.member
+            if not member.announced:
                 continue
-            is_loop = unannounced > MIN_REPEATS
-            down = [each for each in gone[subject] if is_loop and now - each.member.started <= MAX_REPEAT_GAP]
-            is_going_on = bool(down) or is_likely_to_recur([(turn[0].since, turn[-1].end) for turn in turns], now)
-            if self._in_period(series) or (is_going_on and series[-1].since <= self._period[1]):
-                found += series + down
-                lasts |= is_going_on
-                is_urgent |= is_loop and is_going_on and outcome == "restarted"
-                is_urgent |= bool(down) and not self._is_spare(down)
-        if found:
-            episode = self._judge_series(kind, "problem" if is_urgent else "warning", found, words)
-            yield replace(episode, until=None if lasts else episode.until)
+            is_missed = self._is_vacant_now(member) or self._roles.leaves_hole(member, self._now)
+            if is_missed and outage.length >= _LONG_OUTAGE:
+                continue
+            self._pool.discard(outage)
+            shutdowns.append(outage._replace(outcome="shut-down", end=outage.since))
+        shutdowns = self._in_period(shutdowns)
+        if shutdowns:
+            yield self._pool.claim_series("removed", "note", shutdowns, wording.shut_down)
 
-    def _slow(self) -> Iterator[Episode]:
-        """Rule 4: a restart or a renewal took long, or it is not certain that the cluster has its node back."""
-        restarts = self._in_period(self._left("restarted"))
-        for group in self._together(each for each in restarts if self._harm(each) >= _LONG_OUTAGE or each.has_bad_id):
-            yield self._judge("restarted", "warning", group, wording.restarted)
-        found: list[Outage] = []
-        for role, series in _grouped(self._in_period(self._left("replaced")), self._role_of).items():
-            is_uncertain = role == UNKNOWN and not all(each.member.announced for each in series)
-            if is_uncertain or max(map(self._harm, series)) >= _LONG_OUTAGE:
-                found += series
-        if found:
-            yield self._judge_series("removed", "warning", found, wording.replaced)
-
-    def _calm(self) -> Iterator[Episode]:
-        """Rule 5: all other restarts and renewals."""
-        if restarts := [each for each in self._in_period(self._left("restarted")) if each.end > self._reach.began]:
-            yield self._judge_series("restarted", "note", restarts, wording.restarted)
-        if ends := self._in_period(self._left("replaced")):
-            yield self._judge_series("removed", "note", ends, wording.replaced)
-
-    def _announced(self) -> Iterator[Episode]:
-        """Rule 6: a node announced its shutdown, and left neither a role without a node nor a hole."""
-        now, shutdowns = self._facts.now, []
-        for outage in (each for each in self._left("gone") if each.member.announced):
-            vacant, _ = self._roles.vacancy(outage.member, now - 1, now)
-            if outage.length < _LONG_OUTAGE or not (vacant or self._roles.leaves_hole(outage.member, now)):
-                del self._unjudged[outage]
-                shutdowns.append(outage._replace(outcome="shut-down", end=outage.since))
-        if shutdowns := self._in_period(shutdowns):
-            yield self._judge_series("removed", "note", shutdowns, wording.shut_down)
-
-    def _draining(self) -> Iterator[Episode]:
-        """Rule 6, continued: a node ran on after the announcement, too long or as the last one of a role."""
-        for member in (each for each in self._reach.past.members if each.announced and each.lived):
-            since, end = member.announced, member.last if member.is_gone else self._facts.now
-            drain = Outage(member, "shut-down" if member.is_gone else "gone", since, end, end - since)
-            drain = drain._replace(from_start=since <= self._reach.began)
-            vacant, _ = self._roles.vacancy(*drain.span)
-            if vacant >= _LONG_OUTAGE or drain.length > _LONGEST_DRAIN:
-                severity: Severity = "problem" if vacant >= _LONG_OUTAGE else "warning"
-                yield self._judge("removed", severity, [drain], wording.draining)
-
-    def _gone(self) -> Iterator[Episode]:
-        """Rule 7: a node has not come back."""
-        now = self._facts.now
-        yield from self._gone_before_capture()
-        for series in _grouped(self._left("gone"), self._role_of).values():
-            if any(each.start for each in series):  # fewer started than ended, and any of these may be missing
-                vacant, _ = self._roles.vacancy(series[0].member, now - 1, now)
-                yield self._judge_silence("problem" if vacant else "warning", series)
-        for group in self._together(self._left("gone")):
-            if not self._is_spare(group):
-                yield self._judge_silence("problem", group)
-        for series in _grouped(self._left("gone"), self._role_of).values():
-            yield self._judge_silence("warning", series)
+    def _long_drains(self) -> Iterator[Episode]:
+        """Report nodes that kept running after announcing a shutdown, for too long or with nobody to take over."""
+        for member in self._reach.past.members:
+            if not member.announced or not member.lived:
+                continue
+            drain = self._drain_of(member)
+            if self._roles.time_vacant(member, drain.since, drain.end) >= _LONG_OUTAGE:
+                yield self._pool.claim("removed", "problem", [drain], wording.draining)
+            elif drain.length > _MAX_DRAIN:
+                yield self._pool.claim("removed", "warning", [drain], wording.draining)
 
     def _gone_before_capture(self) -> Iterator[Episode]:
-        """Rule 7, continued: nodes ended before the capture, and their role has younger nodes."""
+        """Report nodes that ended before the capture, in a role with younger nodes that may have replaced them."""
         maybe_replaced: list[Outage] = []
-        for series in _grouped(self._left("gone"), self._role_of).values():
-            younger = self._history.turnover.younger_nodes([outage.member for outage in series])
-            group = [outage for outage in series if outage.member in younger.ended]
+        for gone in self._gone_by_role():
+            younger = self.history.turnover.younger_nodes(_members(gone))
+            outages = [outage for outage in gone if outage.member in younger.ended]
             if younger.are_enough:
-                maybe_replaced += group
-            else:
-                severity: Severity = "warning" if younger.fit_several_rollouts or self._is_spare(group) else "problem"
-                yield self._judge("unreachable", severity, group, partial(wording.too_few_younger, younger.successors))
+                maybe_replaced += outages
+                continue
+            may_be_intended = younger.fit_several_rollouts or self._may_be_scale_down(outages)
+            severity: Severity = "warning" if may_be_intended else "problem"
+            words = partial(wording.too_few_younger, younger.successors)
+            yield self._pool.claim("unreachable", severity, outages, words)
         if maybe_replaced:
             maybe_replaced.sort(key=attrgetter("since"))
-            yield self._judge("unreachable", "warning", maybe_replaced, wording.gone_or_replaced)
+            yield self._pool.claim("unreachable", "warning", maybe_replaced, wording.gone_or_replaced)
 
-    def with_history(self, episode: Episode) -> Episode:
-        """Return an episode from another rule, with what the history of the nodes adds to it.
+    def _partly_replaced(self) -> Iterator[Episode]:
+        """Report roles that got fewer new nodes than they lost. We can't tell which of the old ones are missing."""
+        for outages in self._gone_by_role():
+            if any(outage.successor for outage in outages):
+                severity: Severity = "problem" if self._is_vacant_now(outages[0].member) else "warning"
+                yield self._pool.claim_silence(severity, outages)
 
-        If one of its nodes stopped as the episode ended, the episode gets that time as its end.
-        """
-        if episode.is_starting:
-            episode = with_startup(episode, self._history, self._reach)
-        if episode.until is not None and (episode.ending == "recovered" or episode.links):
-            earliest = max(episode.since, episode.until - self._reach.silence - DETECTION_LAG)
-            for outage in (each for node_id in episode.nodes for each in self._by_name[node_id]):
-                if outage.outcome in ("gone", "restarted", "replaced") and earliest < outage.since <= episode.until:
-                    is_restart = outage.outcome == "restarted"
-                    return replace(episode, until=outage.since, ending="restarted" if is_restart else "gone")
-        return episode
+    def _gone(self) -> Iterator[Episode]:
+        """Report all other nodes that are gone: as a problem, or as a warning if a scale-down would explain it."""
+        for outages in self._simultaneous(self._pool.unclaimed("gone")):
+            if not self._may_be_scale_down(outages):
+                yield self._pool.claim_silence("problem", outages)
+        for outages in self._gone_by_role():
+            yield self._pool.claim_silence("warning", outages)
 
-    # --- the terms of the rules ---
+    # --- measuring the damage ---
 
-    def _harm(self, outage: Outage) -> int:
-        """Return the nanoseconds of an outage that count. If it was announced, only a hole or a vacant role does."""
+    def _downtime(self, outage: Outage) -> int:
+        """Return how much of an outage counts. After an announced shutdown, only a hole or a vacant role does."""
         member = outage.member
-        is_long = outage.length >= _LONG_OUTAGE
-        if not member.announced or (is_long and self._roles.leaves_hole(member, outage.since + _LONG_OUTAGE)):
+        if not member.announced:
             return outage.length
-        vacant, _ = self._roles.vacancy(*outage.span)
-        return min(vacant, outage.length)
+        if outage.length >= _LONG_OUTAGE and self._roles.leaves_hole(member, outage.since + _LONG_OUTAGE):
+            return outage.length
+        return min(self._roles.time_vacant(member, outage.since, outage.end), outage.length)
 
-    def _downtime(self, turns: Iterable[Sequence[Outage]]) -> int:
-        return sum(max(map(self._harm, turn)) for turn in turns)
+    def _total_downtime(self, waves: Iterable[Sequence[Outage]]) -> int:
+        """Add up the longest downtime in each wave."""
+        return sum(max(map(self._downtime, wave)) for wave in waves)
 
-    def _is_spare(self, group: Sequence[Outage]) -> bool:
-        """Return whether nodes that are gone were pods of one workload, which still has pods and no hole."""
-        members, now = [each.member for each in group], self._facts.now
-        return (
-            len({self._roles.pod(each).workload for each in members}) == 1
-            and self._roles.highest_pod(members[0], now) is not None
-            and not any(each.fatal or self._roles.leaves_hole(each, now) for each in members)
-        )
+    def _is_vacant_now(self, member: Lifetime) -> bool:
+        """Return whether one of a generation's services has no node at this moment."""
+        return self._roles.time_vacant(member, self._now - 1, self._now) != 0
+
+    def _may_be_scale_down(self, outages: Sequence[Outage]) -> bool:
+        """Return whether these nodes were pods in one workload, which still has pods and has no hole."""
+        members = _members(outages)
+        workloads = {self._roles.pod(member).workload for member in members}
+        if len(workloads) != 1:
+            return False
+        if self._roles.highest_pod(members[0], self._now) is None:
+            return False
+        if any(member.fatal for member in members):
+            return False  # We saw the message that made it panic.
+        return not any(self._roles.leaves_hole(member, self._now) for member in members)
+
+    def _drain_of(self, member: Lifetime) -> Outage:
+        """Return the time since a node announced its shutdown as an outage. It gossips, but is out of service."""
+        since = member.announced
+        end = member.last if member.is_gone else self._now
+        outcome: OutageEnd = "shut-down" if member.is_gone else "gone"
+        return Outage(member, outcome, since, end, length=end - since, from_start=since <= self._reach.began)
+
+    # --- selecting and grouping outages ---
 
     def _name_of(self, outage: Outage) -> str:
         return outage.member.node_id
 
-    def _role_of(self, outage: Outage) -> frozenset[str]:
+    def _role_of(self, outage: Outage) -> Role:
         return self._roles.of(outage.member)
 
-    def _left(self, *outcomes: OutageEnd) -> list[Outage]:
-        """Return the outages with these outcomes that no rule has judged yet, in the order of time."""
-        return [each for each in self._unjudged if each.outcome in outcomes]
+    def _gone_by_role(self) -> Iterable[list[Outage]]:
+        return _grouped(self._pool.unclaimed("gone"), self._role_of).values()
 
     def _in_period(self, outages: Iterable[Outage]) -> list[Outage]:
+        """Return the outages that overlap the period. One from before the capture counts at the capture's start."""
         start, end = self._period
-        return [each for each in outages if each.since <= end and start <= max(each.end, self._reach.began)]
+        return [outage for outage in outages if outage.since <= end and start <= max(outage.end, self._reach.began)]
 
-    def _together(self, outages: Iterable[Outage]) -> Iterator[list[Outage]]:
-        """Yield the groups of similar outages that began within five rounds."""
+    def _simultaneous(self, outages: Iterable[Outage]) -> Iterator[list[Outage]]:
+        """Group the outages that began within five rounds of each other, and that one sentence can describe."""
+        window = longest_pause(self._reach.interval)
         for similar in _grouped(outages, attrgetter("from_start", "has_bad_id", "member.fatal")).values():
             group: list[Outage] = []
             for outage in similar:
-                if group and outage.since - group[0].since > longest_pause(self._reach.interval):
+                if group and outage.since - group[0].since > window:
                     yield group
                     group = []
                 group.append(outage)
             yield group
 
-    # --- from outages to an episode ---
 
-    def _judge(self, kind: ProblemKind, severity: Severity, outages: list[Outage], words: Wording) -> Episode:
-        """Return the episode from the first of some outages to the last, and hide them from later rules."""
-        for outage in outages:
-            self._unjudged.pop(outage, None)
-        gone = [each.member for each in outages if each.outcome == "gone"]
-        return Episode(
-            kind=kind,
-            severity=severity,
-            nodes=sorted({each.member.node_id for each in outages}),
-            since=max(self._reach.began, outages[0].since),
-            until=None if gone else max(self._reach.began, *(each.end for each in outages)),
-            seen=self._facts.now,
-            from_start=outages[0].from_start,
-            loses_metastore=severity != "note" and any(self._roles.is_last_metastore(*each.span) for each in outages),
-            is_dropped=bool(gone) and all(each.member.is_dropped for each in outages),
-            words=partial(words, self._history, outages),
-        )
+def _members(outages: Iterable[Outage]) -> list[Lifetime]:
+    return [outage.member for outage in outages]
 
-    def _judge_series(self, kind: ProblemKind, severity: Severity, outages: list[Outage], words: Wording) -> Episode:
-        """Return the episode of outages at different times. It does not include the times between them."""
-        began, outages = self._reach.began, sorted(outages, key=attrgetter("since"))
-        spans = union((max(each.since, began), max(each.end, began)) for each in outages)
-        return replace(self._judge(kind, severity, outages, words), spans=spans)
 
-    def _judge_silence(self, severity: Severity, group: list[Outage]) -> Episode:
-        """Return the episode of nodes that fell silent. It is about the capturing nodes if these may be cut off."""
-        first, members = group[0], [each.member for each in group]
-        verdicts = self._facts.events.by_kind["dead"].get(first.member.node_id)
-        has_events = first.member.lived and verdicts and verdicts.last.time >= first.since
-        command = "timeline --kind dead,silent" if has_events else "state --wide"
-        unseen = [each for each in group if not each.member.is_captured]
-        kind: ProblemKind = "dead" if first.outcome == "gone" and not unseen else "unreachable"
-        episode = self._judge(kind, severity, group, partial(wording.gone, command))
-        is_explained = all(each.fatal or 0 < each.announced <= first.since for each in members)
-        if is_explained or any(each.start for each in group):
-            return episode
-        if capturing := possibly_cut_off(self._reach, members, first.since, first.end):
-            others = sorted({each.member.node_id for each in unseen})
-            return replace(episode, nodes=capturing, others=others, words=partial(wording.not_heard, command, unseen))
-        return episode
+def _has_unclean_exit(outages: Iterable[Outage]) -> bool:
+    return not all(shut_down_cleanly(outage.member) for outage in outages)
 
 
 def _grouped(outages: Iterable[Outage], key: Callable[[Outage], _Key]) -> defaultdict[_Key, list[Outage]]:
@@ -340,15 +360,18 @@ def _grouped(outages: Iterable[Outage], key: Callable[[Outage], _Key]) -> defaul
     return groups
 
 
-def _turns(series: Iterable[Outage]) -> list[list[Outage]]:
-    """Divide the ends of a name or a role into turns. The next one begins when a node ends that started in this one."""
-    turns: list[list[Outage]] = []
-    started: set[str] = set()
-    for outage in series:
-        if not turns or outage.outcome == "restarted" or outage.member.node_id in started:
-            turns.append([])
-            started.clear()
-        turns[-1].append(outage)
-        if outage.start:
-            started.add(outage.start.node_id)
-    return turns
+def _waves(exits: Iterable[Outage]) -> list[list[Outage]]:
+    """Divide the exits of one node or role into *waves*, so that a rollout of 20 pods counts once and not 20 times.
+
+    A new wave begins when a node exits that only started in the current one. Each restart is a wave of its own.
+    """
+    waves: list[list[Outage]] = []
+    newcomers: set[str] = set()
+    for outage in exits:
+        if not waves or outage.outcome == "restarted" or outage.member.node_id in newcomers:
+            waves.append([])
+            newcomers.clear()
+        waves[-1].append(outage)
+        if outage.successor:
+            newcomers.add(outage.successor.node_id)
+    return waves

@@ -1,8 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Find the role of each node, and count the nodes of a role that were in service.
+"""Work out each node's role, and when each role had nodes in service.
 
-A *role* is the set of services in a node's key ``enabled_services``, or in that of another pod of its Deployment or
-StatefulSet. If the capture lacks the key, the name of that workload is the role. A node without either may have any.
+Losing one of five searchers matters less than losing the only metastore, so the outage rules need to know which nodes
+can stand in for each other. A node's *role* is the first of these that the capture shows:
+
+1. The set of services in its ``enabled_services`` key, such as {"indexer"}.
+2. The services of another pod in its *workload*, which is its Kubernetes Deployment or StatefulSet.
+3. The name of its workload, such as {"quickwit-searcher"} for the node quickwit-searcher-2.
+
+Failing that, its role is ``UNKNOWN``, and we assume that it might provide any service.
 """
 
 from __future__ import annotations
@@ -10,12 +16,11 @@ from __future__ import annotations
 import re
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import accumulate
 from operator import itemgetter
 from typing import NamedTuple
 
-from scapy_chitchat.cluster.nodes.life import Absence
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.diagnosis.episode import Span, total_length, union
 
@@ -25,105 +30,133 @@ UNKNOWN: Role = frozenset()
 """The role of a node whose keys and name show none."""
 
 _RANDOM = "[bcdfghjklmnpqrstvwxz2456789]"
-_POD = re.compile(rf"(?P<deployment>.+)-{_RANDOM}{{6,10}}-{_RANDOM}{{5}}")
-"""The name of a pod of a Deployment: the name of the Deployment, the hash of the ReplicaSet, and five characters."""
-_CUT_POD = re.compile(rf"(?=.{{63}}$)(?P<deployment>.+?)(-{_RANDOM}{{,10}})?{_RANDOM}{{5}}")
-"""The same if the name is long: Kubernetes cuts it to 58 characters before it adds the five."""
-_NUMBERED = re.compile(r"(?P<set>.+)-(?P<number>[0-9]{1,9})")
-"""The name of a pod of a StatefulSet. The pods with the highest numbers are removed first."""
+"""The characters that Kubernetes uses in generated names."""
+_DEPLOYMENT_POD = re.compile(rf"(?P<deployment>.+)-{_RANDOM}{{6,10}}-{_RANDOM}{{5}}")
+"""A Deployment's name, its ReplicaSet's hash and five random characters, as in quickwit-metastore-5d8f7c9b6-x2k4p."""
+_TRUNCATED_POD = re.compile(rf"(?=.{{63}}$)(?P<deployment>.+?)(-{_RANDOM}{{,10}})?{_RANDOM}{{5}}")
+"""A long name of that kind. Kubernetes truncates it to 58 characters before adding the five random ones."""
+_STATEFUL_POD = re.compile(r"(?P<set>.+)-(?P<number>[0-9]{1,9})")
+"""A StatefulSet's name and a number, as in quickwit-indexer-0."""
 _ANY_SERVICE = ""
+"""The service under which we file the nodes with an unknown role."""
 _FOREVER = 1 << 64
 
 
 class PodName(NamedTuple):
-    """What a node_id says about Kubernetes."""
+    """What a node_id says about the node's place in Kubernetes."""
 
     workload: str = ""
-    """The name of the Deployment or StatefulSet; empty if the node is no pod."""
+    """The name of the Deployment or StatefulSet. It is empty if the node_id doesn't look like a pod's name."""
     number: int | None = None
-    """The number of a pod of a StatefulSet."""
+    """The pod's number, if it belongs to a StatefulSet."""
 
 
 class Roles:
-    """The roles of a cluster's generations, and the times in which these were in service."""
+    """The role of each generation in a cluster, and when the generations were in service."""
 
     def __init__(self, members: Sequence[Lifetime]) -> None:
         node_ids = {member.node_id for member in members}
         self._pod_names = {node_id: _pod_name(node_id, node_ids) for node_id in node_ids}
-        self._of_workload = {
-            workload: _services(each) for each in members if each.services and (workload := self.pod(each).workload)
-        }
-        self._by_role: defaultdict[Role, list[Span]] = defaultdict(list)
-        self._by_workload: defaultdict[str, list[tuple[int, Span]]] = defaultdict(list)
-        """The number of a pod, or else 0, and a time in which it was in service."""
-        for member in (each for each in members if each.lived):
-            workload, number = self.pod(member)
-            for span in _in_service(member):
-                self._by_role[self.of(member)].append(span)
-                if workload:
-                    self._by_workload[workload].append((number or 0, span))
-        by_service: defaultdict[str, list[Span]] = defaultdict(list)
-        for role, spans in self._by_role.items():
-            for service in role or [_ANY_SERVICE]:
-                by_service[service] += spans
-        self._served = {service: union(spans) for service, spans in by_service.items()}
+
+        self._role_of_workload: dict[str, Role] = {}
+        for member in members:
+            workload = self.pod(member).workload
+            if member.services and workload:
+                self._role_of_workload[workload] = _services(member)
+
+        self._spans_by_role: defaultdict[Role, list[Span]] = defaultdict(list)
+        self._spans_by_workload: defaultdict[str, list[tuple[int, Span]]] = defaultdict(list)
+        """Each span comes with its pod's number, which is 0 in a Deployment."""
+        for member in members:
+            if member.lived:
+                self._add_service_spans(member)
+        self._spans_by_service = _by_service(self._spans_by_role)
+
         self._highest_pods: dict[tuple[str, int], int | None] = {}
-        """The results of ``highest_pod`` by workload and time: the rules ask the same for each pod."""
+        """A cache for ``highest_pod``, because the rules ask the same question for every pod in a workload."""
+
+    def _add_service_spans(self, member: Lifetime) -> None:
+        workload, number = self.pod(member)
+        for span in _in_service(member):
+            self._spans_by_role[self.of(member)].append(span)
+            if workload:
+                self._spans_by_workload[workload].append((number or 0, span))
 
     def pod(self, member: Lifetime) -> PodName:
-        """Return what the name of a generation says about Kubernetes."""
+        """Return the workload and the pod number in a generation's name."""
         return self._pod_names[member.node_id]
 
     def of(self, member: Lifetime) -> Role:
-        """Return the role of a generation, which may be ``UNKNOWN``."""
+        """Return a generation's role, which may be ``UNKNOWN``."""
         if member.services:
             return _services(member)
         workload = self.pod(member).workload
-        return self._of_workload.get(workload, frozenset([workload])) if workload else UNKNOWN
+        if not workload:
+            return UNKNOWN
+        return self._role_of_workload.get(workload, frozenset([workload]))
 
     def fewest(self, role: Role, since: int, until: int) -> int:
-        """Return the smallest number of nodes with a role that were in service at any moment between two times."""
-        spans = self._by_role[role]
+        """Return the smallest number of nodes that a role had in service at any moment between two times."""
+        spans = self._spans_by_role[role]
         at_first = sum(start <= since < end for start, end in spans)
-        steps = [(start, 1) for start, _ in spans] + [(end, -1) for _, end in spans]
-        return min(accumulate((step for time, step in sorted(steps) if since < time <= until), initial=at_first))
+        steps = [(start, +1) for start, _ in spans] + [(end, -1) for _, end in spans]
+        changes = [change for time, change in sorted(steps) if since < time <= until]
+        return min(accumulate(changes, initial=at_first))
 
     def vacancy(self, member: Lifetime, since: int, until: int) -> tuple[int, str]:
-        """Return the most nanoseconds between two times in which a service of a generation had no node, and which."""
-        vacancies = ((self._vacant([service, _ANY_SERVICE], since, until), service) for service in self.of(member))
+        """Find which of a generation's services had no node for longest between two times. Return (length, service)."""
+        vacancies = [(self._unserved([service, _ANY_SERVICE], since, until), service) for service in self.of(member)]
         return max(vacancies, default=(0, ""))
 
+    def time_vacant(self, member: Lifetime, since: int, until: int) -> int:
+        """Return only the length of the ``vacancy``."""
+        length, _ = self.vacancy(member, since, until)
+        return length
+
     def is_last_metastore(self, member: Lifetime, since: int, until: int) -> bool:
-        """Return whether a generation was a metastore, and no other one is known for some of this time."""
+        """Return whether a generation was a metastore, and we know of no other one for part of this time."""
         services = self.of(member) or [member.node_id]
-        return any("metastore" in service and self._vacant([service], since, until) for service in services)
+        return any("metastore" in service and self._unserved([service], since, until) for service in services)
 
     def highest_pod(self, member: Lifetime, time: int) -> int | None:
-        """Return the highest number of a pod in service in the workload of a generation; None if there was none."""
+        """Return the highest pod number in service in a generation's workload, or None if it had no pods then."""
         workload = self.pod(member).workload
         if (workload, time) not in self._highest_pods:
-            numbers = (number for number, (since, until) in self._by_workload[workload] if since <= time <= until)
+            pods = self._spans_by_workload[workload]
+            numbers = (number for number, (since, until) in pods if since <= time <= until)
             self._highest_pods[workload, time] = max(numbers, default=None)
         return self._highest_pods[workload, time]
 
     def leaves_hole(self, member: Lifetime, time: int) -> bool:
-        """Return whether a pod with a higher number in the StatefulSet of a generation was in service at this time."""
-        number = self.pod(member).number
-        return number is not None and (self.highest_pod(member, time) or 0) > number
+        """Return whether a pod with a higher number in the same StatefulSet was in service at this time.
 
-    def _vacant(self, services: Iterable[str], since: int, until: int) -> int:
+        Scaling down removes the highest numbers first, so it can't explain a missing pod below that one.
+        """
+        number = self.pod(member).number
+        if number is None:
+            return False
+        highest = self.highest_pod(member, time)
+        return highest is not None and highest > number
+
+    def _unserved(self, services: Iterable[str], since: int, until: int) -> int:
+        """Return for how long, between two times, none of these services had a node."""
         served = []
-        for spans in (self._served.get(service, []) for service in services):
-            first, last = bisect_left(spans, since, key=itemgetter(1)), bisect_left(spans, until, key=itemgetter(0))
+        for service in services:
+            spans = self._spans_by_service.get(service, [])
+            first = bisect_left(spans, since, key=itemgetter(1))
+            last = bisect_left(spans, until, key=itemgetter(0))
             served += [(max(start, since), min(end, until)) for start, end in spans[first:last]]
         return until - since - total_length(union(served))
 
 
 def _pod_name(node_id: str, node_ids: Collection[str]) -> PodName:
-    if parts := _POD.fullmatch(node_id) or _CUT_POD.fullmatch(node_id):
-        return PodName(parts["deployment"])
-    if (parts := _NUMBERED.fullmatch(node_id)) and f"{parts['set']}-0" in node_ids:
-        return PodName(parts["set"], int(parts["number"]))
+    match = _DEPLOYMENT_POD.fullmatch(node_id) or _TRUNCATED_POD.fullmatch(node_id)
+    if match:
+        return PodName(match["deployment"])
+    match = _STATEFUL_POD.fullmatch(node_id)
+    # Plenty of names end in a number, but a StatefulSet also has a pod 0.
+    if match and f"{match['set']}-0" in node_ids:
+        return PodName(match["set"], int(match["number"]))
     return PodName()
 
 
@@ -133,9 +166,27 @@ def _services(member: Lifetime) -> Role:
 
 
 def _in_service(member: Lifetime) -> Iterator[Span]:
-    """Yield the times in which a generation was heard, and had not announced its shutdown."""
-    start, end = member.first, member.announced or (member.last if member.is_gone else _FOREVER)
-    for since, until, *_ in [*member.absences, Absence(end, end)]:
-        if start < min(since, end):
-            yield start, min(since, end)
-        start = until
+    """Yield the spans in which a generation was being heard, and hadn't announced its shutdown."""
+    if member.announced:
+        end = member.announced
+    elif member.is_gone:
+        end = member.last
+    else:
+        end = _FOREVER
+    start = member.first
+    for absence in member.absences:
+        stop = min(absence.since, end)
+        if start < stop:
+            yield start, stop
+        start = absence.until
+    if start < end:
+        yield start, end
+
+
+def _by_service(spans_by_role: Mapping[Role, list[Span]]) -> dict[str, list[Span]]:
+    """Return the sorted spans in which each service had at least one node."""
+    by_service: defaultdict[str, list[Span]] = defaultdict(list)
+    for role, spans in spans_by_role.items():
+        for service in role or [_ANY_SERVICE]:
+            by_service[service] += spans
+    return {service: union(spans) for service, spans in by_service.items()}

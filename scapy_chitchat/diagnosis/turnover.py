@@ -1,20 +1,32 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Count the names that ended and started in each role, to see whether the role got its number of nodes back.
+"""Tell a rollout from a loss, by checking whether each role got as many new nodes as it lost.
 
-Gossip does not show which node replaces which. So each start is only set off against one end, as in a ledger, and
-entries state nothing but the totals.
+A Deployment's pods get new names in a rollout, and gossip doesn't show which node replaces which. So we simply match
+each *end* (a node that left for good) with one *start* (a node with a new name) in the same role. The pairs are only
+bookkeeping, and the user is just told the totals. Both ends and starts are represented by the node's ``Lifetime``.
 
-An end before the capture counts at the latest possible time: when the capture first names the node. With an earlier
-time, a node that ran beside it for hours could pass for its successor. Such an end has a weaker claim to a start than
-an end that the capture shows, so it goes without one if there aren't enough for both.
+For example, take three searchers that have been running for hours:
+
+    100 s   d starts    nobody is missing, so d is a spare
+    105 s   a ends      matched with d, since rollouts often start the new node first
+    300 s   b ends      there is no spare, so a *shortage* begins
+    310 s   c ends      joins that shortage
+    320 s   e starts    matched with b
+
+The shortage is never made up. Since e could have replaced either b or c, both of them count as ``missing``.
+
+An end is *seen* if the capture shows the node alive (``Lifetime.lived``). Otherwise the node ended before the capture,
+and we assume the latest possible time: when the capture first lists it. With an earlier time, a node that ran
+alongside it for hours could pass for its successor. If there aren't enough starts for all, seen ends come first.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
 from collections import defaultdict, deque
-from collections.abc import Iterable, Mapping, Sequence
-from operator import attrgetter
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain
+from operator import attrgetter, itemgetter
 from typing import NamedTuple
 
 from scapy_chitchat.cluster.base.units import SECOND
@@ -22,19 +34,21 @@ from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.diagnosis.roles import UNKNOWN, Role, Roles
 
 _OVERLAP = 120 * SECOND
-"""How long before an end a start may count. Rollouts often start the new node first."""
+"""How long before an end a start still counts as its replacement. If this is too short, slow rollouts look like lost
+nodes. If it is too long, a scale-up excuses a later crash."""
 _SAME_AGE = 10 * SECOND
-"""The time within which nodes start together. The start of one does not count for the end of another."""
+"""Nodes that start within this time were deployed together, so one isn't a replacement for the other. If this is too
+short, a node's sibling excuses its crash. If it is too long, a node that fails at once seems to have no successor."""
 
 
 class RoleCount(NamedTuple):
-    """What happened to a role in some time."""
+    """How many nodes left and joined a role during some time."""
 
     role: Role
     ended: int
     started: int
     fewest: int
-    """The smallest number of its nodes in service; 0 also if that is unknown."""
+    """The smallest number of its nodes in service, or 0 if that is unknown."""
 
 
 class YoungerNodes(NamedTuple):
@@ -51,7 +65,7 @@ class YoungerNodes(NamedTuple):
         return self.successors == len(self.ended)
 
 
-class _Ledger(NamedTuple):
+class _Matching(NamedTuple):
     """The result of matching starts with ends. The fields are those of ``Turnover``, for a single role."""
 
     matched_start: dict[Lifetime, Lifetime]
@@ -59,127 +73,184 @@ class _Ledger(NamedTuple):
 
 
 class Turnover:
-    """The ends and starts of names in one cluster. A pod of a StatefulSet is left out: it returns only by name."""
+    """The ends and starts in one cluster. A StatefulSet's pods are left out, because they return under their names."""
 
-    def __init__(self, by_name: Iterable[Sequence[Lifetime]], roles: Roles) -> None:
-        """``by_name``: the generations of each node_id, oldest first."""
+    def __init__(self, generations_by_name: Iterable[Sequence[Lifetime]], roles: Roles) -> None:
+        """``generations_by_name`` has the generations of each node_id, oldest first."""
         self.matched_start: dict[Lifetime, Lifetime] = {}
-        """The start that is set off against an end."""
+        """The start that each end was matched with, if any."""
         self.missing: set[Lifetime] = set()
-        """The ends after which their role has not got its number of nodes back."""
+        """The ends after which the role never got back to its former size. Some may have a matched start."""
         self._roles = roles
         self._ends: defaultdict[Role, list[Lifetime]] = defaultdict(list)
         self._starts: defaultdict[Role, list[Lifetime]] = defaultdict(list)
-        for generations in by_name:
+        for generations in generations_by_name:
             first, last = generations[0], generations[-1]
-            if roles.pod(first).number is None:
-                if first.started:
-                    self._starts[roles.of(first)].append(first)
-                if last.is_gone:
-                    self._ends[roles.of(last)].append(last)
-        for role in self._ends.keys() - {UNKNOWN}:
-            self._settle(role)
-        # A capture has the keys of new nodes, and often not those of old ones. These may have had any role.
-        used = set(self.matched_start.values())
-        starts = (each for some in self._starts.values() for each in some)
-        self._starts[UNKNOWN] = [each for each in starts if each not in used and not roles.pod(each).workload]
-        self._settle(UNKNOWN)
+            if roles.pod(first).number is not None:
+                continue
+            if first.started:
+                self._starts[roles.of(first)].append(first)
+            if last.is_gone:
+                self._ends[roles.of(last)].append(last)
 
-    def count(self, ended: Sequence[Lifetime]) -> RoleCount:
-        """Return the totals of a role, from the first to the last of these ends and of the starts that they count."""
-        role = self._roles.of(ended[0])
-        times = [each.last for each in ended] + [
-            self.matched_start[each].started for each in ended if each in self.matched_start
-        ]
-        since, until = min(times), max(times)
-        are_all_seen = all(end.lived for end in ended)
-        # Ends from before the capture that went without a start are reported separately.
-        counted = [end for end in self._ends[role] if end.lived or not are_all_seen or end not in self.missing]
-        is_seen = role != UNKNOWN and are_all_seen
-        return RoleCount(
-            role,
-            ended=sum(since <= end.last <= until for end in counted),
-            started=sum(since <= each.started <= until for each in self._starts[role]),
-            fewest=self._roles.fewest(role, min(each.last for each in ended), until) if is_seen else 0,
-        )
+        for role in self._ends.keys() - {UNKNOWN}:
+            self._match_role(role)
+        # A capture has the keys of new nodes, but often not those of old ones. An end with an unknown role may
+        # therefore have been replaced by a start of any role.
+        self._starts[UNKNOWN] = self._leftover_starts()
+        self._match_role(UNKNOWN)
+
+    def count(self, ends: Sequence[Lifetime]) -> RoleCount:
+        """Return the totals for the role of these ends, over the time that they and their matched starts cover."""
+        role = self._roles.of(ends[0])
+        end_times = [end.last for end in ends]
+        start_times = [self.matched_start[end].started for end in ends if end in self.matched_start]
+        since = min(end_times + start_times)
+        until = max(end_times + start_times)
+
+        role_ends = self._ends[role]
+        fewest = 0
+        if all(end.lived for end in ends):
+            role_ends = [end for end in role_ends if not self._went_missing_before_capture(end)]  # reported separately
+            if role != UNKNOWN:
+                fewest = self._roles.fewest(role, min(end_times), until)
+        ended = sum(since <= end.last <= until for end in role_ends)
+        started = sum(since <= start.started <= until for start in self._starts[role])
+        return RoleCount(role, ended, started, fewest)
 
     def younger_nodes(self, ends: Sequence[Lifetime]) -> YoungerNodes:
         """Count the possible successors of missing nodes, which must all have the same role.
 
         The result only includes the nodes that ended before the capture, and that are older than a possible successor.
         """
-        taken = {start for end, start in self.matched_start.items() if end.lived or end not in self.missing}
-        starts = [start for start in self._starts[self._roles.of(ends[0])] if start.lived and start not in taken]
+        role = self._roles.of(ends[0])
+        taken = {start for end, start in self.matched_start.items() if not self._went_missing_before_capture(end)}
+        starts = [start for start in self._starts[role] if start.lived and start not in taken]
         unseen = [end for end in ends if not end.lived and self._roles.pod(end).number is None]
         ended = [end for end in unseen if any(_is_younger(start, end) for start in starts)]
         fit_several_rollouts = _count_successors([*starts, *ended], ended) == len(ended)
         return YoungerNodes(ended, _count_successors(starts, ended), fit_several_rollouts)
 
-    def _settle(self, role: Role) -> None:
-        """Match the starts of a role with its ends."""
+    def _went_missing_before_capture(self, end: Lifetime) -> bool:
+        return not end.lived and end in self.missing
+
+    def _leftover_starts(self) -> list[Lifetime]:
+        """Return the unmatched starts of all roles, except for pods, which only replace pods in their workload."""
+        taken = set(self.matched_start.values())
+        starts = chain.from_iterable(self._starts.values())
+        return [start for start in starts if start not in taken and not self._roles.pod(start).workload]
+
+    def _match_role(self, role: Role) -> None:
         starts, ends = self._starts[role], self._ends[role]
-        ledger = _match(starts, ends)
-        if any(end.lived for end in ledger.missing):
-            ledger = _match_seen_ends_first(starts, ends) or ledger
-        self.matched_start.update(ledger.matched_start)
-        self.missing.update(ledger.missing)
+        matching = _match(starts, ends)
+        if any(end.lived for end in matching.missing):
+            matching = _match_seen_ends_first(starts, ends) or matching
+        self.matched_start.update(matching.matched_start)
+        self.missing.update(matching.missing)
 
 
-def _match(starts: Sequence[Lifetime], ends: Sequence[Lifetime]) -> _Ledger:
+class _Shortage(NamedTuple):
+    """Ends that came close together, and haven't all been matched yet."""
+
+    ends: list[Lifetime]
+    unmatched: deque[Lifetime]
+
+
+class _Matcher:
+    """Matches starts with ends, which must be added in chronological order."""
+
+    def __init__(self) -> None:
+        self._matched_start: dict[Lifetime, Lifetime] = {}
+        self._spares: deque[Lifetime] = deque()
+        """The starts that came while nobody was missing, oldest first."""
+        self._shortages: list[_Shortage] = []
+
+    def add_start(self, start: Lifetime) -> None:
+        if not self._shortages:
+            self._spares.append(start)
+            return
+        latest = self._shortages[-1]
+        self._matched_start[latest.unmatched.popleft()] = start
+        if not latest.unmatched:
+            self._shortages.pop()
+
+    def add_end(self, end: Lifetime) -> None:
+        spare = self._take_spare(end)
+        if spare:
+            self._matched_start[end] = spare
+            return
+        if not self._continues_shortage(end):
+            self._shortages.append(_Shortage([], deque()))
+        latest = self._shortages[-1]
+        latest.ends.append(end)
+        latest.unmatched.append(end)
+
+    def result(self) -> _Matching:
+        missing: set[Lifetime] = set()
+        for shortage in self._shortages:
+            missing.update(shortage.ends)
+            missing.update(self._interchangeable_with(shortage.ends[0]))
+        return _Matching(self._matched_start, missing)
+
+    def _take_spare(self, end: Lifetime) -> Lifetime | None:
+        """Remove and return the oldest spare that could have replaced this end."""
+        spares = self._spares
+        while spares and spares[0].started < end.last - _OVERLAP:
+            spares.popleft()
+        # If one spare is young enough, so are all the later ones, which lets us bisect.
+        index = bisect_left(spares, True, key=lambda start: _may_replace(start, end))
+        if index == len(spares):
+            return None
+        spare = spares[index]
+        del spares[index]
+        return spare
+
+    def _continues_shortage(self, end: Lifetime) -> bool:
+        if not self._shortages:
+            return False
+        previous = self._shortages[-1].ends[-1]
+        return end.last - previous.last <= _OVERLAP
+
+    def _interchangeable_with(self, end: Lifetime) -> Iterator[Lifetime]:
+        """Yield the earlier ends that took a spare which would also fit this one. Either could be the missing node."""
+        for other, start in self._matched_start.items():
+            if start.started <= other.last <= end.last and _may_replace(start, end):
+                yield other
+
+
+def _match(starts: Sequence[Lifetime], ends: Sequence[Lifetime]) -> _Matching:
     """Match starts with ends in chronological order."""
     events = [(start.started, "start", start) for start in starts]
     events += [(end.last, "end", end) for end in ends]
-    matched_start: dict[Lifetime, Lifetime] = {}
-    spare: deque[Lifetime] = deque()
-    shortages: list[list[Lifetime]] = []  # ends close to each other, of which some still lack a start
-    waiting: list[deque[Lifetime]] = []  # for each shortage: the ends that lack a start
-    for time, event, member in sorted(events, key=lambda each: each[0]):
-        while spare and spare[0].started < time - _OVERLAP:
-            spare.popleft()
-        if event == "start" and not shortages:
-            spare.append(member)
-        elif event == "start":
-            matched_start[waiting[-1].popleft()] = member
-            if not waiting[-1]:
-                del shortages[-1], waiting[-1]
-        elif start := _take_start(spare, member):
-            matched_start[member] = start
-        elif shortages and member.last - shortages[-1][-1].last <= _OVERLAP:
-            shortages[-1].append(member)
-            waiting[-1].append(member)
+    matcher = _Matcher()
+    for _, event, member in sorted(events, key=itemgetter(0)):
+        if event == "start":
+            matcher.add_start(member)
         else:
-            shortages.append([member])
-            waiting.append(deque([member]))
-    missing: set[Lifetime] = set()
-    for shortage in shortages:
-        missing.update(shortage, _interchangeable(shortage[0], matched_start))
-    return _Ledger(matched_start, missing)
+            matcher.add_end(member)
+    return matcher.result()
 
 
-def _match_seen_ends_first(starts: Sequence[Lifetime], ends: Sequence[Lifetime]) -> _Ledger | None:
-    """Give each end that the capture shows a start, and the earlier ends what is left. Return None if that fails."""
+def _match_seen_ends_first(starts: Sequence[Lifetime], ends: Sequence[Lifetime]) -> _Matching | None:
+    """Give each seen end a start, and the ends from before the capture what is left. Return None if that fails."""
     seen = [end for end in ends if end.lived]
     unseen = [end for end in ends if not end.lived]
     first = _match(starts, seen)
     if first.missing:
         return None
     taken = set(first.matched_start.values())
-    left = [start for start in starts if start not in taken]
+    leftovers = [start for start in starts if start not in taken]
+
     # A node that started before the capture may just as well have replaced one of the earlier ends. It only excuses
     # a later end if the earlier ones have other successors, or else a crash soon after a rollout would go unreported.
     if any(start.started < start.first - _SAME_AGE for start in taken):
-        newer = [start for start in left if start.lived and all(_is_younger(start, end) for end in seen)]
+        live = [start for start in leftovers if start.lived]
+        newer = [start for start in live if all(_is_younger(start, end) for end in seen)]
         if _count_successors(newer, unseen) < len(unseen):
             return None
-    second = _match(left, unseen)
-    return _Ledger(first.matched_start | second.matched_start, second.missing)
 
-
-def _interchangeable(end: Lifetime, matched_start: Mapping[Lifetime, Lifetime]) -> Iterable[Lifetime]:
-    """Yield the earlier ends whose start may as well count for this one. Any of them may be the missing node."""
-    for other, start in matched_start.items():
-        if start.started <= other.last <= end.last and _may_count(start, end):
-            yield other
+    second = _match(leftovers, unseen)
+    return _Matching(first.matched_start | second.matched_start, second.missing)
 
 
 def _count_successors(starts: Iterable[Lifetime], ends: Iterable[Lifetime]) -> int:
@@ -192,17 +263,7 @@ def _count_successors(starts: Iterable[Lifetime], ends: Iterable[Lifetime]) -> i
     return paired
 
 
-def _take_start(spare: deque[Lifetime], end: Lifetime) -> Lifetime | None:
-    """Remove and return the first start that may count for an end. ``spare`` is in the order of time."""
-    place = bisect_left(spare, True, key=lambda start: _may_count(start, end))
-    if place == len(spare):
-        return None
-    start = spare[place]
-    del spare[place]
-    return start
-
-
-def _may_count(start: Lifetime, end: Lifetime) -> bool:
+def _may_replace(start: Lifetime, end: Lifetime) -> bool:
     return _is_younger(start, end) and start.started >= end.last - _OVERLAP
 
 

@@ -1,8 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Deny the all-clear by raw counts: of restarts, silences, lost requests and slow answers.
+"""Veto the all-clear if a plain count is too high: of restarts, silences, lost requests or slow answers.
 
-The other rules explain, merge and downgrade what they find. These counts come after all that, and nothing can lower
-them. Each occurrence of a count that is too high ends up in a warning or a problem: one that exists, or a new one.
+The other rules explain, merge and downgrade what they find, and a fault can slip between them. For example, a node
+that goes unheard for 7 s every minute is never away for long enough to count as gone. So this safety net runs last,
+and nothing can overrule it. For each kind of *occurrence* and each node:
+
+1. Set aside the occurrences that a warning or a problem already covers.
+2. If the node has an incident about the same fault, add the rest to it as repeats.
+3. Otherwise, if there are enough of them, add a new warning. Two of those silences are enough.
 """
 
 from __future__ import annotations
@@ -10,6 +15,8 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
+from itertools import chain
+from operator import attrgetter
 from statistics import median_low, mode
 from typing import NamedTuple
 
@@ -19,184 +26,248 @@ from scapy_chitchat.cluster.nodes.liveness_rules import longest_pause
 from scapy_chitchat.cluster.results.member_history import Lifetime
 from scapy_chitchat.cluster.results.reachability import Reach
 from scapy_chitchat.cluster.traffic.requests import SLOW
-from scapy_chitchat.diagnosis.episode import MANY_REQUESTS, MIN_REPEATS, Episode, Words, is_likely_to_recur, union
+from scapy_chitchat.diagnosis.episode import (
+    MANY_REQUESTS,
+    MIN_REPEATS,
+    Episode,
+    Period,
+    Words,
+    is_likely_to_recur,
+    union,
+)
 from scapy_chitchat.diagnosis.facts import ClusterFacts
 from scapy_chitchat.diagnosis.history import possibly_cut_off, shut_down_cleanly
 from scapy_chitchat.diagnosis.incidents import Incident
 from scapy_chitchat.diagnosis.problem import ProblemKind
 
 _SLOW_ROUNDS = 0.25
+"""The median response time, in rounds, that is too slow even if all links are equally slow. A lower value would warn
+about more clusters whose nodes are simply far apart."""
 _SLOW_WINDOW = 30 * SECOND
-"""The time over which the median of response times is taken."""
+"""The time over which that median is taken. It has to hold ten answers, but a longer one would hide short spells."""
 _ABOUT_KEYS: tuple[ProblemKind, ...] = ("not-ready", "stuck", "behind")
+"""These kinds say nothing about whether a node is running or reachable, so they don't cover any occurrence."""
 _INTERRUPTIONS: tuple[ProblemKind, ...] = ("split", "unreachable", "paused", "lossy")
+"""The kinds that one bad connection or host can produce, depending on how long it fails for."""
 
 
 class Occurrence(NamedTuple):
-    """Something that is counted against a node."""
+    """One restart, silence, burst of losses or spell of slow answers, counted against a node."""
 
     node_id: str
     since: int
     until: int
     amount: int = 1
-    """Its number of requests, or its nanoseconds."""
+    """The length of a silence, the number of lost requests, or the median response time."""
     peers: Sequence[str] = ()
-    """The nodes at the other end, whose fault it may as well be."""
+    """The nodes at the other end, which could just as well be at fault."""
 
 
-class _Count(NamedTuple):
-    """The occurrences of one kind."""
+class _Veto(NamedTuple):
+    """The occurrences of one kind, and how to report them."""
 
     kind: ProblemKind
     occurrences: Iterable[Occurrence]
-    words: Callable[..., Words]
+    words: Callable[[wording.Amounts, Episode], Words]
     warns_at: int
-    """The number of a node's unreported occurrences that makes a new warning."""
+    """How many unreported occurrences it takes for a node to get a new warning."""
 
 
 def with_vetoes(
-    entries: Iterable[Incident], facts: ClusterFacts, slow: Iterable[Occurrence], period: tuple[float, float]
+    incidents: Iterable[Incident], facts: ClusterFacts, slow: Iterable[Occurrence], period: Period
 ) -> list[Incident]:
-    """Return the entries, and a warning for each count that is too high. ``slow``: from ``slow_answers`` so far."""
-    result = list(entries)
-    for count in (
-        _Count("restarted", _restarts(facts.reach), wording.restarts, warns_at=MIN_REPEATS),
-        _Count("unreachable", _silences(facts.reach), wording.silences, warns_at=2),
-        _Count("lossy", _loss_bursts(facts.reach), wording.loss_bursts, warns_at=2),
-        _Count("slow", slow, wording.slow_answers, warns_at=1),
+    """Return the incidents, plus a warning for each count that is too high.
+
+    ``slow`` is everything that ``slow_answers`` has yielded so far. The other counts come from the cluster's history.
+    """
+    result = list(incidents)
+    for veto in (
+        _Veto("restarted", _restarts(facts.reach), wording.restarts, warns_at=MIN_REPEATS),
+        _Veto("unreachable", _silences(facts.reach), wording.silences, warns_at=2),
+        _Veto("lossy", _loss_bursts(facts.reach), wording.loss_bursts, warns_at=2),
+        _Veto("slow", slow, wording.slow_answers, warns_at=1),
     ):
-        _add_unreported(result, count, facts, period)
+        _apply(veto, result, facts, period)
     return result
 
 
-def _add_unreported(entries: list[Incident], count: _Count, facts: ClusterFacts, period: tuple[float, float]) -> None:
-    """Add the occurrences that no warning or problem covers: to the entry of the same fault, or else as a new one."""
+def _apply(veto: _Veto, incidents: list[Incident], facts: ClusterFacts, period: Period) -> None:
+    """Take the three steps in the module's docstring for one kind of occurrence, and update ``incidents``."""
     start, end = period
-    warned = _Warned(entries, longest_pause(facts.reach.interval))
+    reported = _Reported(incidents, slack=longest_pause(facts.reach.interval))
     by_node: defaultdict[str, list[Occurrence]] = defaultdict(list)
-    for each in count.occurrences:
-        by_node[each.node_id].append(each)
+    for occurrence in veto.occurrences:
+        by_node[occurrence.node_id].append(occurrence)
+
     too_many = {}
-    for node_id, own in sorted(by_node.items()):
-        unreported = [each for each in own if not warned.entries_about([node_id, *each.peers], each)]
-        if not any(each.since <= end and start <= each.until for each in unreported):
+    for node_id, occurrences in sorted(by_node.items()):
+        unreported = [occurrence for occurrence in occurrences if not reported.covers(occurrence)]
+        if not any(occurrence.since <= end and start <= occurrence.until for occurrence in unreported):
             continue
-        # a fault that repeats stays one entry, also if only its longer times have got a verdict
-        about_node = (index for each in own for index in warned.entries_about([node_id], each))
-        same_fault = next((index for index in about_node if _may_join(count.kind, node_id, entries[index].main)), None)
-        if same_fault is not None:
-            entries[same_fault] = _joined(entries[same_fault], _warning(count, {node_id: unreported}, facts), facts.now)
-        elif len(unreported) >= count.warns_at:
-            too_many[node_id] = own
+        # A recurring fault stays one incident, even if the other rules only caught its longer occurrences.
+        related = reported.indexes_about(node_id, occurrences)
+        same_fault = [index for index in related if _is_same_fault(veto.kind, node_id, incidents[index].main)]
+        if same_fault:
+            index = same_fault[0]
+            repeats = _warning(veto, {node_id: unreported}, facts)
+            incidents[index] = _with_repeats(incidents[index], repeats, facts.now)
+        elif len(unreported) >= veto.warns_at:
+            too_many[node_id] = occurrences
     if too_many:
-        entries.append(_warning(count, too_many, facts))
+        incidents.append(_warning(veto, too_many, facts))
 
 
-class _Warned:
-    """The times at which warnings and problems name each node. They may be off by ``slack`` nanoseconds."""
+class _Reported:
+    """When each node is covered by a warning or a problem, give or take ``slack`` nanoseconds."""
 
-    def __init__(self, entries: Sequence[Incident], slack: int) -> None:
+    def __init__(self, incidents: Sequence[Incident], slack: int) -> None:
         self._by_node: defaultdict[str, list[tuple[int, int, int]]] = defaultdict(list)
-        for place, entry in enumerate(entries):
-            if entry.severity != "note" and entry.main.kind not in _ABOUT_KEYS:
-                for episode in entry.episodes:
-                    for node_id in (*episode.nodes, *episode.others):
-                        self._by_node[node_id].append((episode.since - slack, episode.end + slack, place))
+        """The start and the end of each episode, and the index of its incident."""
+        for index, incident in enumerate(incidents):
+            if incident.severity == "note" or incident.main.kind in _ABOUT_KEYS:
+                continue
+            for episode in incident.episodes:
+                for node_id in (*episode.nodes, *episode.others):
+                    self._by_node[node_id].append((episode.since - slack, episode.end + slack, index))
 
-    def entries_about(self, node_ids: Iterable[str], occurrence: Occurrence) -> list[int]:
-        """Return the indexes of the entries that name one of some nodes at the time of an occurrence."""
-        times = (each for node_id in node_ids for each in self._by_node[node_id])
-        return [place for since, until, place in times if since <= occurrence.until and occurrence.since <= until]
+    def covers(self, occurrence: Occurrence) -> bool:
+        """Return whether an incident names the occurrence's node, or one of its peers, at that time."""
+        return any(self.indexes_about(node_id, [occurrence]) for node_id in (occurrence.node_id, *occurrence.peers))
+
+    def indexes_about(self, node_id: str, occurrences: Iterable[Occurrence]) -> list[int]:
+        """Return the indexes of the incidents that name a node at the time of any of these occurrences."""
+        indexes = []
+        for occurrence in occurrences:
+            for since, until, index in self._by_node[node_id]:
+                if since <= occurrence.until and occurrence.since <= until:
+                    indexes.append(index)
+        return indexes
 
 
-def _may_join(kind: ProblemKind, node_id: str, main: Episode) -> bool:
-    named = main.subjects if main.kind == "split" else main.nodes  # a split names the healthy majority, too
-    return kind in _INTERRUPTIONS and main.kind in _INTERRUPTIONS and node_id in (*named, *main.others)
+def _is_same_fault(kind: ProblemKind, node_id: str, main: Episode) -> bool:
+    """Return whether a node's occurrences of this kind can count as repeats of an incident's main episode."""
+    if kind not in _INTERRUPTIONS or main.kind not in _INTERRUPTIONS:
+        return False
+    affected = main.subjects if main.kind == "split" else main.nodes  # A split's nodes include the healthy majority.
+    return node_id in affected or node_id in main.others
 
 
-def _joined(entry: Incident, veto: Incident, now: int) -> Incident:
-    times = union([*entry.times, *veto.times])
-    until = None if entry.until is None or is_likely_to_recur(times, now) else times[-1][1]
-    return entry._replace(episodes=[*entry.episodes, veto.main], times=times, until=until)
+def _with_repeats(incident: Incident, repeats: Incident, now: int) -> Incident:
+    spans = union([*incident.spans, *repeats.spans])
+    is_ongoing = incident.until is None or is_likely_to_recur(spans, now)
+    _, last_end = spans[-1]
+    episodes = [*incident.episodes, repeats.main]
+    return incident._replace(episodes=episodes, spans=spans, until=None if is_ongoing else last_end)
 
 
-def _warning(count: _Count, by_node: Mapping[str, list[Occurrence]], facts: ClusterFacts) -> Incident:
-    times = union((each.since, each.until) for own in by_node.values() for each in own)
-    lasts = is_likely_to_recur(times, facts.now) or (
-        count.kind == "slow" and facts.now - times[-1][1] < facts.reach.silence
-    )
-    amounts = {node_id: [each.amount for each in own] for node_id, own in by_node.items()}
-    nodes, others = list(by_node), []
-    if count.kind == "unreachable":
-        unheard = [each for each in facts.reach.past.members if each.node_id in by_node]
-        if capturing := possibly_cut_off(facts.reach, unheard, *times[0]):
-            nodes, others = capturing, nodes
+def _warning(veto: _Veto, by_node: Mapping[str, list[Occurrence]], facts: ClusterFacts) -> Incident:
+    """Return one warning for the occurrences of several nodes."""
+    reach = facts.reach
+    spans = union((occurrence.since, occurrence.until) for occurrence in chain.from_iterable(by_node.values()))
+    since, first_end = spans[0]
+    _, last_end = spans[-1]
+    is_still_slow = veto.kind == "slow" and facts.now - last_end < reach.silence
+    is_ongoing = is_still_slow or is_likely_to_recur(spans, facts.now)
+
+    nodes = list(by_node)
+    others: list[str] = []
+    if veto.kind == "unreachable":
+        unheard = [member for member in reach.past.members if member.node_id in by_node]
+        capturing = possibly_cut_off(reach, unheard, since, first_end)
+        if capturing:
+            others = nodes
+            nodes = capturing
+
+    amounts = {node_id: [occurrence.amount for occurrence in by_node[node_id]] for node_id in by_node}
     episode = Episode(
-        kind=count.kind,
+        kind=veto.kind,
         severity="warning",
         nodes=nodes,
         others=others,
-        since=times[0][0],
-        until=None if lasts else times[-1][1],
-        seen=facts.now,
-        spans=times,
-        may_be_older=times[0][0] - facts.reach.began <= facts.reach.interval,
-        words=partial(count.words, amounts),
+        since=since,
+        until=None if is_ongoing else last_end,
+        last_found=facts.now,
+        spans=spans,
+        may_be_older=since - reach.began <= reach.interval,
+        words=partial(veto.words, amounts),
     )
-    return Incident(episode, [episode], times, "warning", episode.until)
+    return Incident(episode, [episode], spans, "warning", episode.until)
+
+
+# --- what is counted ---
 
 
 def _restarts(reach: Reach) -> Iterator[Occurrence]:
-    """Yield each generation that follows another one of its name, unless that one shut down in an orderly way."""
-    previous: dict[str, Lifetime] = {}
-    for member in sorted(reach.past.members, key=lambda each: (each.first, each.generation_id)):
-        if member.node_id in previous and not shut_down_cleanly(previous[member.node_id]):
+    """Yield each generation that follows another with the same node_id, unless that one shut down cleanly."""
+    latest: dict[str, Lifetime] = {}
+    for member in sorted(reach.past.members, key=attrgetter("first", "generation_id")):
+        previous = latest.get(member.node_id)
+        if previous and not shut_down_cleanly(previous):
             yield Occurrence(member.node_id, member.first, member.first)
-        previous[member.node_id] = member
+        latest[member.node_id] = member
 
 
 def _silences(reach: Reach) -> Iterator[Occurrence]:
-    """Yield each time in which a heartbeat rose in no digest for over five rounds, and then went on."""
-    capturing = sorted({each.node_id for each in reach.past.members if each.is_captured})
-    for member in reach.past.members if capturing else ():  # a sample of the traffic proves no silence
+    """Yield each time that a node's heartbeat stopped increasing for over five rounds, and then resumed."""
+    capturing = sorted({member.node_id for member in reach.past.members if member.is_captured})
+    if not capturing:
+        return  # The capture is only a sample of the traffic, so it can't prove a silence.
+    for member in reach.past.members:
+        peers = () if member.is_captured else capturing
         for since, until in member.silences:
-            yield Occurrence(member.node_id, since, until, until - since, () if member.is_captured else capturing)
+            yield Occurrence(member.node_id, since, until, until - since, peers)
 
 
 def _loss_bursts(reach: Reach) -> Iterator[Occurrence]:
-    """Yield each time in which ten requests from or to a node were lost within five rounds.
+    """Yield each time that ten requests to or from a node were lost within five rounds."""
+    window = longest_pause(reach.interval)
+    for node_id, losses in _losses_by_node(reach).items():
+        times = [time for time, _ in losses]
+        runs_of_ten = zip(times, times[MANY_REQUESTS - 1 :], strict=False)
+        dense_runs = [(first, last) for first, last in runs_of_ten if last - first <= window]
+        for since, until in union(dense_runs, gap=window):
+            peers = [peer for time, peer in losses if since <= time <= until]
+            yield Occurrence(node_id, since, until, len(peers), peers=[mode(peers)])
 
-    A request counts only for the one of its two nodes that has lost more.
-    """
+
+def _losses_by_node(reach: Reach) -> dict[str, list[tuple[int, str]]]:
+    """Return the time and the peer of each lost request, filed under whichever of its two nodes has lost more."""
     totals = Counter(node_id for _, *ends in reach.past.losses for node_id in ends)
     by_node: defaultdict[str, list[tuple[int, str]]] = defaultdict(list)
     for time, *ends in sorted(reach.past.losses):
         peer, node_id = sorted(ends, key=lambda name: (totals[name], name))
         by_node[node_id].append((time, peer))
-    window = longest_pause(reach.interval)
-    for node_id, losses in by_node.items():
-        times = [time for time, _ in losses]
-        tens = zip(times, times[MANY_REQUESTS - 1 :], strict=False)
-        for since, until in union(((first, last) for first, last in tens if last - first <= window), window):
-            peers = [peer for time, peer in losses if since <= time <= until]
-            yield Occurrence(node_id, since, until, len(peers), [mode(peers)])
+    return by_node
 
 
 def slow_answers(facts: ClusterFacts) -> Iterator[Occurrence]:
-    """Yield each node from or to which the answers of the last 30 s took a median of over a quarter round."""
-    limit, links = max(SLOW, _SLOW_ROUNDS * facts.reach.interval), facts.reach.links
-    if not facts.reach.interval or all((link.response_time or 0) <= limit for link in links):
+    """Yield each node whose recent answers, in either direction, took a median of over a quarter of a round."""
+    reach = facts.reach
+    limit = max(SLOW, _SLOW_ROUNDS * reach.interval)
+    has_slow_link = any((link.response_time or 0) > limit for link in reach.links)
+    if not reach.interval or not has_slow_link:
         return
-    answers: defaultdict[tuple[str, str], list[tuple[int, int, str]]] = defaultdict(list)
-    for link in links:
-        for each in link.outcomes:
-            if each.time >= facts.now - _SLOW_WINDOW and each.is_timed and each.response_time is not None:
-                answers["from", link.destination].append((each.time, each.response_time, link.source))
-                answers["to", link.source].append((each.time, each.response_time, link.destination))
-    named: set[str] = set()
-    for (_, node_id), timed in sorted(answers.items(), key=lambda item: (-len(item[1]), item[0])):
-        median = median_low(taken for _, taken, _ in timed)
-        late = sorted((time, peer) for time, taken, peer in timed if taken > limit and peer not in named)
+
+    # Each answer involves two nodes. Start with the node that has the most answers, and don't blame its peers too.
+    busiest_first = sorted(_recent_answers(facts).items(), key=lambda item: (-len(item[1]), item[0]))
+    blamed: set[str] = set()
+    for (_, node_id), answers in busiest_first:
+        median = median_low(response_time for _, response_time, _ in answers)
+        late = [(time, peer) for time, response_time, peer in answers if response_time > limit and peer not in blamed]
         if median > limit and len(late) >= MANY_REQUESTS:
-            named.add(node_id)
-            yield Occurrence(node_id, late[0][0], late[-1][0], median, sorted({peer for _, peer in late}))
+            blamed.add(node_id)
+            times = [time for time, _ in late]
+            peers = sorted({peer for _, peer in late})
+            yield Occurrence(node_id, min(times), max(times), median, peers)
+
+
+def _recent_answers(facts: ClusterFacts) -> dict[tuple[str, str], list[tuple[int, int, str]]]:
+    """Return (time, response time, peer) for each recent answer, under both ("from", sender) and ("to", receiver)."""
+    earliest = facts.now - _SLOW_WINDOW
+    answers: defaultdict[tuple[str, str], list[tuple[int, int, str]]] = defaultdict(list)
+    for link in facts.reach.links:
+        for outcome in link.outcomes:
+            if outcome.time >= earliest and outcome.is_timed and outcome.response_time is not None:
+                answers["from", link.destination].append((outcome.time, outcome.response_time, link.source))
+                answers["to", link.source].append((outcome.time, outcome.response_time, link.destination))
+    return answers

@@ -7,7 +7,7 @@ import json
 import shlex
 from pathlib import Path
 
-from scapy_chitchat.diagnosis.wording import with_source_addresses
+from scapy_chitchat.diagnosis.commands import with_source_addresses
 from tests.support.commands import run
 
 BEHIND_NAT = Path(__file__).parent / "captures" / "stall-behind-nat.pcap.gz"

@@ -1,0 +1,226 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+"""Group failed requests into *series*, and work out which node they point to. The rules that use this are in links.py.
+
+A ``Link`` is one direction between two live nodes, with the outcome of each request in the last two minutes. When one
+host has a bad network card, all of its links fail, and we want one episode about that host rather than one per link.
+So we group the failing links around the node that most of them share, which we call their *hub*.
+
+For example, in a cluster of five nodes, a to e:
+
+    failing links           hub      reported as
+    a-b, a-c, a-d           a        a, because most of its links fail
+    a-b                     a        a and b, because the cause could be at either end
+
+Several hubs are merged if they have trouble with the same peers, as the nodes at one remote site would.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+from typing import NamedTuple
+
+from scapy_chitchat.cluster.base.units import SECOND
+from scapy_chitchat.cluster.results.reachability import Link
+from scapy_chitchat.cluster.traffic.requests import Outcome
+from scapy_chitchat.diagnosis.episode import Episode, Failures, Words
+from scapy_chitchat.diagnosis.problem import ProblemKind
+
+_MIN_PATIENCE = 10 * SECOND
+"""A series isn't over until at least this long after its last failure. With less, an intermittent fault breaks up into
+pieces that are too small to report. With more, we are slow to notice a recovery."""
+_PATIENCE_FACTOR = 10
+"""Where failures are far apart, as on the quiet links of a large cluster, we wait this many times their average gap."""
+
+OutcomeTest = Callable[[Outcome], bool]
+
+
+class Direction(NamedTuple):
+    """The node_ids of a sender and a receiver."""
+
+    source: str
+    destination: str
+
+
+class LinkCount(NamedTuple):
+    """How many of the requests on one link failed during a series."""
+
+    source: str
+    destination: str
+    failed: int
+    total: int
+
+
+class Series(NamedTuple):
+    """A run of failed requests, on links that have a hub in common."""
+
+    hubs: list[str]
+    """Usually one node_id, or several that seem to be at one site."""
+    is_hub_to_blame: bool
+    """Whether most of the hubs' links fail. Otherwise the cause may be at either end."""
+    failed: dict[Link, list[Outcome]]
+    since: int
+    last: int
+    """The time of the latest failure."""
+    failures: Failures | None = None
+
+    @property
+    def nodes(self) -> set[str]:
+        """The nodes at both ends of the failing links."""
+        return {name for link in self.failed for name in link.ends}
+
+    @property
+    def directions(self) -> list[Direction]:
+        """The direction of the requests on each failing link."""
+        return [Direction(link.source, link.destination) for link in self.failed]
+
+    @property
+    def failed_requests(self) -> list[Outcome]:
+        """The failed requests on all the links."""
+        return [outcome for outcomes in self.failed.values() for outcome in outcomes]
+
+    def failure_rate(
+        self, has_failed: OutcomeTest, among: OutcomeTest | None = None, links: Iterable[Link] | None = None
+    ) -> float:
+        """Return the fraction of requests that failed during the series.
+
+        ``among`` selects the requests that count. ``links`` are the links to look at, by default the failing ones.
+        """
+        if links is None:
+            links = self.failed
+        requests = [outcome for link in links for outcome in self._requests_on(link)]
+        if among:
+            requests = list(filter(among, requests))
+        return sum(map(has_failed, requests)) / max(1, len(requests))
+
+    def counts(self) -> list[LinkCount]:
+        """Count the requests on each failing link, as evidence for the user."""
+        return [
+            LinkCount(link.source, link.destination, len(failed), len(self._requests_on(link)))
+            for link, failed in self.failed.items()
+        ]
+
+    def episode(self, kind: ProblemKind, words: Callable[[Episode], Words], blamed: Collection[str] = ()) -> Episode:
+        """Return the series as an episode. A rule passes ``blamed`` if it knows better which nodes are at fault."""
+        if blamed:
+            nodes = sorted(blamed)
+        elif self.is_hub_to_blame:
+            nodes = self.hubs
+        else:
+            nodes = sorted(self.nodes)
+
+        # We only know when the failures began if there was a long enough time without any before them.
+        first_request = min(link.outcomes[0].time for link in self.failed)
+        patience = self.failures.patience if self.failures else _MIN_PATIENCE
+        return Episode(
+            kind=kind,
+            severity="warning",
+            nodes=nodes,
+            subjects=self.hubs if len(self.nodes) > 2 else nodes,
+            since=self.since,
+            last_evidence=self.last,
+            links=self.directions,
+            failures=self.failures,
+            may_be_older=self.since - first_request <= patience,
+            words=words,
+        )
+
+    def _requests_on(self, link: Link) -> list[Outcome]:
+        since, last = self.since, self.last
+        return [outcome for outcome in link.outcomes if since <= outcome.time <= last]
+
+
+def ongoing_series(
+    links: Sequence[Link], has_failed: OutcomeTest, now: int, *, min_failures: int, min_length: int
+) -> Iterator[Series]:
+    """Yield the series that are still going on, and that have enough failures over a long enough time."""
+    failed = _failed_requests([link for link in links if link.is_troubled], has_failed)
+    for group in _group_by_hub(list(failed), links):
+        times = sorted(outcome.time for link in group.links for outcome in failed[link])
+        patience = max(_MIN_PATIENCE, _PATIENCE_FACTOR * (times[-1] - times[0]) // len(times))
+        since = _start_of_latest_run(times, now, patience)
+        failure_count = sum(time >= since for time in times)
+        if failure_count < min_failures or times[-1] - since < min_length:
+            continue
+
+        recent = {}
+        for link in group.links:
+            outcomes = [outcome for outcome in failed[link] if outcome.time >= since]
+            if outcomes:
+                recent[link] = outcomes
+        yield Series(group.hubs, group.is_hub_to_blame, recent, since, times[-1], Failures(has_failed, patience))
+
+
+def _failed_requests(links: Iterable[Link], has_failed: OutcomeTest) -> dict[Link, list[Outcome]]:
+    """Return the failed requests on each link that has any."""
+    failed = {}
+    for link in links:
+        outcomes = list(filter(has_failed, link.outcomes))
+        if outcomes:
+            failed[link] = outcomes
+    return failed
+
+
+def _start_of_latest_run(times: Sequence[int], now: int, patience: int) -> int:
+    """Return the first of the sorted ``times`` after their last long gap, or ``now`` if we are in such a gap."""
+    after_gaps = (later for earlier, later in pairwise([*times, now]) if later - earlier > patience)
+    return max(after_gaps, default=times[0])
+
+
+class _Group(NamedTuple):
+    """Failing links that have a hub in common. The fields are as in ``Series``."""
+
+    hubs: list[str]
+    links: list[Link]
+    is_hub_to_blame: bool
+
+
+@dataclass
+class _Site:
+    """Hubs that have trouble with mostly the same peers, but not with each other."""
+
+    hubs: set[str]
+    peers: set[str]
+    links: list[Link]
+
+    def fits(self, hub: str, peers: set[str]) -> bool:
+        return hub not in self.peers and 2 * len(peers & self.peers) > len(peers | self.peers)
+
+
+def _group_by_hub(failing: list[Link], all_links: Iterable[Link]) -> list[_Group]:
+    """Take the node with the most failing links as a hub, set those links aside, and repeat until none are left."""
+    peer_counts = _count_peers(all_links)
+    groups = []
+    sites: list[_Site] = []
+    while failing:
+        failing_peers = _count_peers(failing)
+        hub = min(failing_peers, key=lambda name: (-failing_peers[name], name))
+        hub_links = [link for link in failing if hub in link.ends]
+        failing = [link for link in failing if hub not in link.ends]
+
+        is_hub_to_blame = failing_peers[hub] > 1 and 2 * failing_peers[hub] > peer_counts[hub]
+        if is_hub_to_blame:
+            _add_to_site(sites, hub, hub_links)
+        else:
+            groups.append(_Group([hub], hub_links, is_hub_to_blame=False))
+    return groups + [_Group(sorted(site.hubs), site.links, is_hub_to_blame=True) for site in sites]
+
+
+def _count_peers(links: Iterable[Link]) -> Counter[str]:
+    """Count how many nodes each node is linked to, in either direction."""
+    pairs = {link.ends for link in links}
+    return Counter(name for pair in pairs for name in pair)
+
+
+def _add_to_site(sites: list[_Site], hub: str, links: list[Link]) -> None:
+    """Add a hub and its failing links to the first site that it fits, or else to a new one."""
+    peers = {name for link in links for name in link.ends} - {hub}
+    for site in sites:
+        if site.fits(hub, peers):
+            site.hubs.add(hub)
+            site.peers |= peers
+            site.links += links
+            return
+    sites.append(_Site({hub}, peers, links))
