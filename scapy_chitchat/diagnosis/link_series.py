@@ -37,7 +37,7 @@ _PATIENCE_FACTOR = 10
 OutcomeTest = Callable[[Outcome], bool]
 
 
-class Direction(NamedTuple):
+class LinkDirection(NamedTuple):
     """The node_ids of a sender and a receiver."""
 
     source: str
@@ -72,9 +72,9 @@ class Series(NamedTuple):
         return {name for link in self.failed for name in link.ends}
 
     @property
-    def directions(self) -> list[Direction]:
+    def directions(self) -> list[LinkDirection]:
         """The direction of the requests on each failing link."""
-        return [Direction(link.source, link.destination) for link in self.failed]
+        return [LinkDirection(link.source, link.destination) for link in self.failed]
 
     @property
     def failed_requests(self) -> list[Outcome]:

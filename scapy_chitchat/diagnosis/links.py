@@ -23,7 +23,7 @@ from scapy_chitchat.cluster.results.reachability import Link, Reach
 from scapy_chitchat.cluster.traffic.requests import LATE_AFTER, SLOW, Outcome
 from scapy_chitchat.diagnosis.episode import MANY_REQUESTS, Episode
 from scapy_chitchat.diagnosis.facts import ClusterFacts
-from scapy_chitchat.diagnosis.link_series import Direction, Series, ongoing_series
+from scapy_chitchat.diagnosis.link_series import LinkDirection, Series, ongoing_series
 
 # Lowering any of these thresholds reports milder faults, at the price of more false alarms.
 _MIN_RATE = 0.1
@@ -141,7 +141,7 @@ def _fair_loss_rate(series: Series, links: Sequence[Link]) -> float:
     return series.failure_rate(_is_lost, links=hub_links)
 
 
-def _common_fate(series: Series, reach: Reach) -> tuple[wording.Fate, list[Direction]]:
+def _common_fate(series: Series, reach: Reach) -> tuple[wording.Fate, list[LinkDirection]]:
     """Return what happens to the messages in a series, and in which directions. If the links disagree, be vague."""
     fates: set[wording.Fate] = set()
     directions = []
@@ -149,9 +149,9 @@ def _common_fate(series: Series, reach: Reach) -> tuple[wording.Fate, list[Direc
         fate, are_answers_lost = _fate(link, losses, series.failure_rate(_is_lost, links=[link]), reach)
         fates.add(fate)
         if are_answers_lost:
-            directions.append(Direction(link.destination, link.source))
+            directions.append(LinkDirection(link.destination, link.source))
         else:
-            directions.append(Direction(link.source, link.destination))
+            directions.append(LinkDirection(link.source, link.destination))
     if len(fates) != 1 or "unanswered" in fates:
         return "unanswered", series.directions
     return fates.pop(), directions
@@ -203,7 +203,7 @@ def _slow(_: Sequence[Link], facts: ClusterFacts) -> _Found:
         if series.failure_rate(is_slow, among=_is_timed) < _NEARLY_ALL:
             continue
         median = median_low(outcome.response_time or 0 for outcome in series.failed_requests)
-        answers = [Direction(link.destination, link.source) for link in series.failed]
+        answers = [LinkDirection(link.destination, link.source) for link in series.failed]
         words = partial(wording.slow, median, usual, _route(series.hubs, answers), series.counts())
         yield series, series.episode("slow", words)
 
@@ -250,7 +250,7 @@ def _usual_response_time(links: Iterable[Link]) -> int:
     return median_low(by_pair.values()) if by_pair else 0
 
 
-def _route(hubs: list[str], directions: Iterable[Direction]) -> wording.Route:
+def _route(hubs: list[str], directions: Iterable[LinkDirection]) -> wording.Route:
     """Sort the far ends of some links into those that send to the hubs and those that receive from them."""
     route = wording.Route(hubs, senders=set(), receivers=set())
     for source, destination in directions:

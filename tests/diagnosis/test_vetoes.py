@@ -26,7 +26,7 @@ def burst(at, count=10, apart=SECOND // 2):
 
 
 def test_restarts_count_even_if_the_rules_excuse_everything(monkeypatch):
-    monkeypatch.setattr(diagnosis, "entries_of", lambda *_: [])
+    monkeypatch.setattr(diagnosis, "incidents_of", lambda *_: [])
     assert found(*restarting("a", (100, 102), (200, 202), (300, 302))) == ["warning restarted a"]
     assert found(*restarting("a", (100, 102), (200, 202))) == []
 
