@@ -20,7 +20,7 @@ SAID = {
     "after-a-rollout": {},
     "probed": {},
     "decommissioned": {"note removed": "indexer-2 left after an announced shutdown"},
-    "rollout-of-a-deployment": {"note removed": "3 searcher nodes left and 3 joined, with at least 3 running"},
+    "rollout-of-a-deployment": {"note removed": "3 searcher nodes left and 3 joined, with at least 3 in service"},
     # a node that others do not hear, or that hears none
     "gone-before-the-capture": {"warning unreachable": "searcher-1 (10.77.0.15:7280) has been gone for at least"},
     "three-end-one-starts": {"warning unreachable": "w7ndk (10.77.0.14:7280) and searcher-5d8f9c7b6-x2mfp"},
