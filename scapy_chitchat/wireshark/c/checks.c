@@ -14,7 +14,7 @@ typedef struct {
 
 typedef struct {
     unsigned count;
-    change_t each[MAX_CHANGES];
+    change_t items[MAX_CHANGES];
 } changes_t;
 
 struct checks {
@@ -28,10 +28,10 @@ struct checks {
     wmem_map_t *nodes; /* the identities that these are of */
     wmem_map_t *receiver_entries; /* from the first reset on: the receiver's last digest, by generation */
     unsigned keys; /* in all sections */
-    changes_t changes, telling; /* the first that are no deletions; and the first of TELLING_KEY */
+    changes_t changes, highlighted; /* the first that are no deletions; and the first of TELLING_KEY */
     bool has_deletion; /* in the present section */
     uint64_t version; /* the highest of the present section */
-    code_t trouble; /* the first thing that a node refuses of the delta as a whole */
+    code_t error; /* the first thing that a node refuses of the delta as a whole */
     proto_item *item;
     const char *detail;
 };
@@ -40,7 +40,7 @@ static struct checks *checks_of(message_t *message)
 {
     if (!message->checks) {
         message->checks = wmem_new0(message->pinfo->pool, struct checks);
-        message->checks->trouble = NO_TROUBLE;
+        message->checks->error = NO_FINDING;
     }
     return message->checks;
 }
@@ -73,8 +73,8 @@ static bool add_identity(const message_t *message, wmem_map_t **set, const ident
         *set = wmem_map_new(message->pinfo->pool, hash_identity, is_same_identity);
     if (wmem_map_contains(*set, identity))
         return true;
-    identity_t *kept = (identity_t *)wmem_memdup(message->pinfo->pool, identity, sizeof *identity);
-    wmem_map_insert(*set, kept, kept);
+    identity_t *copy = (identity_t *)wmem_memdup(message->pinfo->pool, identity, sizeof *identity);
+    wmem_map_insert(*set, copy, copy);
     return false;
 }
 
@@ -86,7 +86,7 @@ static void note_entry(const message_t *message, const node_digest_t *entry, con
         return;
     if (!checks->entries)
         checks->entries = wmem_array_new(message->pinfo->pool, sizeof(entry_t));
-    const entry_t noted = { meet_generation(message, identity), entry->heartbeat, entry->max_version };
+    const entry_t noted = { intern_generation(message, identity), entry->heartbeat, entry->max_version };
     wmem_array_append_one(checks->entries, noted);
 }
 
@@ -98,9 +98,9 @@ static digest_t digest_of(const message_t *message)
 }
 
 /* "5 nodes", or "5 nodes in 7 generations" */
-static const char *digest_words(const message_t *message)
+static const char *describe_digest(const message_t *message)
 {
-    const unsigned earlier = message->checks ? message->checks->earlier : 0, total = counted(message, LIST_DIGEST);
+    const unsigned earlier = message->checks ? message->checks->earlier : 0, total = item_count(message, LIST_DIGEST);
     const char *words = plural(message, total - earlier, "node");
     return earlier ? wmem_strdup_printf(message->pinfo->pool, "%s in %u generations", words, total) : words;
 }
@@ -147,10 +147,10 @@ static void check_node_digest(reader_t *reader, unsigned start, const node_diges
 
 /* The operations of a delta as a sequence. A node looks at it when it has read all of them, so the first thing that it
  * refuses is kept until the end of the message, when no other trouble was met. */
-static void out_of_sequence(struct checks *checks, code_t code, proto_item *item, const char *detail)
+static void defer_error(struct checks *checks, code_t code, proto_item *item, const char *detail)
 {
-    if (checks->trouble == NO_TROUBLE) {
-        checks->trouble = code;
+    if (checks->error == NO_FINDING) {
+        checks->error = code;
         checks->item = item;
         checks->detail = detail;
     }
@@ -159,7 +159,7 @@ static void out_of_sequence(struct checks *checks, code_t code, proto_item *item
 #define IDLE_RESETS 1 /* the key under which a frame keeps the set of these sections; its exchange has the key 0 */
 
 /* Whether a reset makes its receiver discard nothing. The first pass decides, and keeps that with the frame. */
-static bool is_idle(const message_t *message, const identity_t *identity, uint64_t collected)
+static bool classify_reset(const message_t *message, const identity_t *identity, uint64_t collected)
 {
     packet_info *pinfo = message->pinfo;
     struct checks *checks = message->checks;
@@ -173,7 +173,7 @@ static bool is_idle(const message_t *message, const identity_t *identity, uint64
         speaker_t *receiver = speaker_of(&pinfo->dst, pinfo->destport);
         if (!checks->receiver_entries)
             checks->receiver_entries = entries_by_generation(message, &receiver->digest);
-        if (is_idle_reset(receiver, checks->receiver_entries, identity, collected))
+        if (note_reset(receiver, checks->receiver_entries, identity, collected))
             wmem_map_insert(idle, section, section);
     }
     return wmem_map_contains(idle, section);
@@ -185,40 +185,40 @@ static void check_node_op(reader_t *reader, unsigned start, const node_op_t *op)
     message_t *message = reader->message;
     struct checks *checks = checks_of(message);
     const identity_t identity = { op->node_id, op->generation_id, op->ip, op->port };
-    if (add_identity(message, &checks->nodes, &identity) && checks->trouble == NO_TROUBLE)
-        out_of_sequence(checks, CODE_DUPLICATE_NODE, reader->tree,
+    if (add_identity(message, &checks->nodes, &identity) && checks->error == NO_FINDING)
+        defer_error(checks, CODE_DUPLICATE_NODE, reader->tree,
                         wmem_strdup_printf(message->pinfo->pool, "a second section for node '%s'%s",
-                                           printable(message, op->node_id), where(reader, start)));
+                                           printable(message, op->node_id), stream_position(reader, start)));
     checks->version = 0;
     checks->has_deletion = false;
     if (!checks->sections)
         checks->sections = wmem_array_new(message->pinfo->pool, sizeof(text_t));
     wmem_array_append_one(checks->sections, op->node_id);
-    if (op->from_version_excluded == 0 && op->last_gc_version > 0 && !is_idle(message, &identity, op->last_gc_version)) {
+    if (op->from_version_excluded == 0 && op->last_gc_version > 0 && !classify_reset(message, &identity, op->last_gc_version)) {
         message->section.flag = " [Reset]";
         const char *node = printable(message, op->node_id);
-        about(remark(message, CODE_RESET, reader->tree, "node '%s', garbage-collected up to version %" PRIu64 "%s", node,
-                     op->last_gc_version, where(reader, start)),
+        set_remark_node(remark(message, CODE_RESET, reader->tree, "node '%s', garbage-collected up to version %" PRIu64 "%s", node,
+                     op->last_gc_version, stream_position(reader, start)),
               node, NULL);
     }
 }
 
 /* The name of the node in whose section an operation is, or NULL. */
-static const text_t *section_around(reader_t *reader, struct checks *checks, unsigned start)
+static const text_t *require_section(reader_t *reader, struct checks *checks, unsigned start)
 {
     if (checks->sections)
         return (text_t *)wmem_array_index(checks->sections, wmem_array_get_count(checks->sections) - 1);
-    if (checks->trouble == NO_TROUBLE)
-        out_of_sequence(checks, CODE_NO_NODE, reader->tree,
+    if (checks->error == NO_FINDING)
+        defer_error(checks, CODE_NO_NODE, reader->tree,
                         wmem_strdup_printf(reader->message->pinfo->pool, "there is no Node operation before this one%s",
-                                           where(reader, start)));
+                                           stream_position(reader, start)));
     return NULL;
 }
 
 static void add_change(changes_t *changes, change_t change)
 {
     if (changes->count < MAX_CHANGES)
-        changes->each[changes->count++] = change;
+        changes->items[changes->count++] = change;
 }
 
 /* Notes what Info says of a key-value of the node `section`. */
@@ -228,11 +228,11 @@ static void note_change(reader_t *reader, struct checks *checks, text_t section,
     if (op->status != STATUS_DELETE) {
         add_change(&checks->changes, (change_t){ section, op->key, op->value });
         if (is_same_text(op->key, (text_t){ (const uint8_t *)TELLING_KEY, sizeof TELLING_KEY - 1 }))
-            add_change(&checks->telling, (change_t){ section, op->key, op->value });
+            add_change(&checks->highlighted, (change_t){ section, op->key, op->value });
     } else if (!checks->has_deletion) {
         const char *node = printable(reader->message, section), *key = printable(reader->message, op->key);
         checks->has_deletion = true;
-        about(remark(reader->message, CODE_DELETION, reader->tree, "key '%s' of node '%s'", key, node), node,
+        set_remark_node(remark(reader->message, CODE_DELETION, reader->tree, "key '%s' of node '%s'", key, node), node,
               short_key(reader->message, op->key));
     }
 }
@@ -242,25 +242,25 @@ static void check_key_value_op(reader_t *reader, unsigned start, const key_value
 {
     message_t *message = reader->message;
     struct checks *checks = checks_of(message);
-    const text_t *section = section_around(reader, checks, start);
+    const text_t *section = require_section(reader, checks, start);
     if (section)
         note_change(reader, checks, *section, op);
-    if (section && op->version <= checks->version && checks->trouble == NO_TROUBLE)
-        out_of_sequence(checks, CODE_VERSION_ORDER, reader->tree,
+    if (section && op->version <= checks->version && checks->error == NO_FINDING)
+        defer_error(checks, CODE_VERSION_ORDER, reader->tree,
                         wmem_strdup_printf(message->pinfo->pool, "version %" PRIu64 " of key '%s' is not higher than the previous version%s",
-                                           op->version, printable(message, op->key), where(reader, start)));
+                                           op->version, printable(message, op->key), stream_position(reader, start)));
     if (op->key.size > 0 && op->key.bytes[0] >= 0x80)
         remark(message, CODE_NON_ASCII_KEY, reader->tree, "the key is '%s'%s", printable(message, op->key),
-               where(reader, start));
+               stream_position(reader, start));
     checks->version = op->version;
 }
 
 static void check_set_max_version_op(reader_t *reader, unsigned start, const set_max_version_op_t *op)
 {
     struct checks *checks = checks_of(reader->message);
-    if (section_around(reader, checks, start) && op->max_version < checks->version)
+    if (require_section(reader, checks, start) && op->max_version < checks->version)
         remark(reader->message, CODE_LOWERED_MAX_VERSION, reader->tree, "max version set to %" PRIu64 "%s", op->max_version,
-               where(reader, start));
+               stream_position(reader, start));
     checks->version = op->max_version;
 }
 
@@ -288,15 +288,15 @@ static void check_item(reader_t *reader, unsigned start, kind_id_t kind, const i
 static void check_message(message_t *message)
 {
     const struct checks *checks = message->checks;
-    if (checks && checks->trouble != NO_TROUBLE) {
-        refuse(message, checks->trouble, checks->item, "%s", checks->detail);
+    if (checks && checks->error != NO_FINDING) {
+        report_error(message, checks->error, checks->item, "%s", checks->detail);
         return;
     }
     const unsigned size = MAX(message->ends[LIST_DIGEST], HEADER_SIZE) - HEADER_SIZE;
     if (size <= DIGEST_NEAR_LIMIT)
         return;
     if (message->was_read[LIST_DIGEST])
-        remark(message, CODE_DIGEST_NEAR_LIMIT, NULL, "%u bytes, entries: %u", size, counted(message, LIST_DIGEST));
+        remark(message, CODE_DIGEST_NEAR_LIMIT, NULL, "%u bytes, entries: %u", size, item_count(message, LIST_DIGEST));
     else
         remark(message, CODE_DIGEST_NEAR_LIMIT, NULL, "%u bytes", size);
     show_hidden(message, message->root, field_near_datagram_limit, "chitchat.digest_near_limit");

@@ -20,9 +20,9 @@
 
 /* The type of a truth value that Wireshark hands over: GLib's to 4.2, C's from 4.4 on. */
 #if SINCE(4, 4)
-typedef bool truth_t;
+typedef bool ws_bool_t;
 #else
-typedef gboolean truth_t;
+typedef gboolean ws_bool_t;
 #endif
 
 /* Bytes of a message, or of what its blocks hold. */

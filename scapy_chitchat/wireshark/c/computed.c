@@ -24,7 +24,7 @@ static void show_node_id_once(const message_t *message, wmem_map_t *seen, const 
 static void show_computed(const message_t *message, const text_t *source, const text_t *destination)
 {
     if (is_complete(message, LIST_DIGEST))
-        show_count(message, field_digest_entries, counted(message, LIST_DIGEST));
+        show_count(message, field_digest_entries, item_count(message, LIST_DIGEST));
 
     if (!proto_field_is_referenced(message->parent, field_node_id))
         return;

@@ -15,47 +15,47 @@ static const text_t *cluster_of(const sighting_t *sighting)
 {
     const uint64_t asked = answered_type(sighting->type);
     const speaker_t *initiator = asked != NO_TYPE && answered_type(asked) == NO_TYPE ? sighting->to : sighting->from;
-    return told_at(initiator->clusters, sighting->frame);
+    return value_at(initiator->clusters, sighting->frame);
 }
 
 /* `own`: the sender's entry, or NULL. */
 static void learn_from_digest(const message_t *message, sighting_t *sighting, const digest_t *digest, const entry_t *own)
 {
     sighting->has_digest = true;
-    sighting->states_heartbeat = own && !is_answer(sighting);
-    sighting->heartbeat = sighting->states_heartbeat ? own->heartbeat : 0;
+    sighting->has_heartbeat = own && !is_answer(sighting);
+    sighting->heartbeat = sighting->has_heartbeat ? own->heartbeat : 0;
     for (unsigned index = 0; is_answer(sighting) && !sighting->repeats_heartbeat && index < digest->count; index++) {
         sighting->repeats_heartbeat = digest->entries[index].generation == sighting->to->generation;
         sighting->repeated = digest->entries[index].heartbeat;
     }
-    const text_t *cluster = message->trouble == NO_TROUBLE ? cluster_of(sighting) : NULL;
+    const text_t *cluster = message->error == NO_FINDING ? cluster_of(sighting) : NULL;
     if (cluster)
-        sighting->restarts = restarts_in(digest, cluster, sighting->frame, sighting->from->generation);
+        sighting->restarts = note_restarts(digest, cluster, sighting->frame, sighting->from->generation);
     if (own)
         sighting->namesake = note_sender(own->generation, sighting->frame);
 }
 
 /* Learns from a message in the first pass. */
-static void track(const message_t *message, sighting_t *sighting)
+static void learn_from_message(const message_t *message, sighting_t *sighting)
 {
     const digest_t digest = digest_of(message);
     note_mention(sighting->from, message);
     note_mention(sighting->to, message);
-    if (message->values.cluster_id.bytes && message->trouble == NO_TROUBLE)
-        tell_cluster(sighting->from, message->values.cluster_id, sighting->frame);
+    if (message->values.cluster_id.bytes && message->error == NO_FINDING)
+        set_cluster(sighting->from, message->values.cluster_id, sighting->frame);
     else if (sighting->type == BAD_CLUSTER)
-        hear_refusal(sighting->from, sighting->to, sighting->frame);
-    const entry_t *own = is_request(sighting) ? hear_digest(message, sighting->from, &digest) : NULL;
+        note_rejection(sighting->from, sighting->to, sighting->frame);
+    const entry_t *own = is_request(sighting) ? identify_sender(message, sighting->from, &digest) : NULL;
     if (digest.count)
         learn_from_digest(message, sighting, &digest, own);
     const unsigned size = tvb_captured_length(message->tvb);
     note_message(sighting, (text_t){ tvb_get_ptr(message->tvb, 0, (int)size), size });
     if (sighting->request && !is_answer(sighting->request))
-        hear_answer(sighting->from, sighting->frame, sighting->request->frame);
+        backdate_to_request(sighting->from, sighting->frame, sighting->request->frame);
 }
 
 /* On the first pass notes who speaks and what answers what. Gives what is known. */
-static const sighting_t *follow_conversation(const message_t *message)
+static const sighting_t *sighting_for(const message_t *message)
 {
     packet_info *pinfo = message->pinfo;
     sighting_t *sighting = (sighting_t *)p_get_proto_data(wmem_file_scope(), pinfo, protocol, 0);
@@ -66,9 +66,9 @@ static const sighting_t *follow_conversation(const message_t *message)
         sighting->type = message->values.type;
         sighting->frame = pinfo->num;
         sighting->time = pinfo->abs_ts;
-        sighting->is_cut = message->trouble == CODE_CUT;
+        sighting->is_truncated = message->error == CODE_CUT;
         p_add_proto_data(wmem_file_scope(), pinfo, protocol, 0, sighting);
-        track(message, sighting);
+        learn_from_message(message, sighting);
     }
     return sighting;
 }
@@ -91,32 +91,32 @@ static void show_frame(const message_t *message, int field, const sighting_t *ot
         show_generated(message->exchange, proto_tree_add_uint(message->exchange, field, message->tvb, 0, 0, other->frame));
 }
 
-static const char *speaker_text(const message_t *message, const speaker_t *speaker)
+static const char *address_and_port(const message_t *message, const speaker_t *speaker)
 {
-    const place_t *place = &speaker->place;
-    const char *host = place->size == 4 || place->size == 16 ? address_text(message, (text_t){ place->ip, place->size }) : "";
-    return wmem_strdup_printf(message->pinfo->pool, "%s:%u", host, place->port);
+    const endpoint_t *endpoint = &speaker->endpoint;
+    const char *host = endpoint->size == 4 || endpoint->size == 16 ? address_text(message, (text_t){ endpoint->ip, endpoint->size }) : "";
+    return wmem_strdup_printf(message->pinfo->pool, "%s:%u", host, endpoint->port);
 }
 
 /* The name of one end of a message, or else its address and port. */
-static text_t end_text(const message_t *message, const speaker_t *speaker)
+static text_t name_or_address(const message_t *message, const speaker_t *speaker)
 {
     const text_t *name = name_at(speaker, message->pinfo->num);
     if (name)
         return *name;
-    const char *text = speaker_text(message, speaker);
+    const char *text = address_and_port(message, speaker);
     return (text_t){ (const uint8_t *)text, (unsigned)strlen(text) };
 }
 
-static const char *end_words(const message_t *message, const speaker_t *speaker)
+static const char *speaker_label(const message_t *message, const speaker_t *speaker)
 {
-    return printable(message, end_text(message, speaker));
+    return printable(message, name_or_address(message, speaker));
 }
 
 static void show_ends(const message_t *message, proto_tree *tree, const speaker_t *from, const speaker_t *to)
 {
-    show_hidden(message, tree, field_src, (const char *)end_text(message, from).bytes);
-    show_hidden(message, tree, field_dst, (const char *)end_text(message, to).bytes);
+    show_hidden(message, tree, field_src, (const char *)name_or_address(message, from).bytes);
+    show_hidden(message, tree, field_dst, (const char *)name_or_address(message, to).bytes);
 }
 
 static void show_exchange(const message_t *message, const sighting_t *sighting, const sighting_t *original)
@@ -145,7 +145,7 @@ static void show_exchange(const message_t *message, const sighting_t *sighting, 
     }
     if (!message->is_visible)
         return;
-    proto_item_append_text(tree, ": %s → %s", end_words(message, sighting->from), end_words(message, sighting->to));
+    proto_item_append_text(tree, ": %s → %s", speaker_label(message, sighting->from), speaker_label(message, sighting->to));
     if (has_frame(request))
         proto_item_append_text(tree, ", request in %u", request->frame);
     if (has_frame(response))
@@ -162,11 +162,11 @@ static const char *duration(const message_t *message, double seconds)
 
 /* Reports that a speaker has not answered as it should. `seconds`: those of a late answer, or 0. Its generation is old if it
  * has a successor, and has stopped sending. */
-static void report_answer(message_t *message, const sighting_t *sighting, code_t code, const speaker_t *speaker, double seconds)
+static void report_response_problem(message_t *message, const sighting_t *sighting, code_t code, const speaker_t *speaker, double seconds)
 {
     wmem_allocator_t *pool = message->pinfo->pool;
     const uint32_t frame = sighting->frame, since = sighting->silent_since;
-    const generation_t *generation = told_at(speaker->generations, frame);
+    const generation_t *generation = value_at(speaker->generations, frame);
     const char *more = NULL, *detail = NULL;
     if (seconds > 0) {
         more = duration(message, seconds);
@@ -178,21 +178,21 @@ static void report_answer(message_t *message, const sighting_t *sighting, code_t
         more = has_successor && generation->last_sent < (since ? since : frame) ? "old generation" : NULL;
         detail = since ? wmem_strdup_printf(pool, "since frame %u", since) : NULL;
     }
-    report_about(message, code, message->exchange, detail, end_words(message, speaker), more);
+    report_about(message, code, message->exchange, detail, speaker_label(message, speaker), more);
 }
 
 /* "[Refused: alice, cluster prod, by bob of cluster test]", as far as their Syns have told the clusters. */
-static void report_refusal(message_t *message, const sighting_t *sighting)
+static void report_rejection(message_t *message, const sighting_t *sighting)
 {
-    const text_t *refused = told_at(sighting->to->clusters, sighting->frame);
-    const text_t *refusing = told_at(sighting->from->clusters, sighting->frame);
+    const text_t *refused = value_at(sighting->to->clusters, sighting->frame);
+    const text_t *refusing = value_at(sighting->from->clusters, sighting->frame);
     wmem_strbuf_t *more = wmem_strbuf_new(message->pinfo->pool, "");
     if (refused)
         wmem_strbuf_append_printf(more, "cluster %s, ", printable(message, *refused));
-    wmem_strbuf_append_printf(more, "by %s", end_words(message, sighting->from));
+    wmem_strbuf_append_printf(more, "by %s", speaker_label(message, sighting->from));
     if (refusing)
         wmem_strbuf_append_printf(more, " of cluster %s", printable(message, *refusing));
-    report_about(message, CODE_BAD_CLUSTER, message->exchange, NULL, end_words(message, sighting->to), wmem_strbuf_get_str(more));
+    report_about(message, CODE_BAD_CLUSTER, message->exchange, NULL, speaker_label(message, sighting->to), wmem_strbuf_get_str(more));
 }
 
 static void report_events(message_t *message, const sighting_t *sighting, const sighting_t *original)
@@ -205,25 +205,25 @@ static void report_events(message_t *message, const sighting_t *sighting, const 
         report_about(message, CODE_RESTART, message->exchange, detail, name, NULL);
     }
     if (sighting->namesake && name_at(sighting->from, sighting->frame)) {
-        const char *more = wmem_strdup_printf(pinfo->pool, "also at %s", speaker_text(message, sighting->namesake->speaker));
-        report_about(message, CODE_SHARED_NODE_ID, message->exchange, NULL, end_words(message, sighting->from), more);
+        const char *more = wmem_strdup_printf(pinfo->pool, "also at %s", address_and_port(message, sighting->namesake->speaker));
+        report_about(message, CODE_SHARED_NODE_ID, message->exchange, NULL, speaker_label(message, sighting->from), more);
     }
     const double late = lateness(sighting->request, sighting);
     if (late > 0)
-        report_answer(message, sighting, CODE_LATE_RESPONSE, sighting->from, late);
+        report_response_problem(message, sighting, CODE_LATE_RESPONSE, sighting->from, late);
     if (sighting->type == BAD_CLUSTER)
-        report_refusal(message, sighting);
-    const code_t code = is_request(sighting) ? verdict(sighting, PINFO_FD_VISITED(pinfo)) : NO_TROUBLE;
-    if (code != NO_TROUBLE)
-        report_answer(message, sighting, code, sighting->to, lateness(sighting, sighting->response));
+        report_rejection(message, sighting);
+    const code_t code = is_request(sighting) ? verdict(sighting, PINFO_FD_VISITED(pinfo)) : NO_FINDING;
+    if (code != NO_FINDING)
+        report_response_problem(message, sighting, code, sighting->to, lateness(sighting, sighting->response));
     if (original)
         message->flags = wmem_strdup_printf(pinfo->pool, "%s[Copy of %u] ", message->flags, original->frame);
 }
 
-static void describe(message_t *message)
+static void describe_message(message_t *message)
 {
     packet_info *pinfo = message->pinfo;
-    const sighting_t *sighting = has_header(message) && !pinfo->flags.in_error_pkt ? follow_conversation(message) : NULL;
+    const sighting_t *sighting = has_header(message) && !pinfo->flags.in_error_pkt ? sighting_for(message) : NULL;
     const text_t *from = sighting ? name_at(sighting->from, pinfo->num) : NULL;
     const text_t *to = sighting ? name_at(sighting->to, pinfo->num) : NULL;
     const sighting_t *original = sighting ? original_of(sighting, PINFO_FD_VISITED(pinfo)) : NULL;
@@ -244,11 +244,11 @@ static void describe(message_t *message)
 }
 
 /* What there is to say of a message when it was read. */
-static void finish(message_t *message)
+static void finish_message(message_t *message)
 {
-    if (message->is_done)
+    if (message->is_valid)
         check_message(message);
-    if (message->trouble == NO_TROUBLE)
+    if (message->error == NO_FINDING)
         report_remarks(message);
-    describe(message);
+    describe_message(message);
 }

@@ -4,13 +4,13 @@
  */
 
 static dissector_handle_t handle;
-static range_t *home_ports; /* on these much else may be at home, too */
+static range_t *default_ports; /* on these much else may be at home, too */
 static range_t *ports;
 static range_t *registered_ports;
 static unsigned skip_bytes;
 
 /* The message in a datagram; NULL where nothing is behind what is to be passed over. */
-static tvbuff_t *unwrapped(tvbuff_t *tvb)
+static tvbuff_t *skip_prefix(tvbuff_t *tvb)
 {
     if (skip_bytes == 0)
         return tvb;
@@ -20,8 +20,8 @@ static tvbuff_t *unwrapped(tvbuff_t *tvb)
 /* On the usual ports those datagrams are ours that begin as a message. Who names ports means every datagram there. */
 static bool is_foreign(tvbuff_t *tvb, const packet_info *pinfo)
 {
-    return ranges_are_equal(ports, home_ports)
-        && (value_is_in_range(home_ports, pinfo->srcport) || value_is_in_range(home_ports, pinfo->destport))
+    return ranges_are_equal(ports, default_ports)
+        && (value_is_in_range(default_ports, pinfo->srcport) || value_is_in_range(default_ports, pinfo->destport))
         && !has_magic(tvb);
 }
 
@@ -31,14 +31,14 @@ static void read_message(message_t *message)
     const unsigned size = tvb_captured_length(message->tvb);
     const bool is_captured_short = tvb_reported_length(message->tvb) > size;
     /* an ICMP error quotes the start of what it is about; the first fragment is all there is where IP does not reassemble */
-    message->is_cut = is_captured_short || message->pinfo->flags.in_error_pkt || message->pinfo->fragmented;
+    message->is_truncated = is_captured_short || message->pinfo->flags.in_error_pkt || message->pinfo->fragmented;
     reader_t reader = {
         .message = message, .tvb = message->tvb, .stop = size, .tree = message->root,
-        .bytes = fenced(message, tvb_get_ptr(message->tvb, 0, (int)size), size),
+        .bytes = guarded_bytes(message, tvb_get_ptr(message->tvb, 0, (int)size), size),
     };
-    const bool is_whole = read_layers(&reader);
-    message->is_done = is_whole && message->trouble == NO_TROUBLE;
-    if (!is_whole) {
+    const bool succeeded = read_layers(&reader);
+    message->is_valid = succeeded && message->error == NO_FINDING;
+    if (!succeeded) {
         show_rest(&reader);
     } else if (reader.at < size) {
         proto_item *rest = show(&reader, field_trailing_data, reader.at, size - reader.at, ENC_NA);
@@ -46,13 +46,13 @@ static void read_message(message_t *message)
         const char *hint = is_repeated ? "; they look like another message, so Linux may have coalesced datagrams (GRO)" : "";
         remark(message, CODE_TRAILING_BYTES, rest, "bytes: %u%s", size - reader.at, hint);
     }
-    if (is_captured_short && message->trouble != CODE_CUT)
+    if (is_captured_short && message->error != CODE_CUT)
         report(message, CODE_CUT, NULL, wmem_strdup_printf(message->pinfo->pool, "%u bytes were captured", size));
 }
 
 static int dissect(tvbuff_t *tvb, packet_info *pinfo, proto_tree *tree, void *data _U_)
 {
-    tvbuff_t *inside = unwrapped(tvb);
+    tvbuff_t *inside = skip_prefix(tvb);
     if (inside && !has_magic(inside) && show_older_release(inside, pinfo, tree))
         return (int)tvb_captured_length(tvb);
     if (!inside || is_foreign(inside, pinfo))
@@ -60,22 +60,22 @@ static int dissect(tvbuff_t *tvb, packet_info *pinfo, proto_tree *tree, void *da
     has_message = true;
     col_set_str(pinfo->cinfo, COL_PROTOCOL, PROTOCOL_NAME);
     message_t message = {
-        .pinfo = pinfo, .tvb = inside, .parent = tree, .trouble = NO_TROUBLE, .budget = tree_items, .flags = "",
+        .pinfo = pinfo, .tvb = inside, .parent = tree, .error = NO_FINDING, .budget = tree_items, .flags = "",
         .values = { .version = UINT64_MAX, .type = UINT64_MAX }, /* not read yet */
     };
     message.last_remark = &message.remarks;
     message.root = proto_item_add_subtree(proto_tree_add_item(tree, protocol, inside, 0, -1, ENC_NA), branch_protocol);
     message.is_visible = tree && PTREE_DATA(tree)->visible;
     read_message(&message);
-    finish(&message);
+    finish_message(&message);
     return (int)tvb_captured_length(tvb);
 }
 
 /* On any other port a message is known by its header, every value of which must be one that nodes know. The conversation
  * then stays with this dissector. */
-static truth_t dissect_if_known(tvbuff_t *tvb, packet_info *pinfo, proto_tree *tree, void *data)
+static ws_bool_t dissect_heuristic(tvbuff_t *tvb, packet_info *pinfo, proto_tree *tree, void *data)
 {
-    tvbuff_t *inside = unwrapped(tvb);
+    tvbuff_t *inside = skip_prefix(tvb);
     if (!inside || !looks_like_message(inside))
         return false;
     conversation_set_dissector(find_or_create_conversation(pinfo), handle);
@@ -97,7 +97,7 @@ static void register_ports(void)
 static void register_preferences(void)
 {
     module_t *preferences = prefs_register_protocol(protocol, register_ports);
-    range_convert_str(wmem_epan_scope(), &home_ports, DEFAULT_PORTS, 65535);
+    range_convert_str(wmem_epan_scope(), &default_ports, DEFAULT_PORTS, 65535);
     range_convert_str(wmem_epan_scope(), &ports, DEFAULT_PORTS, 65535);
     prefs_register_range_preference(preferences, "ports", "UDP ports", "@PORTS_MEANING@", &ports, 65535);
     prefs_register_uint_preference(preferences, "skip_bytes", "Bytes to skip", "@SKIP_BYTES_MEANING@", 10, &skip_bytes);
@@ -111,7 +111,7 @@ static void register_preferences(void)
 }
 
 /* Before each first pass. Wireshark does not report a preference that goes back to its default with the profile. */
-static void begin(void)
+static void start_capture(void)
 {
     register_ports();
     forget_conversations();
@@ -125,7 +125,7 @@ static void register_protocol(void)
     expert_register_field_array(expert_register_protocol(protocol), EXPERTS, array_length(EXPERTS));
     handle = register_dissector(PROTOCOL_FILTER, dissect, protocol);
     register_preferences();
-    register_init_routine(begin);
+    register_init_routine(start_capture);
     const int fragments = proto_register_protocol("@FRAGMENTS_TITLE@", PROTOCOL_NAME "_FRAGMENTS", PROTOCOL_FILTER "_fragments");
     register_postdissector(create_dissector_handle(dissect_fragment, fragments));
 }
@@ -134,7 +134,7 @@ static void register_handoff(void)
 {
     register_ports();
     heur_dissector_add(
-        "udp", dissect_if_known, PROTOCOL_NAME " over UDP", PROTOCOL_FILTER "_udp", protocol, HEURISTIC_ENABLE);
+        "udp", dissect_heuristic, PROTOCOL_NAME " over UDP", PROTOCOL_FILTER "_udp", protocol, HEURISTIC_ENABLE);
 }
 
 /* What Wireshark asks a plugin for. */

@@ -30,20 +30,20 @@ def written(tables: Tables) -> dict[str, str]:
     bodies = (f"[{value}] = {_table_name(layer)}," for value, layer in tables.bodies.items())
     return {
         "NAMES": "\n".join(
-            f"static const value_string NAMES_{key}[] = {_values([*sorted(names.items()), (0, None)])};"
+            f"static const value_string NAMES_{key}[] = {_literal([*sorted(names.items()), (0, None)])};"
             for key, names in tables.names.items()
         ),
-        "FIELDS": " \\\n".join(f"    FIELD({key}, {_registered(shown)})" for key, shown in tables.shown.items()),
+        "FIELDS": " \\\n".join(f"    FIELD({key}, {_registration(shown)})" for key, shown in tables.shown.items()),
         "BRANCHES": " ".join(f"BRANCH({key})" for key, shown in tables.shown.items() if shown.form == "none"),
         "KIND_IDS": ", ".join(constant("KIND", tables.key(layer)) for layer in tables.items),
         "LIST_IDS": ", ".join(constant("LIST", name) for name in lists),
-        "ITEMS": "\n".join(f"{_structure(tables, [layer])} {tables.key(layer)}_t;" for layer in tables.items),
+        "ITEMS": "\n".join(f"{_struct(tables, [layer])} {tables.key(layer)}_t;" for layer in tables.items),
         "ITEM": " ".join(f"{key}_t {key};" for key in map(tables.key, tables.items)),
-        "VALUES": _structure(tables, tables.messages),
-        "LAYERS": "\n".join(_fields(tables, layer) for layer in (*tables.items, *tables.bodies.values())),
-        "HEADER": _fields(tables, tables.root),
-        "KINDS": "\n".join(f"    {_kind(tables, layer)}," for layer in tables.items),
-        "LISTS": "\n".join(f"    {_list(tables, row)}," for row in lists.values()),
+        "VALUES": _struct(tables, tables.messages),
+        "LAYERS": "\n".join(_field_array(tables, layer) for layer in (*tables.items, *tables.bodies.values())),
+        "HEADER": _field_array(tables, tables.root),
+        "KINDS": "\n".join(f"    {_kind_initializer(tables, layer)}," for layer in tables.items),
+        "LISTS": "\n".join(f"    {_list_initializer(tables, row)}," for row in lists.values()),
         "BODIES": " ".join(bodies),
         "SINCE": " ".join(f"[{value}] = {tables.since(layer)}," for value, layer in tables.bodies.items()),
     }
@@ -54,26 +54,26 @@ def constant(prefix: str, name: str) -> str:
     return f"{prefix}_{name}".replace("-", "_").upper()
 
 
-def _values(value: object) -> str:
+def _literal(value: object) -> str:
     """Return a Python value as an expression of C."""
     if isinstance(value, (list, tuple)):
-        return f"{{ {', '.join(map(_values, value))} }}"
+        return f"{{ {', '.join(map(_literal, value))} }}"
     if value is None:
         return "NULL"
     return json.dumps(value, ensure_ascii=False)
 
 
-def _registered(shown: ShownField) -> str:
+def _registration(shown: ShownField) -> str:
     """Return the arguments with which the C dissector registers the field ``shown`` in Wireshark."""
     names = f"VALS(NAMES_{shown.names})" if shown.names else "NULL"
     number = f"FT_{shown.form.upper()}, BASE_{'HEX' if shown.is_hexadecimal else 'DEC'}, {names}"
     if shown.counts_bytes:
         number = f"FT_{shown.form.upper()}, BASE_DEC | BASE_UNIT_STRING, &BYTES_UNIT"
-    form, meaning = FORMS.get(shown.form, number), _values(shown.meaning or None)
-    return f"{_values(shown.label)}, {_values(shown.name)}, {form}, {meaning}"
+    form, meaning = FORMS.get(shown.form, number), _literal(shown.meaning or None)
+    return f"{_literal(shown.label)}, {_literal(shown.name)}, {form}, {meaning}"
 
 
-def _structure(tables: Tables, layers: Iterable[Layer]) -> str:
+def _struct(tables: Tables, layers: Iterable[Layer]) -> str:
     """Return the C structure that stores the values of all fields of ``layers``, except lists."""
     rows = [row for layer in layers for row in tables.rows(layer) if row["kind"] not in LISTS]
     members = {row["name"]: "uint64_t" if row["kind"] in NUMBERS else "text_t" for row in rows}
@@ -84,20 +84,20 @@ def _table_name(layer: Layer) -> str:
     return constant("FIELDS_OF", snake_case(layer.__name__))
 
 
-def _fields(tables: Tables, layer: Layer) -> str:
+def _field_array(tables: Tables, layer: Layer) -> str:
     """Return the C array that describes the fields of a layer."""
     values = f"{tables.key(layer) or 'values'}_t"
-    rows = [f"    {{ {_field(row, values)} }}," for row in tables.rows(layer)]
+    rows = [f"    {{ {_field_initializer(row, values)} }}," for row in tables.rows(layer)]
     return "\n".join([f"static const field_t {_table_name(layer)}[] = {{", *rows, "    { .name = NULL },", "};"])
 
 
-def _field(row: Row, values: str) -> str:
+def _field_initializer(row: Row, values: str) -> str:
     """Return the C initializer for the field that ``row`` describes. ``values``: the C structure for field values."""
     kind, key = row["kind"], row["key"]
     members = {"kind": kind.upper(), "field": f"&field_{key}"}
     for name in ("name", "size", "breaks", "expected", "room", "repeated", "last", "compressed"):
         if name in row:
-            members[name] = _values(row[name])
+            members[name] = _literal(row[name])
     for name in ("refused_as", "short_as"):
         if name in row:
             members[name] = constant("CODE", row[name])
@@ -110,7 +110,7 @@ def _field(row: Row, values: str) -> str:
     places = {"size_from": (values, row.get("size_from"))}
     if kind in LISTS:
         members["list"] = constant("LIST", row["name"])
-        members["is_counted"] = _values("size_from" in row)
+        members["is_counted"] = _literal("size_from" in row)
     else:
         places["value"] = (values, row["name"])
     if kind == "blocks":
@@ -121,28 +121,28 @@ def _field(row: Row, values: str) -> str:
         if presence in row:
             other, equals = row[presence]
             of_message = other == "version"
-            members |= {"presence": presence.upper(), "equals": _values(equals), "of_message": _values(of_message)}
+            members |= {"presence": presence.upper(), "equals": _literal(equals), "of_message": _literal(of_message)}
             places["other"] = ("values_t" if of_message else values, other)
     members |= {name: f"offsetof({of}, {field})" for name, (of, field) in places.items() if field}
     return ", ".join(f".{name} = {value}" for name, value in members.items())
 
 
-def _pointers(keys: Sequence[str]) -> str:
+def _field_pointers(keys: Sequence[str]) -> str:
     """Return a C array of pointers to the fields with these keys, with NULL at its end."""
     return f"(int *const[]){{ {', '.join([*(f'&field_{key}' for key in keys), 'NULL'])} }}" if keys else "NULL"
 
 
-def _kind(tables: Tables, layer: Layer) -> str:
+def _kind_initializer(tables: Tables, layer: Layer) -> str:
     """Return the C text that describes one kind of list item. ``layer``: the layer of such items."""
     facts = tables.facts(layer)
-    key, name, fields = facts["key"], _values(facts["name"]), _table_name(layer)
-    lists = f"{_pointers(facts['section_fields'])}, {_pointers(facts.get('opens', []))}"
-    forms = ", ".join(_summary(tables, layer, form) for form in facts["summaries"])
-    words = f"(const summary_t[]){{ {forms} }}, {_values(facts['noun'] or None)}, {facts['since']}"
+    key, name, fields = facts["key"], _literal(facts["name"]), _table_name(layer)
+    lists = f"{_field_pointers(facts['section_fields'])}, {_field_pointers(facts.get('opens', []))}"
+    forms = ", ".join(_summary_initializer(tables, layer, form) for form in facts["summaries"])
+    words = f"(const summary_t[]){{ {forms} }}, {_literal(facts['noun'] or None)}, {facts['since']}"
     return f"{{ {name}, &field_{key}, &branch_{key}, {fields}, {len(facts['shows'])}, {lists}, {words} }}"
 
 
-def _summary(tables: Tables, layer: Layer, form: Row) -> str:
+def _summary_initializer(tables: Tables, layer: Layer, form: Row) -> str:
     """Return the C initializer for one form of an item's line. ``form``: from ``Tables.summaries``."""
     names = [field.name for field in tables.fields(layer)]
 
@@ -150,12 +150,12 @@ def _summary(tables: Tables, layer: Layer, form: Row) -> str:
         return f"&{_table_name(layer)}[{names.index(name)}]" if name else "NULL"
 
     pairs = zip(form["texts"], [*form["fields"], None], strict=True)
-    parts = ", ".join(f"{{ {_values(text)}, {pointer(name)} }}" for text, name in pairs)
+    parts = ", ".join(f"{{ {_literal(text)}, {pointer(name)} }}" for text, name in pairs)
     name, equals = form.get("when", (None, 0))
     return f"{{ {pointer(name)}, {equals}, (const summary_part_t[]){{ {parts} }} }}"
 
 
-def _list(tables: Tables, row: Row) -> str:
+def _list_initializer(tables: Tables, row: Row) -> str:
     """Return the C initializer for a list and the kinds of its items. ``row``: describes the field with the list."""
     key, by_tag = row["key"], row.get("by_tag", {})
     held = {row["only"]} if "only" in row else set(by_tag.values())
@@ -163,5 +163,5 @@ def _list(tables: Tables, row: Row) -> str:
     only = constant("KIND", row.get("only", "count"))
     kinds = ", ".join(constant("KIND", by_tag.get(tag, "count")) for tag in range(max(by_tag, default=-1) + 1))
     tags = f"(const kind_id_t[]){{ {kinds} }}, {max(by_tag) + 1}" if by_tag else "NULL, 0"
-    code = constant("CODE", row["refused_as"]) if "refused_as" in row else "NO_TROUBLE"
-    return f"{{ {_values(row['name'])}, &field_{key}, &branch_{key}, {_pointers(shows)}, {only}, {tags}, {code} }}"
+    code = constant("CODE", row["refused_as"]) if "refused_as" in row else "NO_FINDING"
+    return f"{{ {_literal(row['name'])}, &field_{key}, &branch_{key}, {_field_pointers(shows)}, {only}, {tags}, {code} }}"

@@ -46,8 +46,8 @@ static inline bool read_field(reader_t *reader, const field_t *field, void *valu
     case BLOCKS:
         return read_blocks(reader, field);
     case ITEMS:
-        if (reader->message->held[field->list].is_there)
-            return read_held(reader, field->list);
+        if (reader->message->streams[field->list].is_present)
+            return read_stream_items(reader, field->list);
         return read_items(reader, field->list, field->is_counted ? size : ALL_ITEMS);
     }
     return true;
@@ -57,8 +57,8 @@ static bool read_fields(reader_t *reader, const field_t *field, void *values)
 {
     for (; field->name; field++) {
         if (field->presence != ALWAYS) {
-            void *around = field->of_message ? &reader->message->values : values;
-            if ((*number_at(around, field->other) == field->equals) != (field->presence == ONLY_IF))
+            void *owner = field->of_message ? &reader->message->values : values;
+            if ((*number_at(owner, field->other) == field->equals) != (field->presence == ONLY_IF))
                 continue;
         }
         TRY(read_field(reader, field, values));
@@ -67,7 +67,7 @@ static bool read_fields(reader_t *reader, const field_t *field, void *values)
 }
 
 /* An item says whose it is. */
-static void tell_section(const reader_t *reader, int *const *fields)
+static void show_section_fields(const reader_t *reader, int *const *fields)
 {
     const section_t *section = &reader->message->section;
     for (unsigned index = 0; fields[index]; index++) {
@@ -100,9 +100,9 @@ static void keep_repeated(reader_t *reader, const field_t *field, item_t *item)
 /* An IP address as it is written before a port: 10.0.0.1 or [::1]. */
 static const char *address_text(const message_t *message, text_t ip)
 {
-    address made;
-    set_address(&made, ip.size == 4 ? AT_IPv4 : AT_IPv6, (int)ip.size, ip.bytes);
-    const char *text = address_to_str(message->pinfo->pool, &made);
+    address ip_address;
+    set_address(&ip_address, ip.size == 4 ? AT_IPv4 : AT_IPv6, (int)ip.size, ip.bytes);
+    const char *text = address_to_str(message->pinfo->pool, &ip_address);
     return ip.size == 4 ? text : wmem_strdup_printf(message->pinfo->pool, "[%s]", text);
 }
 
@@ -131,16 +131,16 @@ static bool read_item_fields(reader_t *reader, kind_id_t id, item_t *item)
 {
     message_t *message = reader->message;
     const kind_t *kind = &KINDS[id];
-    const unsigned start = reader->at, refusals = message->refusals;
+    const unsigned start = reader->at, error_count = message->error_count;
     memset(item, 0, sizeof *item);
-    if (kind->tells && reader->tree && message->section.is_told)
-        tell_section(reader, kind->tells);
+    if (kind->section_fields && reader->tree && message->section.is_repeating)
+        show_section_fields(reader, kind->section_fields);
     TRY(read_fields(reader, kind->fields, item));
     if (reader->tree && message->is_visible)
         show_summary(reader, kind, item);
     if (kind->opens && open_section(reader, start, id))
         keep_repeated(reader, kind->fields, item);
-    if (refusals == message->refusals)
+    if (error_count == message->error_count)
         check_item(reader, start, id, item);
     return true;
 }
@@ -151,13 +151,13 @@ static bool read_layers(reader_t *reader)
     message_t *message = reader->message;
     TRY(read_fields(reader, FIELDS_OF_CHITCHAT, &message->values));
     const unsigned type = (unsigned)message->values.type;
-    if (message->trouble == NO_TROUBLE && type < array_length(SINCE) && message->values.version < SINCE[type])
-        refuse(message, CODE_BAD_TYPE, reader->tree, "type %u needs version %u", type, SINCE[type]);
-    if (message->trouble == NO_TROUBLE && !message->pinfo->flags.in_error_pkt) {
+    if (message->error == NO_FINDING && type < array_length(SINCE) && message->values.version < SINCE[type])
+        report_error(message, CODE_BAD_TYPE, reader->tree, "type %u needs version %u", type, SINCE[type]);
+    if (message->error == NO_FINDING && !message->pinfo->flags.in_error_pkt) {
         message->exchange = proto_item_add_subtree(show(reader, field_exchange, 0, 0, ENC_NA), branch_exchange);
         show_generated(message->root, message->exchange);
     }
-    if (message->trouble != NO_TROUBLE)
+    if (message->error != NO_FINDING)
         show_rest(reader);
     else if (type < array_length(BODIES) && BODIES[type])
         return read_fields(reader, BODIES[type], &message->values);

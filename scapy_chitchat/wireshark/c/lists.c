@@ -5,7 +5,7 @@
 
 static unsigned tree_items = @TREE_ITEMS@; /* a preference */
 
-static const char *digest_words(const message_t *message); /* checks.c */
+static const char *describe_digest(const message_t *message); /* checks.c */
 
 /* Whether any of these fields is going to be looked at: then the tree must have them. */
 static bool is_wanted(const message_t *message, int *const *fields)
@@ -37,13 +37,13 @@ static bool open_section(reader_t *reader, unsigned start, kind_id_t kind)
 {
     if (!reader->tree)
         return false;
-    const bool is_told = is_wanted(reader->message, KINDS[kind].opens);
-    reader->message->section = (section_t){ .tree = reader->tree, .start = start, .is_told = is_told };
-    return is_told;
+    const bool is_repeating = is_wanted(reader->message, KINDS[kind].opens);
+    reader->message->section = (section_t){ .tree = reader->tree, .start = start, .is_repeating = is_repeating };
+    return is_repeating;
 }
 
 /* "10 nodes, 57 keys": the items of a list by kind. `before`: earlier counts, to count only the items of one section. */
-static const char *count_words(const message_t *message, list_id_t id, const unsigned *before)
+static const char *describe_counts(const message_t *message, list_id_t id, const unsigned *before)
 {
     const list_t *list = &LISTS[id];
     wmem_strbuf_t *line = wmem_strbuf_new(message->pinfo->pool, "");
@@ -62,7 +62,7 @@ static void close_section(reader_t *reader, proto_tree *tree, list_id_t list)
     section_t *section = &reader->message->section;
     reader->tree = tree;
     if (section->tree && reader->message->is_visible)
-        proto_item_append_text(section->tree, ", %s%s", count_words(reader->message, list, section->before),
+        proto_item_append_text(section->tree, ", %s%s", describe_counts(reader->message, list, section->before),
                                section->flag ? section->flag : "");
     close_branch(reader, section->tree, section->start);
     *section = (section_t){ 0 };
@@ -85,15 +85,15 @@ static bool read_item(reader_t *reader, kind_id_t id, item_t *item)
     const unsigned start = reader->at;
     proto_tree *branch = tree ? open_branch(reader, *kind->field, *kind->branch) : NULL;
     reader->tree = branch;
-    const bool is_whole = read_item_fields(reader, id, item);
+    const bool succeeded = read_item_fields(reader, id, item);
     reader->tree = tree;
     reader->message->last_item = branch;
     close_branch(reader, branch, start);
     if (reader->at == start && branch != tree)
         proto_item_set_hidden(branch);
-    if (!is_whole)
+    if (!succeeded)
         show_rest(reader);
-    return is_whole;
+    return succeeded;
 }
 
 /* The kind of the item that starts here, or KIND_COUNT. */
@@ -102,7 +102,7 @@ static kind_id_t kind_at(reader_t *reader, const list_t *list)
     if (list->only != KIND_COUNT)
         return list->only;
     if (reader->at == reader->stop) {
-        break_off_short(reader, CODE_FIELD_SHORT, "tag", 1);
+        report_too_short(reader, CODE_FIELD_SHORT, "tag", 1);
         return KIND_COUNT;
     }
     const unsigned tag = reader->bytes[reader->at];
@@ -110,28 +110,28 @@ static kind_id_t kind_at(reader_t *reader, const list_t *list)
         const unsigned since = KINDS[list->by_tag[tag]].since;
         if (reader->message->values.version >= since)
             return list->by_tag[tag];
-        refuse(reader->message, list->refused_as, reader->tree, "tag %u needs version %u%s", tag, since,
-               where(reader, reader->at));
+        report_error(reader->message, list->refused_as, reader->tree, "tag %u needs version %u%s", tag, since,
+               stream_position(reader, reader->at));
         return KIND_COUNT;
     }
     wmem_strbuf_t *known = wmem_strbuf_new(reader->message->pinfo->pool, "");
-    for (unsigned each = 0; each < list->tags; each++) {
-        if (list->by_tag[each] != KIND_COUNT)
-            wmem_strbuf_append_printf(known, "%s%u (%s)", wmem_strbuf_get_len(known) ? ", " : "", each,
-                                      KINDS[list->by_tag[each]].name);
+    for (unsigned other_tag = 0; other_tag < list->tags; other_tag++) {
+        if (list->by_tag[other_tag] != KIND_COUNT)
+            wmem_strbuf_append_printf(known, "%s%u (%s)", wmem_strbuf_get_len(known) ? ", " : "", other_tag,
+                                      KINDS[list->by_tag[other_tag]].name);
     }
-    refuse(reader->message, list->refused_as, reader->tree, "tag %u; expected one of %s%s", tag,
-           wmem_strbuf_get_str(known), where(reader, reader->at));
+    report_error(reader->message, list->refused_as, reader->tree, "tag %u; expected one of %s%s", tag,
+           wmem_strbuf_get_str(known), stream_position(reader, reader->at));
     return KIND_COUNT;
 }
 
 /* Whether nothing more is to be shown of a message that has used up its budget. All items count, shown or not, so that each
  * pass has the same finding. A filter asks for few of them, and so may go further. */
-static bool is_full(message_t *message, proto_tree *branch)
+static bool handle_tree_limit(message_t *message, proto_tree *branch)
 {
-    if (message->is_crowded)
+    if (message->is_over_limit)
         return true;
-    message->is_crowded = true;
+    message->is_over_limit = true;
     report(message, CODE_TREE_LIMIT, branch, wmem_strdup_printf(message->pinfo->pool, "more than %u items", tree_items));
     if (!message->is_visible)
         message->budget = (int64_t)tree_items * @MORE_FOR_FILTERS@;
@@ -139,7 +139,7 @@ static bool is_full(message_t *message, proto_tree *branch)
 }
 
 /* Reads `count` items, or items to the end where it is ALL_ITEMS. */
-static bool read_items_within(reader_t *reader, list_id_t list, uint64_t count)
+static bool read_each_item(reader_t *reader, list_id_t list, uint64_t count)
 {
     message_t *message = reader->message;
     proto_tree *branch = reader->tree;
@@ -159,7 +159,7 @@ static bool read_items_within(reader_t *reader, list_id_t list, uint64_t count)
         }
         message->counts[list][kind]++;
         message->budget -= KINDS[kind].leaves;
-        if (message->budget < 0 && is_full(message, branch) && reader->tree) {
+        if (message->budget < 0 && handle_tree_limit(message, branch) && reader->tree) {
             close_section(reader, branch, list);
             reader->tree = NULL;
         }
@@ -177,31 +177,31 @@ static bool read_items(reader_t *reader, list_id_t list, uint64_t count)
     if (tree && is_wanted(message, LISTS[list].fields))
         branch = open_branch(reader, *LISTS[list].field, *LISTS[list].branch);
     message->was_read[list] = true;
-    const section_t around = message->section;
+    const section_t outer_section = message->section;
     message->section = (section_t){ 0 };
     reader->tree = branch;
-    const bool is_whole = read_items_within(reader, list, count);
+    const bool succeeded = read_each_item(reader, list, count);
     close_section(reader, branch, list);
-    message->section = around;
+    message->section = outer_section;
     reader->tree = tree;
     close_branch(reader, branch, start);
-    const char *words = branch && message->is_visible ? count_words(message, list, NULL) : "";
+    const char *words = branch && message->is_visible ? describe_counts(message, list, NULL) : "";
     if (*words)
-        proto_item_append_text(branch, " (%s)", list == LIST_DIGEST ? digest_words(message) : words);
-    message->was_read_whole[list] = is_whole;
+        proto_item_append_text(branch, " (%s)", list == LIST_DIGEST ? describe_digest(message) : words);
+    message->was_read_completely[list] = succeeded;
     if (!reader->stream)
         message->ends[list] = reader->at;
-    return is_whole;
+    return succeeded;
 }
 
-/* Whether all items of a list were read, so that counted() is their number. */
+/* Whether all items of a list were read, so that item_count() is their number. */
 static bool is_complete(const message_t *message, list_id_t list)
 {
-    return message->was_read_whole[list];
+    return message->was_read_completely[list];
 }
 
 /* How many items of a list were read. */
-static unsigned counted(const message_t *message, list_id_t list)
+static unsigned item_count(const message_t *message, list_id_t list)
 {
     unsigned sum = 0;
     for (int kind = 0; kind < KIND_COUNT; kind++)

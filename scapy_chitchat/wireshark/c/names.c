@@ -48,22 +48,22 @@ typedef struct {
 } digest_t;
 
 /* A history: a value from a frame on, and what was before. */
-typedef struct told {
-    struct told *before;
+typedef struct history {
+    struct history *before;
     uint32_t frame;
     const void *value;
-} told_t;
+} history_t;
 
 typedef struct {
     uint8_t ip[16];
     uint32_t size;
     uint32_t port;
-} place_t;
+} endpoint_t;
 
 struct speaker {
-    place_t place;
+    endpoint_t endpoint;
     generation_t *generation;
-    told_t *generations, *clusters;
+    history_t *generations, *clusters;
     const generation_t *sender, *sender_before; /* the last two that have sent from here, or NULL */
     bool is_shared; /* by two that send in turn */
     bool has_spoken, is_mentioned;
@@ -101,20 +101,20 @@ static gboolean is_same_identity(const void *left, const void *right)
         && is_same_text(one->node_id, other->node_id);
 }
 
-static unsigned hash_place(const void *place)
+static unsigned hash_endpoint(const void *place)
 {
-    return wmem_strong_hash((const uint8_t *)place, sizeof(place_t));
+    return wmem_strong_hash((const uint8_t *)place, sizeof(endpoint_t));
 }
 
-static gboolean is_same_place(const void *left, const void *right)
+static gboolean is_same_endpoint(const void *left, const void *right)
 {
-    return memcmp(left, right, sizeof(place_t)) == 0;
+    return memcmp(left, right, sizeof(endpoint_t)) == 0;
 }
 
 static void forget_names(void)
 {
     generations = wmem_map_new(wmem_file_scope(), hash_identity, is_same_identity);
-    speakers = wmem_map_new(wmem_file_scope(), hash_place, is_same_place);
+    speakers = wmem_map_new(wmem_file_scope(), hash_endpoint, is_same_endpoint);
     nodes = wmem_map_new(wmem_file_scope(), hash_identity, is_same_identity);
     bytes_kept = 0;
 }
@@ -122,14 +122,14 @@ static void forget_names(void)
 /* Who speaks at an address. */
 static speaker_t *speaker_at(const uint8_t *ip, unsigned size, unsigned port)
 {
-    place_t place = { .size = MIN(size, sizeof place.ip), .port = port };
-    if (place.size > 0)
-        memcpy(place.ip, ip, place.size);
-    speaker_t *speaker = (speaker_t *)wmem_map_lookup(speakers, &place);
+    endpoint_t endpoint = { .size = MIN(size, sizeof endpoint.ip), .port = port };
+    if (endpoint.size > 0)
+        memcpy(endpoint.ip, ip, endpoint.size);
+    speaker_t *speaker = (speaker_t *)wmem_map_lookup(speakers, &endpoint);
     if (!speaker) {
         speaker = wmem_new0(wmem_file_scope(), speaker_t);
-        speaker->place = place;
-        wmem_map_insert(speakers, &speaker->place, speaker);
+        speaker->endpoint = endpoint;
+        wmem_map_insert(speakers, &speaker->endpoint, speaker);
     }
     return speaker;
 }
@@ -140,43 +140,43 @@ static speaker_t *speaker_of(const address *address, uint32_t port)
 }
 
 /* A copy that stays, with a NUL behind it. */
-static text_t kept(text_t text)
+static text_t keep_text(text_t text)
 {
     uint8_t *bytes = (uint8_t *)wmem_alloc0(wmem_file_scope(), text.size + 1);
     return (text_t){ (const uint8_t *)memcpy(bytes, text.bytes, text.size), text.size };
 }
 
-static void tell(told_t **history, const void *value, uint32_t frame)
+static void record_value(history_t **history, const void *value, uint32_t frame)
 {
     if (*history && (*history)->frame >= frame)
         (*history)->value = value;
     if (*history && (*history)->value == value)
         return;
-    told_t *told = wmem_new(wmem_file_scope(), told_t);
-    *told = (told_t){ *history, frame, value };
-    *history = told;
+    history_t *history = wmem_new(wmem_file_scope(), history_t);
+    *history = (history_t){ *history, frame, value };
+    *history = history;
 }
 
 /* The value at the time of a frame, or NULL; one that was not known yet is taken from later. */
-static const void *told_at(const told_t *told, uint32_t frame)
+static const void *value_at(const history_t *history, uint32_t frame)
 {
-    while (told && told->before && told->frame > frame)
-        told = told->before;
-    return told ? told->value : NULL;
+    while (history && history->before && history->frame > frame)
+        history = history->before;
+    return history ? history->value : NULL;
 }
 
 static const text_t *name_at(const speaker_t *speaker, uint32_t frame)
 {
-    const generation_t *generation = told_at(speaker->generations, frame);
+    const generation_t *generation = value_at(speaker->generations, frame);
     return generation ? &generation->identity.node_id : NULL;
 }
 
-static void tell_cluster(speaker_t *speaker, text_t cluster, uint32_t frame)
+static void set_cluster(speaker_t *speaker, text_t cluster, uint32_t frame)
 {
     if (speaker->clusters && speaker->clusters->value && is_same_text(*(const text_t *)speaker->clusters->value, cluster))
         return;
-    const text_t copy = kept(cluster);
-    tell(&speaker->clusters, wmem_memdup(wmem_file_scope(), &copy, sizeof copy), frame);
+    const text_t copy = keep_text(cluster);
+    record_value(&speaker->clusters, wmem_memdup(wmem_file_scope(), &copy, sizeof copy), frame);
 }
 
 /* Notes that a message mentions an address. That measures for how long no node is known there. */
@@ -193,16 +193,16 @@ static void note_mention(speaker_t *speaker, const message_t *message)
 /* Whether the first node at an address appears only after a frame, and was missing no longer than a start takes. */
 static bool starts_after(const speaker_t *speaker, uint32_t frame)
 {
-    const told_t *told = speaker->generations;
-    while (told && told->before)
-        told = told->before;
-    return told && told->frame > frame && speaker->unknown_until - speaker->unknown_since <= @LONGEST_START@;
+    const history_t *history = speaker->generations;
+    while (history && history->before)
+        history = history->before;
+    return history && history->frame > frame && speaker->unknown_until - speaker->unknown_since <= @LONGEST_START@;
 }
 
 static void name_speaker(speaker_t *speaker, generation_t *generation, uint32_t frame)
 {
     speaker->generation = generation;
-    tell(&speaker->generations, generation, frame);
+    record_value(&speaker->generations, generation, frame);
 }
 
 static bool is_younger(const generation_t *generation, const generation_t *other)
@@ -240,19 +240,19 @@ static void hear_of(generation_t *generation, speaker_t *speaker, const message_
 }
 
 /* Rule 3: a speaker refuses the Syn of another. Its owner keeps the address only if that is of a different cluster. */
-static void hear_refusal(speaker_t *speaker, const speaker_t *refused, uint32_t frame)
+static void note_rejection(speaker_t *speaker, const speaker_t *refused, uint32_t frame)
 {
-    const text_t *cluster = told_at(speaker->clusters, frame), *refused_cluster = told_at(refused->clusters, frame);
+    const text_t *cluster = value_at(speaker->clusters, frame), *refused_cluster = value_at(refused->clusters, frame);
     if (!cluster && speaker->generation)
         cluster = speaker->generation->cluster;
     if (!cluster || (refused_cluster && is_same_text(*cluster, *refused_cluster))) {
         disown(speaker, frame);
-        tell(&speaker->clusters, NULL, frame);
+        record_value(&speaker->clusters, NULL, frame);
     }
 }
 
 /* Rule 4: a speaker answers in `frame` the request in `asked_in`. */
-static void hear_answer(speaker_t *speaker, uint32_t frame, uint32_t asked_in)
+static void backdate_to_request(speaker_t *speaker, uint32_t frame, uint32_t asked_in)
 {
     if (speaker->generations && speaker->generations->frame > asked_in)
         speaker->generations->frame = asked_in;
@@ -277,7 +277,7 @@ static void drop_digest(const digest_t *digest)
 }
 
 /* The generation of a node that an entry of a digest is about. */
-static generation_t *meet_generation(const message_t *message, const identity_t *identity)
+static generation_t *intern_generation(const message_t *message, const identity_t *identity)
 {
     generation_t *generation = (generation_t *)wmem_map_lookup(generations, identity);
     if (generation || bytes_kept > MAX_KEPT)
@@ -285,9 +285,9 @@ static generation_t *meet_generation(const message_t *message, const identity_t 
     bytes_kept += sizeof(generation_t) + sizeof(speaker_t) + identity->node_id.size;
     generation = wmem_new0(wmem_file_scope(), generation_t);
     generation->identity = *identity;
-    generation->identity.node_id = kept(identity->node_id);
+    generation->identity.node_id = keep_text(identity->node_id);
     generation->speaker = speaker_at(identity->ip.bytes, identity->ip.size, (unsigned)identity->port);
-    generation->identity.ip.bytes = generation->speaker->place.ip;
+    generation->identity.ip.bytes = generation->speaker->endpoint.ip;
     wmem_map_insert(generations, &generation->identity, generation);
     hear_of(generation, generation->speaker, message);
     return generation;
@@ -304,7 +304,7 @@ static wmem_map_t *entries_by_generation(const message_t *message, const digest_
 
 /* Notes a reset of a generation up to the version `collected`. Gives whether the speaker has nothing to discard: its last digest
  * shows no keys of that generation, or it has got this reset before. `entries`: those of that digest, by generation. */
-static bool is_idle_reset(speaker_t *speaker, wmem_map_t *entries, const identity_t *identity, uint64_t collected)
+static bool note_reset(speaker_t *speaker, wmem_map_t *entries, const identity_t *identity, uint64_t collected)
 {
     const entry_t *entry = (const entry_t *)wmem_map_lookup(entries, wmem_map_lookup(generations, identity));
     if (!entry)
@@ -372,11 +372,11 @@ static ranked_t advertised(const speaker_t *speaker, const digest_t *digest)
 }
 
 /* The place of the sender's entry in a digest, or -1. In one that was read in part, only the address counts. */
-static int own_entry(const message_t *message, speaker_t *speaker, const digest_t *digest, bool is_cut)
+static int own_entry(const message_t *message, speaker_t *speaker, const digest_t *digest, bool is_truncated)
 {
     const ranked_t best = advertised(speaker, digest);
-    int own = is_cut && best.rank != RISEN ? -1 : best.place;
-    if (best.rank == NO_ENTRY && message->trouble == NO_TROUBLE)
+    int own = is_truncated && best.rank != RISEN ? -1 : best.place;
+    if (best.rank == NO_ENTRY && message->error == NO_FINDING)
         own = only_rising(message, speaker, digest);
     const generation_t *sender = own < 0 ? NULL : digest->entries[own].generation;
     if (sender && sender != speaker->sender) {
@@ -393,25 +393,25 @@ static int own_entry(const message_t *message, speaker_t *speaker, const digest_
 
 /* Learns from a digest who sends it. Gives the sender's own entry, or NULL. Nodes send the same Syn to several others in a
  * round: it says nothing new. */
-static const entry_t *hear_digest(const message_t *message, speaker_t *speaker, const digest_t *digest)
+static const entry_t *identify_sender(const message_t *message, speaker_t *speaker, const digest_t *digest)
 {
     const unsigned size = tvb_captured_length(message->tvb), frame = message->pinfo->num;
     const text_t heard = { tvb_get_ptr(message->tvb, 0, (int)size), size };
-    const bool is_cut = message->trouble == CODE_CUT && !is_complete(message, LIST_DIGEST);
-    if (!digest->count && !is_cut)
+    const bool is_truncated = message->error == CODE_CUT && !is_complete(message, LIST_DIGEST);
+    if (!digest->count && !is_truncated)
         return NULL;
     nstime_t pause;
     nstime_delta(&pause, &message->pinfo->abs_ts, &speaker->heard_at);
-    const bool is_back = is_cut && (!speaker->heard.bytes || nstime_to_sec(&pause) > @LONGEST_PAUSE@);
+    const bool is_back = is_truncated && (!speaker->heard.bytes || nstime_to_sec(&pause) > @LONGEST_PAUSE@);
     speaker->heard_at = message->pinfo->abs_ts;
     if (!speaker->heard.bytes || is_back || !is_same_text(speaker->heard, heard)) {
-        speaker->own = digest->count ? own_entry(message, speaker, digest, is_cut) : -1;
+        speaker->own = digest->count ? own_entry(message, speaker, digest, is_truncated) : -1;
         if (speaker->own >= 0) {
             speaker->has_spoken = true;
             name_speaker(speaker, digest->entries[speaker->own].generation, frame);
-        } else if (is_back || (is_cut && speaker->back_in)) {
+        } else if (is_back || (is_truncated && speaker->back_in)) {
             disown(speaker, speaker->back_in ? speaker->back_in : frame);
-        } else if (speaker->generation && message->trouble == NO_TROUBLE) {
+        } else if (speaker->generation && message->error == NO_FINDING) {
             disown(speaker, frame);
         }
         wmem_free(wmem_file_scope(), (void *)speaker->heard.bytes);
@@ -427,7 +427,7 @@ static const entry_t *hear_digest(const message_t *message, speaker_t *speaker, 
 
 /* The identities in a digest that are new for a node that an earlier frame had in this cluster, or NULL. An older one is
  * new only if it is the sender's `own`, as after a clock was set back: others may just remember it. */
-static wmem_array_t *restarts_in(const digest_t *digest, const text_t *cluster, uint32_t frame, const generation_t *own)
+static wmem_array_t *note_restarts(const digest_t *digest, const text_t *cluster, uint32_t frame, const generation_t *own)
 {
     wmem_array_t *found = NULL;
     for (unsigned index = 0; index < digest->count; index++) {

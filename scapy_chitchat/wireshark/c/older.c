@@ -13,7 +13,7 @@ static bool is_ip_version(text_t head, unsigned at)
 /* A message of nodes before 0.8 is its type, how many nodes it speaks of, and then the first of them: its name behind the
  * length of it, from 0.6 on which run it is, and its address. Others are at home on the same ports, so all of that must
  * fit. */
-static bool is_older(tvbuff_t *tvb)
+static bool is_from_older_release(tvbuff_t *tvb)
 {
     const unsigned left = MIN(tvb_captured_length(tvb), 300);
     const text_t head = { tvb_get_ptr(tvb, 0, (int)left), left };
@@ -33,7 +33,7 @@ static bool is_older(tvbuff_t *tvb)
 /* Labels a datagram without the magic number if it comes from an older release of chitchat. Returns whether it does. */
 static bool show_older_release(tvbuff_t *tvb, packet_info *pinfo, proto_tree *tree)
 {
-    if (!is_older(tvb))
+    if (!is_from_older_release(tvb))
         return false;
     proto_item_append_text(proto_tree_add_item(tree, protocol, tvb, 0, -1, ENC_NA), ", %s", OLDER);
     col_set_str(pinfo->cinfo, COL_PROTOCOL, PROTOCOL_NAME);

@@ -21,8 +21,8 @@ typedef struct sighting {
     uint64_t type;
     uint32_t frame;
     nstime_t time;
-    bool has_digest, is_cut;
-    bool states_heartbeat, repeats_heartbeat; /* a Syn that of its sender, an answer that of its receiver */
+    bool has_digest, is_truncated;
+    bool has_heartbeat, repeats_heartbeat; /* a Syn that of its sender, an answer that of its receiver */
     uint64_t heartbeat, repeated;
     struct sighting *request, *response; /* those that it is linked with, or NULL */
     bool is_in_doubt; /* it may have been answered */
@@ -269,7 +269,7 @@ static unsigned candidates(sighting_t *const *requests, unsigned *end, const sig
     while (answer->repeats_heartbeat && *end > 0 && requests[*end - 1]->heartbeat > answer->repeated)
         --*end;
     unsigned first = *end;
-    while (answer->repeats_heartbeat && first > 0 && requests[first - 1]->states_heartbeat
+    while (answer->repeats_heartbeat && first > 0 && requests[first - 1]->has_heartbeat
            && requests[first - 1]->heartbeat == answer->repeated)
         first--;
     if (first < *end || *end == 0)
@@ -446,9 +446,9 @@ static void note_answer(sighting_t *answer)
             flow->passed_over = requests[index];
         }
         const sighting_t *request = requests[first];
-        const bool is_repeated = answer->repeats_heartbeat && request->states_heartbeat && request->heartbeat == answer->repeated;
+        const bool is_repeated = answer->repeats_heartbeat && request->has_heartbeat && request->heartbeat == answer->repeated;
         answer->is_guessed = !are_together(request, answer) && !is_repeated;
-        if (request->states_heartbeat && !is_outdated(request)) {
+        if (request->has_heartbeat && !is_outdated(request)) {
             flow->newest_answered = request;
             flow->answered_generation = request->from->generation;
         }
@@ -491,7 +491,7 @@ static void add_to_round(sighting_t *syn)
     } else {
         sender->round.first = syn;
         sender->round.count = 0;
-        if (!sender->after_reading && first && first->states_heartbeat && syn->heartbeat > first->heartbeat + 1)
+        if (!sender->after_reading && first && first->has_heartbeat && syn->heartbeat > first->heartbeat + 1)
             sender->after_reading = syn; /* for rule 7 */
     }
     sender->round.last = syn;
@@ -505,7 +505,7 @@ static void note_request(sighting_t *request)
     if ((flow->first && flow->answers >= flow->count) || flow->count == MAX_WAITING)
         drop(flow, MAX(flow->answers, 1));
     request->flow = flow;
-    if (request->states_heartbeat && is_outdated(request)) {
+    if (request->has_heartbeat && is_outdated(request)) {
         request->is_in_doubt = true;
         if (flow->last && request->heartbeat < flow->last->heartbeat)
             return; /* rule 1 needs the Syns in their order */
@@ -527,7 +527,7 @@ static void note_message(sighting_t *sighting, text_t bytes)
     last_sighting = sighting;
     if (!first_sighting)
         first_sighting = sighting;
-    sighting->original = sighting->is_cut ? NULL : find_original(sighting, bytes);
+    sighting->original = sighting->is_truncated ? NULL : find_original(sighting, bytes);
     if (is_answer(sighting) && sighting->original && has_same_ends(sighting->original, sighting)) {
         note_copied_answer(sighting);
         return;
@@ -535,7 +535,7 @@ static void note_message(sighting_t *sighting, text_t bytes)
     const unsigned place = ++recent_count % MAX_BETWEEN;
     wmem_free(wmem_file_scope(), (void *)recent[place].bytes.bytes);
     recent[place].sighting = sighting;
-    recent[place].bytes = kept(bytes);
+    recent[place].bytes = keep_text(bytes);
     if (is_answer(sighting))
         note_answer(sighting);
     if (is_request(sighting))
@@ -568,7 +568,7 @@ static double lateness(const sighting_t *request, const sighting_t *response)
     return seconds > late_after() ? seconds : 0;
 }
 
-/* The finding about a request, or NO_TROUBLE: outcome() and verdict() of the Lua dissector in one. */
+/* The finding about a request, or NO_FINDING: outcome() and verdict() of the Lua dissector in one. */
 static code_t verdict(const sighting_t *request, bool is_visited)
 {
     const sighting_t *original = request->original;
@@ -577,13 +577,13 @@ static code_t verdict(const sighting_t *request, bool is_visited)
     if (request->sign && !request->response && !(original && original->response))
         return CODE_RESPONSE_NOT_CAPTURED;
     if (may_be_answered(request) || (original && !has_same_ends(original, request)))
-        return NO_TROUBLE;
+        return NO_FINDING;
     if (!are_within(request, last_sighting, late_after()) || (is_visited && request->silent_since)) {
         if (excuse_for(request))
             return CODE_RESPONSE_NOT_CAPTURED;
         return starts_after(request->to, request->frame) ? CODE_NOT_YET_SEEN : CODE_NO_RESPONSE;
     }
-    return request->silent_since && !excuse_for(request) ? CODE_DESTINATION_SILENT : NO_TROUBLE;
+    return request->silent_since && !excuse_for(request) ? CODE_DESTINATION_SILENT : NO_FINDING;
 }
 
 /* The words that explain CODE_RESPONSE_NOT_CAPTURED. */

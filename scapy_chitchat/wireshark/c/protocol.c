@@ -45,7 +45,7 @@ static int *BRANCHES[] = { EACH_BRANCH };
 @FINDINGS@
 
 #define FINDING(key, ...) CODE_##key,
-typedef enum { EACH_FINDING NO_TROUBLE } code_t;
+typedef enum { EACH_FINDING NO_FINDING } code_t;
 #undef FINDING
 typedef struct {
     expert_field expert;

@@ -6,7 +6,7 @@
  * it, and looks before whether so much is left; whatever else reads bytes got their place and size from take().
  *
  * Two kinds of trouble: where the framing is lost nothing more can be read, and break_off() gives false, which everything
- * hands on to where reading can go on. Where only a value is refused, refuse() notes it and reading goes on.
+ * hands on to where reading can go on. Where only a value is refused, report_error() notes it and reading goes on.
  */
 
 /* --- findings --- */
@@ -34,7 +34,7 @@ static const char *plural(const message_t *message, unsigned count, const char *
 static void add_flag(message_t *message, code_t code, const char *node, const char *more)
 {
     const char *flag = FINDINGS[code].flag;
-    if (node && ++message->named[code] > @MAX_NAMED@)
+    if (node && ++message->flag_counts[code] > @MAX_NAMED@)
         return;
     if (node)
         flag = wmem_strdup_printf(
@@ -76,13 +76,13 @@ static void report(message_t *message, code_t code, proto_item *item, const char
 }
 
 /* What makes a node refuse the message. Only the first thing counts: a node stops there. */
-static void refuse(message_t *message, code_t code, proto_item *item, const char *detail, ...) G_GNUC_PRINTF(4, 5);
-static void refuse(message_t *message, code_t code, proto_item *item, const char *detail, ...)
+static void report_error(message_t *message, code_t code, proto_item *item, const char *detail, ...) G_GNUC_PRINTF(4, 5);
+static void report_error(message_t *message, code_t code, proto_item *item, const char *detail, ...)
 {
-    message->refusals++;
-    if (message->trouble != NO_TROUBLE)
+    message->error_count++;
+    if (message->error != NO_FINDING)
         return;
-    message->trouble = code;
+    message->error = code;
     va_list values;
     va_start(values, detail);
     report(message, code, item, wmem_strdup_vprintf(message->pinfo->pool, detail, values));
@@ -98,32 +98,32 @@ static remark_t *remark(message_t *message, code_t code, proto_item *item, const
         return NULL;
     va_list values;
     va_start(values, detail);
-    remark_t *held = wmem_new(message->pinfo->pool, remark_t);
-    *held = (remark_t){ NULL, code, item, wmem_strdup_vprintf(message->pinfo->pool, detail, values), NULL, NULL };
+    remark_t *pending = wmem_new(message->pinfo->pool, remark_t);
+    *pending = (remark_t){ NULL, code, item, wmem_strdup_vprintf(message->pinfo->pool, detail, values), NULL, NULL };
     va_end(values);
-    *message->last_remark = held;
-    message->last_remark = &held->next;
+    *message->last_remark = pending;
+    message->last_remark = &pending->next;
     message->remark_count++;
-    return held;
+    return pending;
 }
 
 /* Says which node a remark is about. */
-static void about(remark_t *held, const char *node, const char *more)
+static void set_remark_node(remark_t *pending, const char *node, const char *more)
 {
-    if (held) {
-        held->node = node;
-        held->more = more;
+    if (pending) {
+        pending->node = node;
+        pending->more = more;
     }
 }
 
 static void report_remarks(message_t *message)
 {
-    for (const remark_t *held = message->remarks; held; held = held->next)
-        report_about(message, held->code, held->item, held->detail, held->node, held->more);
+    for (const remark_t *pending = message->remarks; pending; pending = pending->next)
+        report_about(message, pending->code, pending->item, pending->detail, pending->node, pending->more);
 }
 
 /* " (at byte 12 of the decompressed delta)", for what stands in a stream. */
-static const char *where(const reader_t *reader, unsigned at)
+static const char *stream_position(const reader_t *reader, unsigned at)
 {
     if (!reader->stream)
         return "";
@@ -131,19 +131,19 @@ static const char *where(const reader_t *reader, unsigned at)
 }
 
 /* Where a message ends too early. When there is only the first part of it, that says nothing about the message. */
-static void break_off_short(reader_t *reader, code_t code, const char *name, uint64_t size)
+static void report_too_short(reader_t *reader, code_t code, const char *name, uint64_t size)
 {
-    const bool is_cut = reader->message->is_cut && !reader->stream;
-    refuse(reader->message, is_cut ? CODE_CUT : code, reader->tree, "%s needs %" PRIu64 " byte%s, found %u%s", name, size,
-           size == 1 ? "" : "s", reader->stop - reader->at, where(reader, reader->at));
+    const bool is_truncated = reader->message->is_truncated && !reader->stream;
+    report_error(reader->message, is_truncated ? CODE_CUT : code, reader->tree, "%s needs %" PRIu64 " byte%s, found %u%s", name, size,
+           size == 1 ? "" : "s", reader->stop - reader->at, stream_position(reader, reader->at));
 }
 
 /* "0 (V0), 1 (V1)" */
 static const char *known_values(const message_t *message, const value_string *names)
 {
     wmem_strbuf_t *line = wmem_strbuf_new(message->pinfo->pool, "");
-    for (const value_string *each = names; each->strptr; each++)
-        wmem_strbuf_append_printf(line, "%s%u (%s)", each == names ? "" : ", ", each->value, each->strptr);
+    for (const value_string *name = names; name->strptr; name++)
+        wmem_strbuf_append_printf(line, "%s%u (%s)", name == names ? "" : ", ", name->value, name->strptr);
     return wmem_strbuf_get_str(line);
 }
 
@@ -152,7 +152,7 @@ static const char *known_values(const message_t *message, const value_string *na
 static inline bool take(reader_t *reader, const char *name, uint64_t size, code_t code, unsigned *at)
 {
     if (size > reader->stop - reader->at) {
-        break_off_short(reader, code, name, size);
+        report_too_short(reader, code, name, size);
         return false;
     }
     *at = reader->at;
@@ -209,8 +209,8 @@ static inline bool take_known_byte(reader_t *reader, int field, const char *name
         reader->at = at;
     proto_item *item = is_known || !breaks ? show(reader, field, at, 1, ENC_NA) : reader->tree;
     if (!is_known)
-        refuse(reader->message, refused_as, item, "%s is %u; expected one of %s%s", name, (unsigned)*value,
-               known_values(reader->message, names), where(reader, at));
+        report_error(reader->message, refused_as, item, "%s is %u; expected one of %s%s", name, (unsigned)*value,
+               known_values(reader->message, names), stream_position(reader, at));
     return is_known || !breaks;
 }
 
@@ -220,13 +220,13 @@ static bool take_magic(reader_t *reader, int field, const char *name, unsigned s
 {
     unsigned at;
     const unsigned left = reader->stop - reader->at;
-    if (left < room && !reader->message->is_cut)
-        refuse(reader->message, short_as, reader->tree, "a header needs at least %u bytes, found %u", room, left);
+    if (left < room && !reader->message->is_truncated)
+        report_error(reader->message, short_as, reader->tree, "a header needs at least %u bytes, found %u", room, left);
     TRY(take(reader, name, size, short_as, &at));
     *value = little_endian(reader->bytes + at, size);
     proto_item *item = show(reader, field, at, size, ENC_LITTLE_ENDIAN);
     if (*value != expected)
-        refuse(reader->message, refused_as, item, "%s is %" PRIu64 ", not %" PRIu64, name, *value, expected);
+        report_error(reader->message, refused_as, item, "%s is %" PRIu64 ", not %" PRIu64, name, *value, expected);
     return true;
 }
 
@@ -240,9 +240,9 @@ static inline bool take_text(
     proto_item *item = show(reader, field, at, (unsigned)size, ENC_UTF_8);
     if (item && reader->message->is_visible && memchr(value->bytes, 0, value->size))
         proto_item_append_text(item, "@AFTER_NUL@");
-    const unsigned wrong = is_checked ? utf8_error(*value) : value->size;
-    if (wrong < value->size)
-        refuse(reader->message, CODE_BAD_UTF8, item, "%s is not valid UTF-8%s", name, where(reader, at + wrong));
+    const unsigned invalid_at = is_checked ? utf8_error(*value) : value->size;
+    if (invalid_at < value->size)
+        report_error(reader->message, CODE_BAD_UTF8, item, "%s is not valid UTF-8%s", name, stream_position(reader, at + invalid_at));
     return true;
 }
 
@@ -253,8 +253,8 @@ static inline bool take_ip_version(reader_t *reader, int field, const char *name
     *value = reader->bytes[at];
     if (*value != 4 && *value != 6) {
         reader->at = at;
-        refuse(reader->message, refused_as, reader->tree, "%s is %u, not 4 or 6%s", name, (unsigned)*value,
-               where(reader, at));
+        report_error(reader->message, refused_as, reader->tree, "%s is %u, not 4 or 6%s", name, (unsigned)*value,
+               stream_position(reader, at));
         return false;
     }
     show(reader, field, at, 1, ENC_NA);
@@ -270,7 +270,7 @@ static inline bool take_address(
 
 /* The bytes that a reader may look at. Built with the compiler's checks of memory, they are a copy of just that size, so
  * that to look at one more is an error. */
-static const uint8_t *fenced(const message_t *message, const uint8_t *bytes, unsigned size)
+static const uint8_t *guarded_bytes(const message_t *message, const uint8_t *bytes, unsigned size)
 {
 #ifdef __SANITIZE_ADDRESS__
     return (const uint8_t *)wmem_memdup(message->pinfo->pool, bytes, size);

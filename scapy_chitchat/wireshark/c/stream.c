@@ -8,87 +8,87 @@
 
 #define MAX_BLOCK_OUTPUT 65535 /* the most bytes that a reader lets one packed block grow to */
 
-static truth_t decompress_streams = true; /* preferences */
+static ws_bool_t decompress_streams = true; /* preferences */
 static unsigned stream_limit = @STREAM_LIMIT@;
 
-static int decompress(text_t packed, uint8_t *into, unsigned room, refusal_t *refusal);
+static int decompress(text_t packed, uint8_t *into, unsigned room, decompress_error_t *failure);
 
 /* Makes room for one more block. */
-static uint8_t *grow(const message_t *message, held_t *held, size_t more)
+static uint8_t *grow(const message_t *message, stream_t *stream, size_t more)
 {
-    if (held->size + more > held->room) {
-        held->room = 2 * held->room + more;
-        held->bytes = (uint8_t *)wmem_realloc(message->pinfo->pool, held->bytes, held->room);
+    if (stream->size + more > stream->room) {
+        stream->room = 2 * stream->room + more;
+        stream->bytes = (uint8_t *)wmem_realloc(message->pinfo->pool, stream->bytes, stream->room);
     }
-    return held->bytes + held->size;
+    return stream->bytes + stream->size;
 }
 
 /* Adds what a block holds, as far as it can be unpacked. */
-static void hold(reader_t *reader, const field_t *blocks, text_t data, bool is_compressed, unsigned start)
+static void append_block(reader_t *reader, const field_t *blocks, text_t data, bool is_compressed, unsigned start)
 {
-    held_t *held = &reader->message->held[blocks->holds];
+    stream_t *stream = &reader->message->streams[blocks->holds];
     const char *list = LISTS[blocks->holds].name;
-    if (held->is_stopped)
+    if (stream->is_stopped)
         return;
-    held->blocks++;
+    stream->blocks++;
     message_t *message = reader->message;
     if (is_compressed) {
-        refusal_t refusal = { "", blocks->refused_as };
-        const int size = decompress(data, grow(message, held, MAX_BLOCK_OUTPUT), MAX_BLOCK_OUTPUT, &refusal);
+        decompress_error_t failure = { "", blocks->refused_as };
+        const int size = decompress(data, grow(message, stream, MAX_BLOCK_OUTPUT), MAX_BLOCK_OUTPUT, &failure);
         if (size < 0) {
-            held->is_stopped = true;
-            refuse(message, refusal.code, reader->tree, "%s: %s (block at byte %u)", list, refusal.why, start);
+            stream->is_stopped = true;
+            report_error(message, failure.code, reader->tree, "%s: %s (block at byte %u)", list, failure.why, start);
             return;
         }
-        held->size += (size_t)size;
-        held->is_compressed = true;
+        stream->size += (size_t)size;
+        stream->is_compressed = true;
         if (message->is_visible)
             proto_item_append_text(message->last_item, ", %d decompressed", size);
     } else if (data.size > 0) {
-        memcpy(grow(message, held, data.size), data.bytes, data.size);
-        held->size += data.size;
-        held->raw_at = (unsigned)(data.bytes - reader->bytes);
+        memcpy(grow(message, stream, data.size), data.bytes, data.size);
+        stream->size += data.size;
+        stream->raw_offset = (unsigned)(data.bytes - reader->bytes);
     }
     const size_t limit = (size_t)stream_limit * 1024;
-    if (held->size > limit) {
-        held->size = limit;
-        held->is_stopped = true;
-        refuse(message, CODE_STREAM_LIMIT, reader->tree, "%s holds more than %zu bytes, so the rest was not decoded", list, limit);
+    if (stream->size > limit) {
+        stream->size = limit;
+        stream->is_stopped = true;
+        report_error(message, CODE_STREAM_LIMIT, reader->tree, "%s holds more than %zu bytes, so the rest was not decoded", list, limit);
     }
 }
 
 /* Reads the items that the blocks hold, in a data source of their own. What breaks off there ends the stream alone. */
-static bool read_held(reader_t *reader, list_id_t list)
+static bool read_stream_items(reader_t *reader, list_id_t list)
 {
     message_t *message = reader->message;
-    const held_t *held = &message->held[list];
+    const stream_t *stream = &message->streams[list];
     if (!decompress_streams)
         return true;
     message->was_read[list] = true;
-    const bool has_all = held->is_closed && !held->is_stopped;
-    message->was_read_whole[list] = has_all;
-    if (held->size == 0)
+    const bool has_all = stream->is_closed && !stream->is_stopped;
+    message->was_read_completely[list] = has_all;
+    if (stream->size == 0)
         return true;
-    reader_t within = {
-        .message = message, .bytes = fenced(message, held->bytes, (unsigned)held->size), .stop = (unsigned)held->size,
+    reader_t inner = {
+        .message = message, .bytes = guarded_bytes(message, stream->bytes, (unsigned)stream->size), .stop = (unsigned)stream->size,
         .stream = LISTS[list].name,
     };
     if (reader->tree && is_wanted(message, LISTS[list].fields)) {
-        within.tree = reader->tree;
-        if (held->blocks == 1 && !held->is_compressed && !held->is_stopped) { /* its items are shown in the message itself */
-            within.tvb = tvb_new_subset_length(message->tvb, (int)held->raw_at, (int)within.stop);
+        inner.tree = reader->tree;
+        if (stream->blocks == 1 && !stream->is_compressed && !stream->is_stopped) { /* its items are shown in the message itself */
+            inner.tvb = tvb_new_subset_length(message->tvb, (int)stream->raw_offset, (int)inner.stop);
         } else {
-            const char *made = held->is_compressed ? "Decompressed" : "Reassembled";
-            within.tvb = tvb_new_child_real_data(message->tvb, held->bytes, within.stop, (int)within.stop);
+            const char *origin = stream->is_compressed ? "Decompressed" : "Reassembled";
+            inner.tvb = tvb_new_child_real_data(message->tvb, stream->bytes, inner.stop, (int)inner.stop);
             add_new_data_source(
-                message->pinfo, within.tvb, wmem_strdup_printf(message->pinfo->pool, "%s %s", made, within.stream));
+                message->pinfo, inner.tvb, wmem_strdup_printf(message->pinfo->pool, "%s %s", origin, inner.stream));
         }
     }
-    message->was_read_whole[list] = read_items(&within, list, ALL_ITEMS) && has_all;
+    message->was_read_completely[list] = read_items(&inner, list, ALL_ITEMS) && has_all;
     return true;
 }
 
-static bool read_blocks_within(reader_t *reader, const field_t *blocks)
+static bool read_each_block(reader_t *reader, const field_t *blocks)
 {
     item_t block;
     uint64_t type;
@@ -97,7 +97,7 @@ static bool read_blocks_within(reader_t *reader, const field_t *blocks)
         TRY(read_item(reader, LISTS[blocks->list].only, &block));
         type = *number_at(&block, blocks->type);
         if (type != blocks->last && decompress_streams)
-            hold(reader, blocks, *text_at(&block, blocks->data), type == blocks->compressed, start);
+            append_block(reader, blocks, *text_at(&block, blocks->data), type == blocks->compressed, start);
     } while (type != blocks->last);
     return true;
 }
@@ -108,17 +108,17 @@ static bool read_blocks(reader_t *reader, const field_t *blocks)
     proto_tree *tree = reader->tree;
     const unsigned start = reader->at;
     const list_t *list = &LISTS[blocks->list];
-    reader->message->held[blocks->holds] = (held_t){ .is_there = true };
+    reader->message->streams[blocks->holds] = (stream_t){ .is_present = true };
     proto_tree *branch = NULL;
     if (tree && is_wanted(reader->message, list->fields))
         branch = open_branch(reader, *list->field, *list->branch);
     reader->tree = branch;
-    const bool is_whole = read_blocks_within(reader, blocks);
+    const bool succeeded = read_each_block(reader, blocks);
     reader->tree = tree;
     close_branch(reader, branch, start);
     reader->message->ends[blocks->holds] = reader->at;
-    reader->message->held[blocks->holds].is_closed = is_whole;
-    if (!is_whole)
-        read_held(reader, blocks->holds);
-    return is_whole;
+    reader->message->streams[blocks->holds].is_closed = succeeded;
+    if (!succeeded)
+        read_stream_items(reader, blocks->holds);
+    return succeeded;
 }

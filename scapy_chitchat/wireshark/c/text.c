@@ -114,7 +114,7 @@ static const char *printable_up_to(const message_t *message, text_t text, unsign
 
 static const char *printable(const message_t *message, text_t text)
 {
-    return printable_up_to(message, text, LONGEST_LABEL);
+    return printable_up_to(message, text, MAX_LABEL_BYTES);
 }
 
 #define KEY_HEAD @KEY_HEAD@

@@ -4,7 +4,7 @@
  */
 
 #define MAX_REMARKS 1000 /* of one message: each takes several items of the tree */
-#define LONGEST_LABEL 80 /* bytes of a text in a label */
+#define MAX_LABEL_BYTES 80 /* bytes of a text in a label */
 #define MAX_REPEATED 4 /* values of an item that those of its section repeat */
 
 #define TRY(reading) \
@@ -68,7 +68,7 @@ typedef struct {
     unsigned start;
     unsigned before[KIND_COUNT]; /* the counts of its list when it began */
     const char *flag; /* for the end of its line, or NULL */
-    bool is_told; /* somebody looks at the fields in which they say so */
+    bool is_repeating; /* somebody looks at the fields in which they say so */
     struct {
         const char *text; /* NULL: it is a number */
         uint64_t number;
@@ -77,7 +77,7 @@ typedef struct {
 
 /* What the blocks of a list hold. */
 typedef struct {
-    bool is_there; /* the list is in blocks */
+    bool is_present; /* the list is in blocks */
     uint8_t *bytes;
     size_t size;
     size_t room;
@@ -85,8 +85,8 @@ typedef struct {
     bool is_stopped; /* nothing more is unpacked */
     bool is_closed; /* the last block was read */
     bool is_compressed; /* at least one block is */
-    unsigned raw_at; /* where the data of the last block are in the message */
-} held_t;
+    unsigned raw_offset; /* where the data of the last block are in the message */
+} stream_t;
 
 typedef struct {
     packet_info *pinfo;
@@ -96,22 +96,22 @@ typedef struct {
     proto_tree *exchange; /* below the header; filled in when the message has been read */
     proto_tree *last_item; /* the branch of the item that was read last */
     bool is_visible; /* somebody looks at the tree, not only at some fields */
-    bool is_cut; /* there is only the first part of it */
-    bool is_done; /* read to its end, and a node would have */
-    code_t trouble; /* the first thing that a node refuses, or NO_TROUBLE */
+    bool is_truncated; /* there is only the first part of it */
+    bool is_valid; /* read to its end, and a node would have */
+    code_t error; /* the first thing that a node refuses, or NO_FINDING */
     const char *flags; /* for the start of Info */
-    unsigned refusals; /* how many there were */
+    unsigned error_count; /* how many there were */
     remark_t *remarks;
     remark_t **last_remark;
     unsigned remark_count;
-    unsigned named[NO_TROUBLE]; /* so many nodes have had the flag of each finding */
+    unsigned flag_counts[NO_FINDING]; /* so many nodes have had the flag of each finding */
     int64_t budget; /* so many more items may be shown */
-    bool is_crowded; /* it has more items than the preference allows */
+    bool is_over_limit; /* it has more items than the preference allows */
     section_t section;
     values_t values;
-    held_t held[LIST_COUNT];
+    stream_t streams[LIST_COUNT];
     bool was_read[LIST_COUNT];
-    bool was_read_whole[LIST_COUNT];
+    bool was_read_completely[LIST_COUNT];
     unsigned ends[LIST_COUNT];
     unsigned counts[LIST_COUNT][KIND_COUNT];
     struct checks *checks; /* what the hand-written checks remember */
@@ -121,7 +121,7 @@ typedef struct {
 typedef struct {
     const char *why;
     code_t code;
-} refusal_t;
+} decompress_error_t;
 
 /* A place in bytes. */
 typedef struct {
@@ -141,7 +141,7 @@ typedef struct {
     int *branch;
     const field_t *fields;
     int leaves; /* so many items of the tree it takes */
-    int *const *tells; /* the fields in which it says whose it is, to a NULL */
+    int *const *section_fields; /* the fields in which it says whose it is, to a NULL */
     int *const *opens; /* where it opens a section: those fields of the others, to a NULL */
     const summary_t *summaries; /* the last has no condition */
     const char *noun; /* with which lists and sections count it, or NULL */
@@ -167,12 +167,12 @@ static bool read_item_fields(reader_t *reader, kind_id_t kind, item_t *item);
 #define ALL_ITEMS UINT64_MAX
 
 /* The value of a field, by its place among those of its layer. */
-static inline uint64_t *number_at(void *values, size_t place)
+static inline uint64_t *number_at(void *values, size_t offset)
 {
-    return (uint64_t *)(void *)((char *)values + place);
+    return (uint64_t *)(void *)((char *)values + offset);
 }
 
-static inline text_t *text_at(void *values, size_t place)
+static inline text_t *text_at(void *values, size_t offset)
 {
-    return (text_t *)(void *)((char *)values + place);
+    return (text_t *)(void *)((char *)values + offset);
 }

@@ -7,10 +7,10 @@
 #include <zstd.h>
 
 /* Whether there is a frame of zstd before 0.8, which a node reads, and libzstd where it was built to. */
-static bool has_legacy_frame(text_t packed)
+static bool has_legacy_frame(text_t compressed)
 {
-    for (unsigned at = 0; at + 4 <= packed.size; at++) {
-        const uint8_t *magic = packed.bytes + at;
+    for (unsigned at = 0; at + 4 <= compressed.size; at++) {
+        const uint8_t *magic = compressed.bytes + at;
         if (magic[1] == 0xB5 && magic[2] == 0x2F && magic[3] == 0xFD
             && (magic[0] == 0x1E || (magic[0] >= 0x22 && magic[0] <= 0x27)))
             return true;
@@ -18,16 +18,16 @@ static bool has_legacy_frame(text_t packed)
     return false;
 }
 
-static int decompress(text_t packed, uint8_t *into, unsigned room, refusal_t *refusal)
+static int decompress(text_t compressed, uint8_t *into, unsigned capacity, decompress_error_t *failure)
 {
     static ZSTD_DCtx *context; /* kept: to make one costs more than to use it */
     if (!context)
         context = ZSTD_createDCtx();
-    const size_t size = ZSTD_decompressDCtx(context, into, room, packed.bytes, packed.size);
+    const size_t size = ZSTD_decompressDCtx(context, into, capacity, compressed.bytes, compressed.size);
     if (ZSTD_isError(size)) {
-        refusal->why = ZSTD_getErrorName(size);
-        if (has_legacy_frame(packed))
-            refusal->code = CODE_LEGACY_ZSTD;
+        failure->why = ZSTD_getErrorName(size);
+        if (has_legacy_frame(compressed))
+            failure->code = CODE_LEGACY_ZSTD;
         return -1;
     }
     return (int)size;
