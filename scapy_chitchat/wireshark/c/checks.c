@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * What a node, or an engineer, wants of the items of a digest or a delta as a whole. The generated readers call these for
- * each item in which nothing was wrong; its branch of the tree is the reader's.
+ * Checks the items of a digest or delta against each other, and collects what the Info column says about them.
+ *
+ * layers.c calls check_item() for each well-formed item, with `reader->tree` set to the item's branch. check_message()
+ * runs at the end. A digest should be sorted and free of duplicates. A delta must be a series of sections, one per node,
+ * each with a Node operation followed by key-values in increasing version order.
  */
 
-#define MAX_CHANGES @MAX_CHANGES@ /* that Info shows */
-#define TELLING_KEY "@TELLING_KEY@" /* Info shows this one even among many */
+#define MAX_CHANGES @MAX_CHANGES@ /* the number of key-values that the Info column spells out */
+#define TELLING_KEY "@TELLING_KEY@" /* the key that it spells out even if there are more */
 
 /* A key-value, and the name of its node. */
 typedef struct {
@@ -66,7 +69,7 @@ static int compare_identities(const identity_t *left, const identity_t *right)
     return by_address ? by_address : (left->port > right->port) - (left->port < right->port);
 }
 
-/* Adds an identity to a set; gives whether it was there. */
+/* Adds an identity to a set, creating the set if necessary. Returns true if the identity was already in it. */
 static bool add_identity(const message_t *message, wmem_map_t **set, const identity_t *identity)
 {
     if (!*set)
@@ -78,7 +81,7 @@ static bool add_identity(const message_t *message, wmem_map_t **set, const ident
     return false;
 }
 
-/* Notes what an entry says, for whoever goes by it when the message has been read: on the first pass. */
+/* In the first pass, saves a digest entry for names.c. */
 static void note_entry(const message_t *message, const node_digest_t *entry, const identity_t *identity)
 {
     struct checks *checks = message->checks;
@@ -145,8 +148,8 @@ static void check_node_digest(reader_t *reader, unsigned start, const node_diges
     checks->last_item = reader->tree;
 }
 
-/* The operations of a delta as a sequence. A node looks at it when it has read all of them, so the first thing that it
- * refuses is kept until the end of the message, when no other trouble was met. */
+/* Saves an error in the order of a delta's operations for check_message(). A node parses all operations before it looks at
+ * their order, so a parse error further on takes precedence. */
 static void defer_error(struct checks *checks, code_t code, proto_item *item, const char *detail)
 {
     if (checks->error == NO_FINDING) {
@@ -158,7 +161,8 @@ static void defer_error(struct checks *checks, code_t code, proto_item *item, co
 
 #define IDLE_RESETS 1 /* the key under which a frame keeps the set of these sections; its exchange has the key 0 */
 
-/* Whether a reset makes its receiver discard nothing. The first pass decides, and keeps that with the frame. */
+/* Returns true if the current section's reset is *idle*, meaning that the receiver has nothing to discard. That depends on
+ * earlier frames, so the first pass decides, and stores the result with the frame. */
 static bool classify_reset(const message_t *message, const identity_t *identity, uint64_t collected)
 {
     packet_info *pinfo = message->pinfo;
@@ -284,7 +288,7 @@ static void check_item(reader_t *reader, unsigned start, kind_id_t kind, const i
     }
 }
 
-/* What can only be said of a message that was read to its end. */
+/* Runs the checks that need the whole message. */
 static void check_message(message_t *message)
 {
     const struct checks *checks = message->checks;

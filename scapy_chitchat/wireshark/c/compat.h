@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * What the rest is written with: Wireshark's headers, what differs between 4.0 and 4.6, and the type of a text.
+ * Wireshark's headers, and the differences between Wireshark 4.0 and 4.6.
  */
 
 #include <wireshark.h>
@@ -18,14 +18,14 @@
 #define SINCE(major, minor) \
     (WIRESHARK_VERSION_MAJOR > (major) || (WIRESHARK_VERSION_MAJOR == (major) && WIRESHARK_VERSION_MINOR >= (minor)))
 
-/* The type of a truth value that Wireshark hands over: GLib's to 4.2, C's from 4.4 on. */
+/* The boolean type in Wireshark's API, which changed in 4.4. */
 #if SINCE(4, 4)
 typedef bool ws_bool_t;
 #else
 typedef gboolean ws_bool_t;
 #endif
 
-/* Bytes of a message, or of what its blocks hold. */
+/* A byte string that points into someone else's buffer. It isn't NUL-terminated, and may not be valid UTF-8. */
 typedef struct {
     const uint8_t *bytes;
     unsigned size;

@@ -3,7 +3,7 @@
  * Fields that are computed from the lists of a message. Each is declared in OWN_FIELDS of dissector.py.
  */
 
-/* A count is hidden, because the line of its list has it. */
+/* Adds a count as a hidden field, for filters. The list's own line already shows it. */
 static void show_count(const message_t *message, int field, unsigned count)
 {
     proto_item *item = proto_tree_add_uint(message->root, field, message->tvb, 0, 0, count);

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * The end of a message's dissection: what other messages tell about it, and its columns.
+ * Finishes a message after its bytes have been read, by relating it to the rest of the capture.
+ *
+ * In the first pass, we feed the message to names.c and pairing.c. In every pass, we then show what they know so far: the
+ * Exchange subtree, findings such as late or missing responses, and the Info column. finish_message() is the entry point.
  */
 
-/* When another file is opened. */
+/* Clears all state when a new first pass begins. */
 static void forget_conversations(void)
 {
     forget_names();
@@ -35,7 +38,7 @@ static void learn_from_digest(const message_t *message, sighting_t *sighting, co
         sighting->namesake = note_sender(own->generation, sighting->frame);
 }
 
-/* Learns from a message in the first pass. */
+/* Updates the names first, because the pairing rules use them. */
 static void learn_from_message(const message_t *message, sighting_t *sighting)
 {
     const digest_t digest = digest_of(message);
@@ -54,7 +57,7 @@ static void learn_from_message(const message_t *message, sighting_t *sighting)
         backdate_to_request(sighting->from, sighting->frame, sighting->request->frame);
 }
 
-/* On the first pass notes who speaks and what answers what. Gives what is known. */
+/* Returns the frame's sighting. In the first pass, this creates it and learns from the message. */
 static const sighting_t *sighting_for(const message_t *message)
 {
     packet_info *pinfo = message->pinfo;
@@ -98,7 +101,7 @@ static const char *address_and_port(const message_t *message, const speaker_t *s
     return wmem_strdup_printf(message->pinfo->pool, "%s:%u", host, endpoint->port);
 }
 
-/* The name of one end of a message, or else its address and port. */
+/* Returns the name of the node at an address if we know it, or else the address and port. */
 static text_t name_or_address(const message_t *message, const speaker_t *speaker)
 {
     const text_t *name = name_at(speaker, message->pinfo->num);
@@ -181,7 +184,7 @@ static void report_response_problem(message_t *message, const sighting_t *sighti
     report_about(message, code, message->exchange, detail, speaker_label(message, speaker), more);
 }
 
-/* "[Refused: alice, cluster prod, by bob of cluster test]", as far as their Syns have told the clusters. */
+/* Reports a BadCluster as "[Refused: alice, cluster prod, by bob of cluster test]", leaving out any unknown cluster. */
 static void report_rejection(message_t *message, const sighting_t *sighting)
 {
     const text_t *refused = value_at(sighting->to->clusters, sighting->frame);
@@ -243,7 +246,7 @@ static void describe_message(message_t *message)
         show_computed(message, from, to);
 }
 
-/* What there is to say of a message when it was read. */
+/* Adds everything that has to wait until the whole message has been read. */
 static void finish_message(message_t *message)
 {
     if (message->is_valid)

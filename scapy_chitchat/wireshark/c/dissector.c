@@ -1,15 +1,17 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * How Wireshark comes to call the dissector: ports, Decode As, the heuristic; and the preferences.
+ * The plugin's entry points: registration, preferences, and dissect(), which Wireshark calls for each datagram.
+ *
+ * Start reading here. __init__.py explains how the files fit together, and follows one message through them.
  */
 
 static dissector_handle_t handle;
-static range_t *default_ports; /* on these much else may be at home, too */
+static range_t *default_ports; /* other protocols use these too */
 static range_t *ports;
 static range_t *registered_ports;
 static unsigned skip_bytes;
 
-/* The message in a datagram; NULL where nothing is behind what is to be passed over. */
+/* Applies the skip_bytes preference. Returns NULL if that leaves nothing. */
 static tvbuff_t *skip_prefix(tvbuff_t *tvb)
 {
     if (skip_bytes == 0)
@@ -71,8 +73,8 @@ static int dissect(tvbuff_t *tvb, packet_info *pinfo, proto_tree *tree, void *da
     return (int)tvb_captured_length(tvb);
 }
 
-/* On any other port a message is known by its header, every value of which must be one that nodes know. The conversation
- * then stays with this dissector. */
+/* On other ports, we recognize a message by its header, in which every value must be valid. The rest of the UDP
+ * conversation then comes straight to dissect(). */
 static ws_bool_t dissect_heuristic(tvbuff_t *tvb, packet_info *pinfo, proto_tree *tree, void *data)
 {
     tvbuff_t *inside = skip_prefix(tvb);
@@ -110,7 +112,8 @@ static void register_preferences(void)
     prefs_register_uint_preference(preferences, "late_after", "Late after (ms)", "@LATE_AFTER_MEANING@", 10, &late_after_ms);
 }
 
-/* Before each first pass. Wireshark does not report a preference that goes back to its default with the profile. */
+/* Runs before each first pass. It registers the ports again because Wireshark doesn't notify us when switching profiles
+ * resets a preference to its default. */
 static void start_capture(void)
 {
     register_ports();
@@ -137,12 +140,12 @@ static void register_handoff(void)
         "udp", dissect_heuristic, PROTOCOL_NAME " over UDP", PROTOCOL_FILTER "_udp", protocol, HEURISTIC_ENABLE);
 }
 
-/* What Wireshark asks a plugin for. */
+/* --- the symbols that Wireshark looks up in a plugin --- */
 
 WS_DLL_PUBLIC_DEF const char plugin_version[] = PROGRAM_VERSION;
 WS_DLL_PUBLIC_DEF const int plugin_want_major = WIRESHARK_VERSION_MAJOR;
 WS_DLL_PUBLIC_DEF const int plugin_want_minor = WIRESHARK_VERSION_MINOR;
-WS_DLL_PUBLIC_DEF const char plugin_written_by[] = WRITTEN_BY; /* asked by nobody but `wireshark install` */
+WS_DLL_PUBLIC_DEF const char plugin_written_by[] = WRITTEN_BY; /* lets `wireshark install` recognize its file */
 WS_DLL_PUBLIC void plugin_register(void);
 
 void plugin_register(void)

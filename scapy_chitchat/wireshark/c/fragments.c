@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * The first fragment of an answer can be a sign of it, also if the others never come. IP passes no such fragment on, so
- * only a postdissector sees it. That also tells pairing.c when a frame ends. It adds nothing to the tree.
+ * Finds the first IP fragment of a message, which shows that it was sent even if the other fragments are missing.
+ *
+ * IP doesn't pass such a fragment on to UDP, so we need a postdissector, which Wireshark calls at the end of every frame.
+ * It adds nothing to the tree.
  */
 
-#define MAX_HEADERS @MAX_HEADERS@ /* bytes before a message, with those of a tunnel */
+#define MAX_HEADERS @MAX_HEADERS@ /* how far into a frame we search, allowing for tunnel headers */
 #define UDP_HEADER 8 /* two ports, the length, a checksum */
 
-static bool has_message; /* in the present frame */
+static bool has_message; /* dissect() has claimed the current frame */
 
 static int dissect_fragment(tvbuff_t *tvb, packet_info *pinfo, proto_tree *tree _U_, void *data _U_)
 {

@@ -1,5 +1,14 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Write the tables of a protocol's layers in C."""
+"""Writes the C tables that describe the Scapy layers.
+
+types.h declares the structs (field_t, kind_t, list_t and summary_t), and layers.c walks them. Each field of a layer
+becomes one field_t. For example, a digest entry's heartbeat becomes::
+
+    { .kind = NUMBER, .field = &field_node_digest_heartbeat, .name = "heartbeat", .size = 8,
+      .value = offsetof(node_digest_t, heartbeat) }
+
+To see the whole output, run ``scapy-chitchat wireshark build --source FILE``.
+"""
 
 from __future__ import annotations
 
@@ -17,10 +26,10 @@ FORMS = {
     "request": "FT_FRAMENUM, BASE_NONE, FRAMENUM_TYPE(FT_FRAMENUM_REQUEST)",
     "relative_time": "FT_RELATIVE_TIME, BASE_NONE, NULL", "absolute_time": "FT_ABSOLUTE_TIME, ABSOLUTE_TIME_UTC, NULL",
 }  # fmt: skip
-"""By the type of a field that is no number: its type in C, how values are displayed, and their names."""
+"""The C type, display base and value names for each non-numeric field type."""
 
 LISTS = ("blocks", "items")
-"""Kinds of fields without a value."""
+"""The kinds of fields that hold a list rather than a value."""
 
 
 def written(tables: Tables) -> dict[str, str]:
@@ -55,7 +64,7 @@ def constant(prefix: str, name: str) -> str:
 
 
 def _literal(value: object) -> str:
-    """Return a Python value as an expression of C."""
+    """Return a Python value as a C literal."""
     if isinstance(value, (list, tuple)):
         return f"{{ {', '.join(map(_literal, value))} }}"
     if value is None:
@@ -143,7 +152,7 @@ def _kind_initializer(tables: Tables, layer: Layer) -> str:
 
 
 def _summary_initializer(tables: Tables, layer: Layer, form: Row) -> str:
-    """Return the C initializer for one form of an item's line. ``form``: from ``Tables.summaries``."""
+    """Return the summary_t for ``form``, which is one of the layer's ``Tables.summaries``."""
     names = [field.name for field in tables.fields(layer)]
 
     def pointer(name: str | None) -> str:

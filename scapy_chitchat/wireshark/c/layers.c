@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * The reader of messages. It goes through tables that are written from the Scapy layers: types.h says what is in them.
+ * Reads a message by walking the tables that generator.py makes from the Scapy layers. types.h describes the tables.
  */
 
 @LAYERS@
 @HEADER@
-static const field_t *const BODIES[] = { @BODIES@ }; /* by the type of a message */
+static const field_t *const BODIES[] = { @BODIES@ }; /* indexed by message type */
 static const unsigned SINCE[] = { @SINCE@ }; /* the first protocol version that has the type */
 
 static const kind_t KINDS[KIND_COUNT] = {
@@ -17,7 +17,7 @@ static const list_t LISTS[LIST_COUNT] = {
 
 static void check_item(reader_t *reader, unsigned start, kind_id_t kind, const item_t *item);
 
-/* Reads a field into its place among the values of its layer. */
+/* Reads one field, and stores its value in the `values` struct of its layer. */
 static inline bool read_field(reader_t *reader, const field_t *field, void *values)
 {
     uint64_t *number = number_at(values, field->value);
@@ -66,7 +66,7 @@ static bool read_fields(reader_t *reader, const field_t *field, void *values)
     return true;
 }
 
-/* An item says whose it is. */
+/* Adds the values that an item repeats from its section, such as the node ID. */
 static void show_section_fields(const reader_t *reader, int *const *fields)
 {
     const section_t *section = &reader->message->section;
@@ -79,7 +79,7 @@ static void show_section_fields(const reader_t *reader, int *const *fields)
     }
 }
 
-/* Keeps what the other items of its section repeat of an item. */
+/* Saves the values of a section's first item for show_section_fields(). */
 static void keep_repeated(reader_t *reader, const field_t *field, item_t *item)
 {
     section_t *section = &reader->message->section;
@@ -97,7 +97,7 @@ static void keep_repeated(reader_t *reader, const field_t *field, item_t *item)
     }
 }
 
-/* An IP address as it is written before a port: 10.0.0.1 or [::1]. */
+/* Formats an IP address so that a port can follow: 10.0.0.1 or [::1]. */
 static const char *address_text(const message_t *message, text_t ip)
 {
     address ip_address;
@@ -164,7 +164,7 @@ static bool read_layers(reader_t *reader)
     return true;
 }
 
-/* --- what a message is known by --- */
+/* --- recognizing a message --- */
 
 static bool has_magic(tvbuff_t *tvb)
 {

@@ -1,13 +1,22 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * Lists of items, each in a branch of its own, and items that belong together.
+ * Reads lists, such as the entries of a digest or the operations of a delta.
+ *
+ * Each list and each item gets its own branch (subtree), and items may be grouped into sections (see section_t):
+ *
+ *   delta                the list
+ *     node operation     opens a section
+ *       key-value        nested under it, although on the wire it is simply the next item
+ *
+ * Building the tree is the slow part, so we set `reader->tree` to NULL wherever nobody will look at it. The items are
+ * still read and checked.
  */
 
 static unsigned tree_items = @TREE_ITEMS@; /* a preference */
 
 static const char *describe_digest(const message_t *message); /* checks.c */
 
-/* Whether any of these fields is going to be looked at: then the tree must have them. */
+/* Whether any of these fields will be displayed or filtered on. */
 static bool is_wanted(const message_t *message, int *const *fields)
 {
     if (message->is_visible)
@@ -19,13 +28,13 @@ static bool is_wanted(const message_t *message, int *const *fields)
     return false;
 }
 
-/* A branch of the tree from the reader's place to its end; its length is set when that is known. */
+/* Adds a branch at the reader's position. It covers all remaining bytes until close_branch() sets its real length. */
 static proto_tree *open_branch(const reader_t *reader, int field, int branch)
 {
     return proto_item_add_subtree(show(reader, field, reader->at, reader->stop - reader->at, ENC_NA), branch);
 }
 
-/* Wireshark gives a branch that nobody asked for as the one above it, which has its own length. */
+/* If nobody needed the branch, Wireshark gave us its parent instead, whose length we must not change. */
 static void close_branch(const reader_t *reader, proto_tree *branch, unsigned start)
 {
     if (branch && branch != reader->tree)
@@ -68,7 +77,7 @@ static void close_section(reader_t *reader, proto_tree *tree, list_id_t list)
     *section = (section_t){ 0 };
 }
 
-/* The bytes that could not be read, as a leaf; they count as read from here on. */
+/* Shows the bytes that couldn't be parsed, and skips them. */
 static void show_rest(reader_t *reader)
 {
     if (reader->at < reader->stop)
@@ -76,8 +85,7 @@ static void show_rest(reader_t *reader)
     reader->at = reader->stop;
 }
 
-/* Reads one item into a branch of its own. Where it breaks off, what was read stays in the item and the rest goes
- * behind it. */
+/* Reads one item into its own branch. If that fails, the fields so far stay in the branch and the rest is shown after it. */
 static bool read_item(reader_t *reader, kind_id_t id, item_t *item)
 {
     const kind_t *kind = &KINDS[id];
@@ -138,7 +146,7 @@ static bool handle_tree_limit(message_t *message, proto_tree *branch)
     return message->is_visible;
 }
 
-/* Reads `count` items, or items to the end where it is ALL_ITEMS. */
+/* Reads `count` items, or all remaining ones if `count` is ALL_ITEMS. */
 static bool read_each_item(reader_t *reader, list_id_t list, uint64_t count)
 {
     message_t *message = reader->message;
@@ -194,7 +202,7 @@ static bool read_items(reader_t *reader, list_id_t list, uint64_t count)
     return succeeded;
 }
 
-/* Whether all items of a list were read, so that item_count() is their number. */
+/* Whether a list was read to its end, so that item_count() is its full length. */
 static bool is_complete(const message_t *message, list_id_t list)
 {
     return message->was_read_completely[list];

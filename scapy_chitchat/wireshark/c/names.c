@@ -1,13 +1,30 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * Which node speaks at an address, and which nodes restart, as the digests in the first pass tell it.
+ * Works out which node is at each address, and notices when nodes restart.
  *
- * The top of lua/names.lua states the rules.
+ * A message doesn't say who sent it. But each Syn and SynAck has a digest, which lists every node that the sender knows,
+ * including itself, with an address and a heartbeat. So the job is to pick out the sender's own entry.
+ *
+ * A *speaker* is an IP address and port. A *generation* is one run of a node, from start to exit. A speaker's *owner* is
+ * the generation that we believe is there. Owners change, so each speaker keeps a *history* of them. The rules:
+ *
+ * 1. The sender is the entry that advertises the packet's source address. If none does (behind NAT, say), it is the only
+ *    entry whose heartbeat has increased in every digest, since a node increases its own before sending each one.
+ * 2. Until an address sends something, its owner is the latest generation that other nodes list there.
+ * 3. An address loses its owner whenever another node may have taken it over. No name is better than a wrong one.
+ * 4. What an answer reveals about its sender also applies back to the time of the request.
+ * 5. An address from which two generations send in turn never has an owner.
+ *
+ * For example, 10.0.0.1:7280 sends a Syn that lists alice at 10.0.0.1:7280 and bob at 10.0.0.2:7280. The source is alice
+ * (rule 1), and 10.0.0.2:7280 is bob (rule 2). If a later digest lists bob with a higher generation ID, he has restarted.
+ *
+ * All of this happens in the first pass. checks.c calls intern_generation() for each digest entry, and conversation.c then
+ * calls identify_sender(). The Lua dissector follows the same rules, which the top of lua/names.lua states in full.
  */
 
 #define MAX_KEPT (256 * 1024 * 1024) /* bytes about nodes: hostile digests may name any number */
 
-/* Who a node is, as in its identity on the wire. */
+/* The fields that identify a generation on the wire. */
 typedef struct {
     text_t node_id;
     uint64_t generation_id;
@@ -36,7 +53,7 @@ typedef struct node {
     const generation_t *last_sender;
 } node_t;
 
-/* What an entry of a digest says. */
+/* One entry of a digest. */
 typedef struct {
     generation_t *generation;
     uint64_t heartbeat, max_version;
@@ -119,7 +136,7 @@ static void forget_names(void)
     bytes_kept = 0;
 }
 
-/* Who speaks at an address. */
+/* Returns the speaker for an address and port, creating it if necessary. */
 static speaker_t *speaker_at(const uint8_t *ip, unsigned size, unsigned port)
 {
     endpoint_t endpoint = { .size = MIN(size, sizeof endpoint.ip), .port = port };
@@ -139,7 +156,7 @@ static speaker_t *speaker_of(const address *address, uint32_t port)
     return speaker_at((const uint8_t *)address->data, (unsigned)address->len, port);
 }
 
-/* A copy that stays, with a NUL behind it. */
+/* Returns a NUL-terminated copy that lives until the capture file is closed. */
 static text_t keep_text(text_t text)
 {
     uint8_t *bytes = (uint8_t *)wmem_alloc0(wmem_file_scope(), text.size + 1);
@@ -179,7 +196,7 @@ static void set_cluster(speaker_t *speaker, text_t cluster, uint32_t frame)
     record_value(&speaker->clusters, wmem_memdup(wmem_file_scope(), &copy, sizeof copy), frame);
 }
 
-/* Notes that a message mentions an address. That measures for how long no node is known there. */
+/* Notes that a message mentions an address, so that starts_after() knows how long it went without an owner. */
 static void note_mention(speaker_t *speaker, const message_t *message)
 {
     if (speaker->generations)

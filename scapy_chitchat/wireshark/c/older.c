@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * Gossip before chitchat 0.8, which had no magic number and is not read here: it is named in one line, no more.
+ * Recognizes messages from before chitchat 0.8, which have no magic number. We label them, but don't decode them.
  */
 
 #define OLDER "before 0.8, without a magic number: not read"

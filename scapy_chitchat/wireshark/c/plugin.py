@@ -9,10 +9,10 @@ from collections.abc import Sequence
 from pathlib import Path
 
 FLAGS = ("-std=gnu11", "-O2", "-Wall", "-Wextra", "-fPIC", "-shared")
-"""Options of the compiler."""
+"""The compiler options."""
 
 LIBRARIES = {"wireshark": "libwireshark-dev", "glib-2.0": "libglib2.0-dev", "libzstd": "libzstd-dev"}
-"""The libraries by their names for pkg-config, with Debian's packages."""
+"""The Debian package for each required library, by its pkg-config name."""
 
 
 class CannotBuildError(Exception):
@@ -20,9 +20,9 @@ class CannotBuildError(Exception):
 
 
 def build(source: Path, target: Path, *, flags: Sequence[str] = (), command_prefix: Sequence[str] = ()) -> None:
-    """Compile the C file ``source`` into the plugin ``target``. ``flags``: further options of the compiler.
+    """Compile the C file ``source`` into the plugin ``target``, with ``flags`` as extra compiler options.
 
-    ``command_prefix``: words put before each command that is run, such as ``["chroot", FOLDER]``.
+    ``command_prefix`` is put before each command that is run, such as ``["chroot", FOLDER]``.
     """
     libraries = _libraries(command_prefix)
     try:

@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * The protocol in Wireshark: its fields and findings.
+ * The fields, subtrees and findings (expert infos) that the dissector registers with Wireshark.
+ *
+ * The EACH_ lists are generated. They are X macros: each is expanded several times, with a different definition of
+ * FIELD, BRANCH or FINDING, to declare the variables and then the array that registers them.
  */
 
 
-#define PROTOCOL_NAME "CHITCHAT" /* as Wireshark's Lua has it */
+#define PROTOCOL_NAME "CHITCHAT" /* upper case, to match what Wireshark makes of the Lua dissector's name */
 #define PROTOCOL_TITLE "@TITLE@"
 #define PROTOCOL_FILTER "@FILTER@"
 #define PROGRAM_VERSION "@VERSION@"
@@ -19,7 +22,7 @@ static const unsigned ANSWERS[][2] = @ANSWERS@; /* a type of message, and one th
 
 static const unit_name_string BYTES_UNIT = { " byte", " bytes" };
 
-/* What values are called. */
+/* The names of enumerated values. */
 @NAMES@
 
 #define EACH_FIELD \
@@ -66,7 +69,7 @@ static ei_register_info EXPERTS[] = { EACH_FINDING };
 typedef enum { @KIND_IDS@, KIND_COUNT } kind_id_t;
 typedef enum { @LIST_IDS@, LIST_COUNT } list_id_t;
 
-/* The values of items, and those of the layers that a message has once. */
+/* The structs that receive field values: one per kind of list item, and values_t for the header and body. */
 @ITEMS@
 typedef union { @ITEM@ } item_t;
 @VALUES@ values_t;

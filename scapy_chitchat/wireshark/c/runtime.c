@@ -1,17 +1,18 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * What every generated dissector stands on: numbers and text out of bytes, findings, and the way through a layer.
+ * The building blocks for reading a message: reporting findings, and reading single fields.
  *
- * Bounds come first, for a mistake here is a crash. A reader is a place in bytes whose end is known. take() alone moves
- * it, and looks before whether so much is left; whatever else reads bytes got their place and size from take().
+ * An out-of-bounds read here would crash Wireshark. So every field is read through take(), which checks that enough bytes
+ * are left before it advances the reader.
  *
- * Two kinds of trouble: where the framing is lost nothing more can be read, and break_off() gives false, which everything
- * hands on to where reading can go on. Where only a value is refused, report_error() notes it and reading goes on.
+ * There are two kinds of errors. If only a value is invalid, we report it and keep reading. If we can no longer tell where
+ * the next field starts, the function also returns false, and TRY passes that up to a point where reading can resume.
  */
 
 /* --- findings --- */
 
-/* Marks what Wireshark made up itself. Where nobody asked for it, it gives the branch instead. */
+/* Marks an item as computed rather than read from the packet. If nobody needs a field, Wireshark skips creating the item
+ * and returns its parent instead, which we must leave alone. */
 static void show_generated(const proto_tree *tree, proto_item *item)
 {
     if (item != tree)
@@ -43,8 +44,8 @@ static void add_flag(message_t *message, code_t code, const char *node, const ch
         message->flags = wmem_strdup_printf(message->pinfo->pool, "%s%s", message->flags, flag);
 }
 
-/* Puts a finding on an item of the tree, and its flag into Info. `node`: the node that it is about, or NULL if it is about
- * the message itself. `more`: the last part of the flag, or NULL. The detail stands below: Wireshark groups by text. */
+/* Attaches a finding to a tree item (the root if `item` is NULL), and tags the Info column as in add_flag(). The `detail`
+ * goes in a field of its own, because Wireshark groups expert infos by their text. */
 static void report_about(
     message_t *message, code_t code, proto_item *item, const char *detail, const char *node, const char *more)
 {
@@ -75,7 +76,7 @@ static void report(message_t *message, code_t code, proto_item *item, const char
     report_about(message, code, item, detail, NULL, NULL);
 }
 
-/* What makes a node refuse the message. Only the first thing counts: a node stops there. */
+/* Reports something that makes the message unreadable. Only the first error is shown, because a node stops there. */
 static void report_error(message_t *message, code_t code, proto_item *item, const char *detail, ...) G_GNUC_PRINTF(4, 5);
 static void report_error(message_t *message, code_t code, proto_item *item, const char *detail, ...)
 {
@@ -89,8 +90,8 @@ static void report_error(message_t *message, code_t code, proto_item *item, cons
     va_end(values);
 }
 
-/* Something to know of a message that a node takes. It is held back until the message has been read to its end. Gives
- * NULL if there are too many. */
+/* Queues a finding that doesn't make the message invalid. It is only reported if no error turns up later. Returns NULL
+ * if there are too many. */
 static remark_t *remark(message_t *message, code_t code, proto_item *item, const char *detail, ...) G_GNUC_PRINTF(4, 5);
 static remark_t *remark(message_t *message, code_t code, proto_item *item, const char *detail, ...)
 {
@@ -107,7 +108,7 @@ static remark_t *remark(message_t *message, code_t code, proto_item *item, const
     return pending;
 }
 
-/* Says which node a remark is about. */
+/* Adds the `node` and `more` arguments of report_about() to a remark, which may be NULL. */
 static void set_remark_node(remark_t *pending, const char *node, const char *more)
 {
     if (pending) {
@@ -122,7 +123,7 @@ static void report_remarks(message_t *message)
         report_about(message, pending->code, pending->item, pending->detail, pending->node, pending->more);
 }
 
-/* " (at byte 12 of the decompressed delta)", for what stands in a stream. */
+/* Returns " (at byte 12 of the decompressed delta)" inside a stream, and "" elsewhere. */
 static const char *stream_position(const reader_t *reader, unsigned at)
 {
     if (!reader->stream)
@@ -130,7 +131,7 @@ static const char *stream_position(const reader_t *reader, unsigned at)
     return wmem_strdup_printf(reader->message->pinfo->pool, " (at byte %u of the decompressed %s)", at, reader->stream);
 }
 
-/* Where a message ends too early. When there is only the first part of it, that says nothing about the message. */
+/* Reports that a field needs more bytes than are left. If the capture truncated the message, that isn't the sender's fault. */
 static void report_too_short(reader_t *reader, code_t code, const char *name, uint64_t size)
 {
     const bool is_truncated = reader->message->is_truncated && !reader->stream;
@@ -147,7 +148,7 @@ static const char *known_values(const message_t *message, const value_string *na
     return wmem_strbuf_get_str(line);
 }
 
-/* --- fields: each take_…() reads one, shows it and moves behind it --- */
+/* --- fields: each take_…() function reads one, adds it to the tree and advances the reader --- */
 
 static inline bool take(reader_t *reader, const char *name, uint64_t size, code_t code, unsigned *at)
 {
@@ -163,7 +164,7 @@ static inline bool take(reader_t *reader, const char *name, uint64_t size, code_
 static inline uint64_t little_endian(const uint8_t *bytes, unsigned size)
 {
     uint64_t value = 0;
-    if (size == 8) { /* most are, and the compiler then knows how many bytes to copy */
+    if (size == 8) { /* the common case, where a constant size lets the compiler emit a single load */
         memcpy(&value, bytes, 8);
         return GUINT64_FROM_LE(value);
     }
@@ -186,7 +187,7 @@ static inline bool take_number(reader_t *reader, int field, const char *name, un
     return true;
 }
 
-/* Bytes that Wireshark itself knows how to show. */
+/* Reads bytes that Wireshark can display without our help. */
 static inline bool take_bytes(
     reader_t *reader, int field, const char *name, uint64_t size, code_t code, text_t *value)
 {
@@ -214,7 +215,7 @@ static inline bool take_known_byte(reader_t *reader, int field, const char *name
     return is_known || !breaks;
 }
 
-/* The number that starts every message. `room`: so many bytes a node wants to see before it looks at it. */
+/* Reads the magic number. A node first checks that the message has at least `room` bytes, so we do too. */
 static bool take_magic(reader_t *reader, int field, const char *name, unsigned size, uint64_t expected, unsigned room,
                        code_t short_as, code_t refused_as, uint64_t *value)
 {
@@ -230,7 +231,7 @@ static bool take_magic(reader_t *reader, int field, const char *name, unsigned s
     return true;
 }
 
-/* UTF-8 text of a length that was read before. `is_checked`: a node refuses anything else. */
+/* Reads a string of known length. If `is_checked` is set, invalid UTF-8 is an error. */
 static inline bool take_text(
     reader_t *reader, int field, const char *name, uint64_t size, code_t code, bool is_checked, text_t *value)
 {
@@ -268,8 +269,7 @@ static inline bool take_address(
     return take_bytes(reader, is_v4 ? ipv4 : ipv6, name, is_v4 ? 4 : 16, CODE_FIELD_SHORT, value);
 }
 
-/* The bytes that a reader may look at. Built with the compiler's checks of memory, they are a copy of just that size, so
- * that to look at one more is an error. */
+/* Returns the bytes for a reader. Under AddressSanitizer, it makes an exact-size copy so that any overread is caught. */
 static const uint8_t *guarded_bytes(const message_t *message, const uint8_t *bytes, unsigned size)
 {
 #ifdef __SANITIZE_ADDRESS__

@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * Compressed streams: blocks on the wire, and the items that they hold.
+ * Reads lists that are sent as a stream of blocks, each of which may be compressed.
  *
- * The blocks stay where they are in the message. What they hold, decompressed and put together, becomes a data source of
- * its own, named after the list; items are read there, so that an item may straddle blocks.
+ * An item can straddle two blocks, so this takes two steps. read_blocks() shows the blocks and joins their contents, and
+ * read_stream_items() then reads the items from the result, which gets its own tab in Wireshark's bytes pane.
  */
 
-#define MAX_BLOCK_OUTPUT 65535 /* the most bytes that a reader lets one packed block grow to */
+#define MAX_BLOCK_OUTPUT 65535 /* a node's limit for the decompressed size of one block */
 
 static ws_bool_t decompress_streams = true; /* preferences */
 static unsigned stream_limit = @STREAM_LIMIT@;
 
 static int decompress(text_t packed, uint8_t *into, unsigned room, decompress_error_t *failure);
 
-/* Makes room for one more block. */
+/* Makes room for `more` bytes, and returns where they go. */
 static uint8_t *grow(const message_t *message, stream_t *stream, size_t more)
 {
     if (stream->size + more > stream->room) {
@@ -23,7 +23,7 @@ static uint8_t *grow(const message_t *message, stream_t *stream, size_t more)
     return stream->bytes + stream->size;
 }
 
-/* Adds what a block holds, as far as it can be unpacked. */
+/* Adds a block's contents to its stream. `start` is the block's offset, for error messages. */
 static void append_block(reader_t *reader, const field_t *blocks, text_t data, bool is_compressed, unsigned start)
 {
     stream_t *stream = &reader->message->streams[blocks->holds];
@@ -102,7 +102,7 @@ static bool read_each_block(reader_t *reader, const field_t *blocks)
     return true;
 }
 
-/* Reads the blocks of a list, to the closing one. What they hold is kept in the message. */
+/* Reads blocks up to and including the closing one, and collects their contents in `message->streams`. */
 static bool read_blocks(reader_t *reader, const field_t *blocks)
 {
     proto_tree *tree = reader->tree;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * The text of the Info column, without the flags before it and the two ends of the message behind it.
+ * Builds the middle part of the Info column. conversation.c puts the tags before it and the node names after it.
  */
 
 static bool has_header(const message_t *message)

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * Text off the wire: whether it is one, and how it is shown in a line.
+ * Validates untrusted strings, and makes them safe to display.
  */
 
-/* The length of the UTF-8 sequence at the start of `left` bytes if Rust takes it (no surrogates, nothing overlong), or 0. */
+/* Returns the length of the UTF-8 sequence at `at`, or 0 if it is invalid. Like Rust, we don't allow surrogates or overlong
+ * encodings. `left` is the number of bytes available. */
 static unsigned sequence_length(const uint8_t *at, unsigned left)
 {
     static const struct {
@@ -31,7 +32,7 @@ static unsigned sequence_length(const uint8_t *at, unsigned left)
     return 0;
 }
 
-/* Whether all bytes are ASCII, as in most texts. It looks at eight at once, and at the last eight of the text again. */
+/* The fast path for typical strings. It checks eight bytes at a time; the last eight may overlap the ones before. */
 static bool is_ascii(text_t text)
 {
     uint64_t eight, all = 0;
@@ -48,7 +49,7 @@ static bool is_ascii(text_t text)
     return ((all | eight) & UINT64_C(0x8080808080808080)) == 0;
 }
 
-/* The place of the first byte that makes a text no UTF-8; its size for valid text. */
+/* Returns the offset of the first invalid UTF-8 sequence, or `text.size` if there is none. */
 static unsigned utf8_error(text_t text)
 {
     unsigned at = 0;
@@ -120,7 +121,7 @@ static const char *printable(const message_t *message, text_t text)
 #define KEY_HEAD @KEY_HEAD@
 #define KEY_TAIL @KEY_TAIL@
 
-/* The same for a key. A long one loses its middle, because keys mostly have a common prefix and end with an ID. */
+/* Like printable(), but a long key loses its middle, because keys tend to share a prefix and end with an ID. */
 static const char *short_key(const message_t *message, text_t key)
 {
     if (key.size <= KEY_HEAD + strlen("...") + KEY_TAIL)

@@ -1,19 +1,21 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * What readers hand about: a message, a place in its bytes, kinds of items and lists of them.
+ * The types that the readers share. field_t, kind_t and list_t describe the protocol, and generator.py fills them in from
+ * the Scapy layers. message_t and reader_t hold the state while one message is read.
  */
 
 #define MAX_REMARKS 1000 /* of one message: each takes several items of the tree */
 #define MAX_LABEL_BYTES 80 /* bytes of a text in a label */
 #define MAX_REPEATED 4 /* values of an item that those of its section repeat */
 
+/* Read functions return false when the rest of their input can't be parsed. This passes that on to the caller. */
 #define TRY(reading) \
     do { \
         if (!(reading)) \
             return false; \
     } while (0)
 
-/* Something to know of a message that a node takes. */
+/* A finding about a message that a node still accepts. */
 typedef struct remark {
     struct remark *next;
     code_t code;
@@ -50,14 +52,14 @@ typedef struct {
     uint64_t last, compressed; /* types of blocks */
 } field_t;
 
-/* A form of an item's line: texts, each but the last followed by the value of a field. */
+/* A piece of an item's summary line: literal text, then a field's value. In the last piece, `field` is NULL. */
 typedef struct {
     const char *text;
     const field_t *field;
 } summary_part_t;
 
 typedef struct {
-    const field_t *when; /* the form is used if this field has the value `equals`, or is NULL */
+    const field_t *when; /* use this summary if the field equals `equals`; NULL means always */
     uint64_t equals;
     const summary_part_t *parts;
 } summary_t;
@@ -117,45 +119,45 @@ typedef struct {
     struct checks *checks; /* what the hand-written checks remember */
 } message_t;
 
-/* Why packed bytes cannot be unpacked; and the code of that, where it is no fault of theirs. */
+/* Why a block couldn't be decompressed, and the finding to report. */
 typedef struct {
     const char *why;
     code_t code;
 } decompress_error_t;
 
-/* A place in bytes. */
+/* A cursor in the message or in a decompressed stream. `at` and `stop` are offsets into `bytes`. */
 typedef struct {
     message_t *message;
-    tvbuff_t *tvb; /* NULL: nothing is to be shown of these bytes */
+    tvbuff_t *tvb; /* NULL if these bytes aren't shown */
     const uint8_t *bytes;
     unsigned at;
     unsigned stop;
-    proto_tree *tree; /* NULL: nothing is to be shown */
+    proto_tree *tree; /* where to add fields, or NULL */
     const char *stream; /* the name of the list whose decompressed bytes these are, or NULL */
 } reader_t;
 
-/* A layer of items. */
+/* Describes a kind of list item, which is one Scapy layer. */
 typedef struct {
     const char *name;
     int *field;
     int *branch;
     const field_t *fields;
-    int leaves; /* so many items of the tree it takes */
-    int *const *section_fields; /* the fields in which it says whose it is, to a NULL */
-    int *const *opens; /* where it opens a section: those fields of the others, to a NULL */
+    int leaves; /* the number of tree items that it adds */
+    int *const *section_fields; /* the fields that it repeats from its section, NULL-terminated; or NULL */
+    int *const *opens; /* if it opens a section, the `section_fields` of the items in there; or NULL */
     const summary_t *summaries; /* the last has no condition */
-    const char *noun; /* with which lists and sections count it, or NULL */
+    const char *noun; /* for counts such as "3 keys"; NULL if it isn't counted */
     unsigned since; /* the first protocol version that has it */
 } kind_t;
 
-/* A list of items: of one kind, or of kinds that their first byte tells apart. */
+/* Describes a list. Either all items are of one kind, or each starts with a tag byte that selects its kind. */
 typedef struct {
     const char *name;
     int *field;
     int *branch;
-    int *const *fields; /* all that is shown within, to a NULL */
-    kind_id_t only; /* or KIND_COUNT */
-    const kind_id_t *by_tag; /* of so many tags: */
+    int *const *fields; /* every field that can appear in it, NULL-terminated */
+    kind_id_t only; /* the kind of all items, or KIND_COUNT if they are tagged */
+    const kind_id_t *by_tag; /* has `tags` elements; KIND_COUNT marks an unused tag */
     unsigned tags;
     code_t refused_as;
 } list_t;
@@ -166,7 +168,7 @@ static bool read_item_fields(reader_t *reader, kind_id_t kind, item_t *item);
 
 #define ALL_ITEMS UINT64_MAX
 
-/* The value of a field, by its place among those of its layer. */
+/* These two return a field's slot in a struct of values, given one of the offsets in field_t. */
 static inline uint64_t *number_at(void *values, size_t offset)
 {
     return (uint64_t *)(void *)((char *)values + offset);

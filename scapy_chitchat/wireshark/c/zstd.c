@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * A compressed block as a node reads it: one call of libzstd's, into no more than 65,535 bytes. Wireshark's own function
- * (4.4 and newer) takes what a node refuses, a frame without its end or of megabytes, and refuses what a node takes.
+ * Decompresses a block exactly as a node does: with a single call to libzstd, into at most 65,535 bytes.
+ *
+ * Wireshark's own function (4.4 and newer) won't do. It accepts unfinished and oversized frames, which a node drops, and
+ * it fails on some that a node accepts.
  */
 
 #include <zstd.h>
 
-/* Whether there is a frame of zstd before 0.8, which a node reads, and libzstd where it was built to. */
+/* Whether the data contains the magic number of zstd before 0.8. Nodes can read that format, but our libzstd may not. */
 static bool has_legacy_frame(text_t compressed)
 {
     for (unsigned at = 0; at + 4 <= compressed.size; at++) {
@@ -20,7 +22,7 @@ static bool has_legacy_frame(text_t compressed)
 
 static int decompress(text_t compressed, uint8_t *into, unsigned capacity, decompress_error_t *failure)
 {
-    static ZSTD_DCtx *context; /* kept: to make one costs more than to use it */
+    static ZSTD_DCtx *context; /* reused, because creating one costs more than using it */
     if (!context)
         context = ZSTD_createDCtx();
     const size_t size = ZSTD_decompressDCtx(context, into, capacity, compressed.bytes, compressed.size);
