@@ -20,21 +20,28 @@ typedef struct {
     change_t items[MAX_CHANGES];
 } changes_t;
 
+/* The arrays and maps are created on demand, so each may be NULL. */
 struct checks {
-    identity_t last; /* of the entries of the digest */
-    proto_item *last_item; /* and its branch */
-    unsigned earlier; /* entries that are followed by a later generation of their node */
-    wmem_array_t *entries;
-    wmem_array_t *identities;
-    wmem_map_t *seen; /* from the first entry on that is out of order: the identities of all */
-    wmem_array_t *sections; /* of the delta: the names of their nodes */
-    wmem_map_t *nodes; /* the identities that these are of */
-    wmem_map_t *receiver_entries; /* from the first reset on: the receiver's last digest, by generation */
-    unsigned keys; /* in all sections */
-    changes_t changes, highlighted; /* the first that are no deletions; and the first of TELLING_KEY */
-    bool has_deletion; /* in the present section */
-    uint64_t version; /* the highest of the present section */
-    code_t error; /* the first thing that a node refuses of the delta as a whole */
+    /* The digest. */
+    wmem_array_t *identities; /* of identity_t, one per entry */
+    wmem_array_t *entries; /* of entry_t, only in the first pass */
+    identity_t previous; /* the previous entry */
+    proto_item *previous_item;
+    unsigned superseded; /* the number of entries that are followed by a later generation of the same node */
+    wmem_map_t *seen; /* the set of all identities; not needed until an entry is out of order */
+
+    /* The delta. */
+    wmem_array_t *sections; /* of text_t: each section's node ID */
+    wmem_map_t *nodes; /* the set of the sections' identities */
+    wmem_map_t *receiver_entries; /* the receiver's last digest, by generation; only needed for resets */
+    unsigned keys; /* the number of key-values in all sections */
+    changes_t changes; /* the first few, not counting deletions */
+    changes_t highlighted; /* the first few for TELLING_KEY */
+    bool has_deletion; /* in the current section */
+    uint64_t version; /* the latest in the current section */
+
+    /* The first error in the order of the operations. See defer_error(). */
+    code_t error;
     proto_item *item;
     const char *detail;
 };
@@ -48,25 +55,33 @@ static struct checks *checks_of(message_t *message)
     return message->checks;
 }
 
-/* Byte by byte: below 0, 0, or above. */
+/* The compare_ functions return a negative number, zero or a positive number, like memcmp(). */
+static int compare_numbers(uint64_t left, uint64_t right)
+{
+    if (left == right)
+        return 0;
+    return left < right ? -1 : 1;
+}
+
 static int compare_texts(text_t left, text_t right)
 {
     const int order = memcmp(left.bytes, right.bytes, MIN(left.size, right.size));
-    return order ? order : (left.size > right.size) - (left.size < right.size);
+    return order ? order : compare_numbers(left.size, right.size);
 }
 
-/* How a node sorts: by node_id, generation_id, IPv4 before IPv6, address, port. */
+/* The order in which a node sorts its digest. */
 static int compare_identities(const identity_t *left, const identity_t *right)
 {
-    const int order = compare_texts(left->node_id, right->node_id);
-    if (order)
-        return order;
-    if (left->generation_id != right->generation_id)
-        return left->generation_id < right->generation_id ? -1 : 1;
-    if (left->ip.size != right->ip.size)
-        return left->ip.size < right->ip.size ? -1 : 1;
-    const int by_address = compare_texts(left->ip, right->ip);
-    return by_address ? by_address : (left->port > right->port) - (left->port < right->port);
+    int order = compare_texts(left->node_id, right->node_id);
+    if (order == 0)
+        order = compare_numbers(left->generation_id, right->generation_id);
+    if (order == 0)
+        order = compare_numbers(left->ip.size, right->ip.size); /* IPv4 before IPv6 */
+    if (order == 0)
+        order = compare_texts(left->ip, right->ip);
+    if (order == 0)
+        order = compare_numbers(left->port, right->port);
+    return order;
 }
 
 /* Adds an identity to a set, creating the set if necessary. Returns true if the identity was already in it. */
@@ -95,20 +110,62 @@ static void note_entry(const message_t *message, const node_digest_t *entry, con
 
 static digest_t digest_of(const message_t *message)
 {
-    wmem_array_t *entries = message->checks ? message->checks->entries : NULL;
-    return entries ? (digest_t){ wmem_array_get_count(entries), (entry_t *)wmem_array_get_raw(entries) }
-                   : (digest_t){ 0, NULL };
+    if (!message->checks || !message->checks->entries)
+        return EMPTY_DIGEST;
+    wmem_array_t *entries = message->checks->entries;
+    return (digest_t){ wmem_array_get_count(entries), (entry_t *)wmem_array_get_raw(entries) };
 }
 
-/* "5 nodes", or "5 nodes in 7 generations" */
+/* Returns "5 nodes", or "5 nodes in 7 generations". */
 static const char *describe_digest(const message_t *message)
 {
-    const unsigned earlier = message->checks ? message->checks->earlier : 0, total = item_count(message, LIST_DIGEST);
-    const char *words = plural(message, total - earlier, "node");
-    return earlier ? wmem_strdup_printf(message->pinfo->pool, "%s in %u generations", words, total) : words;
+    const unsigned total = item_count(message, LIST_DIGEST);
+    const unsigned superseded = message->checks ? message->checks->superseded : 0;
+    const char *node_count = plural(message, total - superseded, "node");
+    if (superseded == 0)
+        return node_count;
+    return wmem_strdup_printf(message->pinfo->pool, "%s in %u generations", node_count, total);
 }
 
-/* An entry of a digest: a node sorts them and has each once. */
+/* Notes that the digest entry at `index` is a later generation of the node in the entry before it. */
+static void note_successor(message_t *message, unsigned index)
+{
+    struct checks *checks = message->checks;
+    checks->superseded++;
+    if (message->is_visible)
+        proto_item_append_text(checks->previous_item, " [not its highest generation]");
+
+    const digest_t digest = digest_of(message);
+    if (index >= digest.count)
+        return; /* the entries are only collected in the first pass */
+    generation_t *older = digest.entries[index - 1].generation;
+    const generation_t *newer = digest.entries[index].generation;
+    if (!older->succeeded_in && older->speaker != newer->speaker)
+        older->succeeded_in = message->pinfo->num;
+}
+
+/* Reports an entry that is a duplicate or out of order. A sorted digest can't have duplicates, so we don't pay for the
+ * `seen` set until the order is broken. */
+static void check_digest_order(reader_t *reader, unsigned start, const identity_t *identity, bool is_in_order)
+{
+    message_t *message = reader->message;
+    struct checks *checks = message->checks;
+    if (!checks->seen) {
+        if (is_in_order)
+            return;
+        for (unsigned index = 0; index < wmem_array_get_count(checks->identities); index++)
+            add_identity(message, &checks->seen, (identity_t *)wmem_array_index(checks->identities, index));
+    }
+    const char *container = reader->stream ? "decompressed digest" : "message";
+    const bool is_duplicate = add_identity(message, &checks->seen, identity);
+    if (is_duplicate)
+        remark(message, CODE_DUPLICATE_DIGEST, reader->tree, "node '%s' (at byte %u of the %s)",
+               printable(message, identity->node_id), start, container);
+    else if (!is_in_order)
+        remark(message, CODE_UNSORTED_DIGEST, reader->tree, "'%s' is out of order (at byte %u of the %s)",
+               printable(message, identity->node_id), start, container);
+}
+
 static void check_node_digest(reader_t *reader, unsigned start, const node_digest_t *entry)
 {
     message_t *message = reader->message;
@@ -117,35 +174,18 @@ static void check_node_digest(reader_t *reader, unsigned start, const node_diges
     note_entry(message, entry, &identity);
     if (!checks->identities)
         checks->identities = wmem_array_new(message->pinfo->pool, sizeof identity);
-    const unsigned before = wmem_array_get_count(checks->identities);
-    const bool is_in_order = before == 0 || compare_identities(&checks->last, &identity) < 0;
-    if (before > 0 && is_same_text(checks->last.node_id, identity.node_id)
-        && identity.generation_id > checks->last.generation_id) {
-        const digest_t digest = digest_of(message); /* empty after the first pass */
-        generation_t *earlier = digest.count > before ? digest.entries[before - 1].generation : NULL;
-        if (earlier && !earlier->succeeded_in && earlier->speaker != digest.entries[before].generation->speaker)
-            earlier->succeeded_in = message->pinfo->num;
-        checks->earlier++;
-        if (message->is_visible)
-            proto_item_append_text(checks->last_item, " [not its highest generation]");
-    }
-    if (!is_in_order && !checks->seen) {
-        for (unsigned index = 0; index < before; index++)
-            add_identity(message, &checks->seen, (identity_t *)wmem_array_index(checks->identities, index));
-    }
-    if (checks->seen) {
-        const char *counted_in = reader->stream ? "decompressed digest" : "message";
-        const bool was_there = add_identity(message, &checks->seen, &identity);
-        if (was_there)
-            remark(message, CODE_DUPLICATE_DIGEST, reader->tree, "node '%s' (at byte %u of the %s)",
-                   printable(message, entry->node_id), start, counted_in);
-        else if (!is_in_order)
-            remark(message, CODE_UNSORTED_DIGEST, reader->tree, "'%s' is out of order (at byte %u of the %s)",
-                   printable(message, entry->node_id), start, counted_in);
+
+    const unsigned index = wmem_array_get_count(checks->identities);
+    if (index > 0) {
+        const identity_t *previous = &checks->previous;
+        if (is_same_text(previous->node_id, identity.node_id) && identity.generation_id > previous->generation_id)
+            note_successor(message, index);
+        const bool is_in_order = compare_identities(previous, &identity) < 0;
+        check_digest_order(reader, start, &identity, is_in_order);
     }
     wmem_array_append_one(checks->identities, identity);
-    checks->last = identity;
-    checks->last_item = reader->tree;
+    checks->previous = identity;
+    checks->previous_item = reader->tree;
 }
 
 /* Saves an error in the order of a delta's operations for check_message(). A node parses all operations before it looks at
@@ -159,11 +199,11 @@ static void defer_error(struct checks *checks, code_t code, proto_item *item, co
     }
 }
 
-#define IDLE_RESETS 1 /* the key under which a frame keeps the set of these sections; its exchange has the key 0 */
+#define IDLE_RESETS 1 /* the p_add_proto_data() key for a frame's set of idle resets; its sighting uses key 0 */
 
 /* Returns true if the current section's reset is *idle*, meaning that the receiver has nothing to discard. That depends on
  * earlier frames, so the first pass decides, and stores the result with the frame. */
-static bool classify_reset(const message_t *message, const identity_t *identity, uint64_t collected)
+static bool classify_reset(const message_t *message, const identity_t *identity, uint64_t gc_version)
 {
     packet_info *pinfo = message->pinfo;
     struct checks *checks = message->checks;
@@ -177,45 +217,59 @@ static bool classify_reset(const message_t *message, const identity_t *identity,
         speaker_t *receiver = speaker_of(&pinfo->dst, pinfo->destport);
         if (!checks->receiver_entries)
             checks->receiver_entries = entries_by_generation(message, &receiver->digest);
-        if (note_reset(receiver, checks->receiver_entries, identity, collected))
+        if (note_reset(receiver, checks->receiver_entries, identity, gc_version))
             wmem_map_insert(idle, section, section);
     }
     return wmem_map_contains(idle, section);
 }
 
-/* Opens the section of a node, which no section was of before. */
+static void check_reset(reader_t *reader, unsigned start, const identity_t *identity, uint64_t gc_version)
+{
+    message_t *message = reader->message;
+    const bool is_idle = classify_reset(message, identity, gc_version);
+    if (is_idle)
+        return;
+    message->section.flag = " [Reset]";
+    const char *node = printable(message, identity->node_id);
+    remark_t *reset = remark(message, CODE_RESET, reader->tree,
+                             "node '%s', garbage-collected up to version %" PRIu64 "%s", node, gc_version,
+                             stream_position(reader, start));
+    set_remark_node(reset, node, NULL);
+}
+
+/* A Node operation starts a section. Each node may only have one. */
 static void check_node_op(reader_t *reader, unsigned start, const node_op_t *op)
 {
     message_t *message = reader->message;
     struct checks *checks = checks_of(message);
     const identity_t identity = { op->node_id, op->generation_id, op->ip, op->port };
-    if (add_identity(message, &checks->nodes, &identity) && checks->error == NO_FINDING)
-        defer_error(checks, CODE_DUPLICATE_NODE, reader->tree,
-                        wmem_strdup_printf(message->pinfo->pool, "a second section for node '%s'%s",
-                                           printable(message, op->node_id), stream_position(reader, start)));
+    const bool is_duplicate = add_identity(message, &checks->nodes, &identity);
+    if (is_duplicate && checks->error == NO_FINDING) {
+        const char *detail = wmem_strdup_printf(message->pinfo->pool, "a second section for node '%s'%s",
+                                                printable(message, op->node_id), stream_position(reader, start));
+        defer_error(checks, CODE_DUPLICATE_NODE, reader->tree, detail);
+    }
     checks->version = 0;
     checks->has_deletion = false;
     if (!checks->sections)
         checks->sections = wmem_array_new(message->pinfo->pool, sizeof(text_t));
     wmem_array_append_one(checks->sections, op->node_id);
-    if (op->from_version_excluded == 0 && op->last_gc_version > 0 && !classify_reset(message, &identity, op->last_gc_version)) {
-        message->section.flag = " [Reset]";
-        const char *node = printable(message, op->node_id);
-        set_remark_node(remark(message, CODE_RESET, reader->tree, "node '%s', garbage-collected up to version %" PRIu64 "%s", node,
-                     op->last_gc_version, stream_position(reader, start)),
-              node, NULL);
-    }
+
+    const bool is_reset = op->from_version_excluded == 0 && op->last_gc_version > 0;
+    if (is_reset)
+        check_reset(reader, start, &identity, op->last_gc_version);
 }
 
-/* The name of the node in whose section an operation is, or NULL. */
+/* Returns the node ID of the current section. If no section has started, defers an error and returns NULL. */
 static const text_t *require_section(reader_t *reader, struct checks *checks, unsigned start)
 {
     if (checks->sections)
         return (text_t *)wmem_array_index(checks->sections, wmem_array_get_count(checks->sections) - 1);
-    if (checks->error == NO_FINDING)
-        defer_error(checks, CODE_NO_NODE, reader->tree,
-                        wmem_strdup_printf(reader->message->pinfo->pool, "there is no Node operation before this one%s",
-                                           stream_position(reader, start)));
+    if (checks->error == NO_FINDING) {
+        const char *detail = wmem_strdup_printf(
+            reader->message->pinfo->pool, "there is no Node operation before this one%s", stream_position(reader, start));
+        defer_error(checks, CODE_NO_NODE, reader->tree, detail);
+    }
     return NULL;
 }
 
@@ -225,34 +279,41 @@ static void add_change(changes_t *changes, change_t change)
         changes->items[changes->count++] = change;
 }
 
-/* Notes what Info says of a key-value of the node `section`. */
-static void note_change(reader_t *reader, struct checks *checks, text_t section, const key_value_op_t *op)
+/* Saves a key-value for the Info column, or remarks on it if it is its section's first deletion. */
+static void note_change(reader_t *reader, struct checks *checks, text_t node_id, const key_value_op_t *op)
 {
+    message_t *message = reader->message;
     checks->keys++;
     if (op->status != STATUS_DELETE) {
-        add_change(&checks->changes, (change_t){ section, op->key, op->value });
-        if (is_same_text(op->key, (text_t){ (const uint8_t *)TELLING_KEY, sizeof TELLING_KEY - 1 }))
-            add_change(&checks->highlighted, (change_t){ section, op->key, op->value });
+        const change_t change = { node_id, op->key, op->value };
+        const text_t highlighted_key = { (const uint8_t *)TELLING_KEY, sizeof TELLING_KEY - 1 };
+        add_change(&checks->changes, change);
+        if (is_same_text(op->key, highlighted_key))
+            add_change(&checks->highlighted, change);
     } else if (!checks->has_deletion) {
-        const char *node = printable(reader->message, section), *key = printable(reader->message, op->key);
         checks->has_deletion = true;
-        set_remark_node(remark(reader->message, CODE_DELETION, reader->tree, "key '%s' of node '%s'", key, node), node,
-              short_key(reader->message, op->key));
+        const char *node = printable(message, node_id);
+        const char *key = printable(message, op->key);
+        remark_t *deletion = remark(message, CODE_DELETION, reader->tree, "key '%s' of node '%s'", key, node);
+        set_remark_node(deletion, node, short_key(message, op->key));
     }
 }
 
-/* The versions of a section's key-values rise, from above 0 or above the SetMaxVersion before them. */
+/* Within a section, each version must be higher than the previous key-value's or SetMaxVersion's, and higher than 0. */
 static void check_key_value_op(reader_t *reader, unsigned start, const key_value_op_t *op)
 {
     message_t *message = reader->message;
     struct checks *checks = checks_of(message);
-    const text_t *section = require_section(reader, checks, start);
-    if (section)
-        note_change(reader, checks, *section, op);
-    if (section && op->version <= checks->version && checks->error == NO_FINDING)
-        defer_error(checks, CODE_VERSION_ORDER, reader->tree,
-                        wmem_strdup_printf(message->pinfo->pool, "version %" PRIu64 " of key '%s' is not higher than the previous version%s",
-                                           op->version, printable(message, op->key), stream_position(reader, start)));
+    const text_t *node_id = require_section(reader, checks, start);
+    if (node_id) {
+        note_change(reader, checks, *node_id, op);
+        if (op->version <= checks->version && checks->error == NO_FINDING) {
+            const char *detail = wmem_strdup_printf(
+                message->pinfo->pool, "version %" PRIu64 " of key '%s' is not higher than the previous version%s",
+                op->version, printable(message, op->key), stream_position(reader, start));
+            defer_error(checks, CODE_VERSION_ORDER, reader->tree, detail);
+        }
+    }
     if (op->key.size > 0 && op->key.bytes[0] >= 0x80)
         remark(message, CODE_NON_ASCII_KEY, reader->tree, "the key is '%s'%s", printable(message, op->key),
                stream_position(reader, start));
@@ -262,7 +323,8 @@ static void check_key_value_op(reader_t *reader, unsigned start, const key_value
 static void check_set_max_version_op(reader_t *reader, unsigned start, const set_max_version_op_t *op)
 {
     struct checks *checks = checks_of(reader->message);
-    if (require_section(reader, checks, start) && op->max_version < checks->version)
+    const text_t *node_id = require_section(reader, checks, start);
+    if (node_id && op->max_version < checks->version)
         remark(reader->message, CODE_LOWERED_MAX_VERSION, reader->tree, "max version set to %" PRIu64 "%s", op->max_version,
                stream_position(reader, start));
     checks->version = op->max_version;

@@ -20,21 +20,25 @@ static void show_node_id_once(const message_t *message, wmem_map_t *seen, const 
         show_hidden(message, message->root, field_node_id, text);
 }
 
-/* `source` and `destination`: the names of the two ends, or NULL. */
+/* Adds a hidden chitchat.node_id for each node that the message involves. `source` and `destination` may be NULL. */
+static void show_node_ids(const message_t *message, const text_t *source, const text_t *destination)
+{
+    wmem_map_t *seen = wmem_map_new(message->pinfo->pool, wmem_str_hash, g_str_equal);
+    show_node_id_once(message, seen, source);
+    show_node_id_once(message, seen, destination);
+    const struct checks *checks = message->checks;
+    if (!checks)
+        return;
+    for (unsigned index = 0; index < length_of(checks->identities); index++)
+        show_node_id_once(message, seen, &((identity_t *)wmem_array_index(checks->identities, index))->node_id);
+    for (unsigned index = 0; index < length_of(checks->sections); index++)
+        show_node_id_once(message, seen, (text_t *)wmem_array_index(checks->sections, index));
+}
+
 static void show_computed(const message_t *message, const text_t *source, const text_t *destination)
 {
     if (is_complete(message, LIST_DIGEST))
         show_count(message, field_digest_entries, item_count(message, LIST_DIGEST));
-
-    if (!proto_field_is_referenced(message->parent, field_node_id))
-        return;
-    wmem_map_t *seen = wmem_map_new(message->pinfo->pool, wmem_str_hash, g_str_equal);
-    show_node_id_once(message, seen, source);
-    show_node_id_once(message, seen, destination);
-    wmem_array_t *identities = message->checks ? message->checks->identities : NULL;
-    for (unsigned index = 0; identities && index < wmem_array_get_count(identities); index++)
-        show_node_id_once(message, seen, &((identity_t *)wmem_array_index(identities, index))->node_id);
-    wmem_array_t *sections = message->checks ? message->checks->sections : NULL;
-    for (unsigned index = 0; sections && index < wmem_array_get_count(sections); index++)
-        show_node_id_once(message, seen, (text_t *)wmem_array_index(sections, index));
+    if (proto_field_is_referenced(message->parent, field_node_id))
+        show_node_ids(message, source, destination);
 }

@@ -13,26 +13,40 @@ static void forget_conversations(void)
     forget_sightings();
 }
 
-/* Only a Syn names its cluster. This is the cluster of the speaker whose Syn began the exchange, or NULL. */
+/* Returns the cluster of the node that started a message's handshake, or NULL. Only Syns carry a cluster ID. */
 static const text_t *cluster_of(const sighting_t *sighting)
 {
-    const uint64_t asked = answered_type(sighting->type);
-    const speaker_t *initiator = asked != NO_TYPE && answered_type(asked) == NO_TYPE ? sighting->to : sighting->from;
+    const bool answers_syn = answered_type(sighting->type) == TYPE_SYN;
+    const speaker_t *initiator = answers_syn ? sighting->to : sighting->from;
     return value_at(initiator->clusters, sighting->frame);
 }
 
-/* `own`: the sender's entry, or NULL. */
+/* --- the first pass --- */
+
+/* Looks up the receiver's heartbeat in a SynAck's digest, which helps pairing.c to find the Syn. */
+static void note_repeated_heartbeat(sighting_t *answer, const digest_t *digest)
+{
+    for (unsigned index = 0; index < digest->count; index++) {
+        if (digest->entries[index].generation == answer->to->generation) {
+            answer->repeats_heartbeat = true;
+            answer->repeated_heartbeat = digest->entries[index].heartbeat;
+            return;
+        }
+    }
+}
+
+/* `own` is the sender's entry in the digest, or NULL. */
 static void learn_from_digest(const message_t *message, sighting_t *sighting, const digest_t *digest, const entry_t *own)
 {
     sighting->has_digest = true;
-    sighting->has_heartbeat = own && !is_answer(sighting);
-    sighting->heartbeat = sighting->has_heartbeat ? own->heartbeat : 0;
-    for (unsigned index = 0; is_answer(sighting) && !sighting->repeats_heartbeat && index < digest->count; index++) {
-        sighting->repeats_heartbeat = digest->entries[index].generation == sighting->to->generation;
-        sighting->repeated = digest->entries[index].heartbeat;
+    if (is_answer(sighting)) {
+        note_repeated_heartbeat(sighting, digest);
+    } else if (own) {
+        sighting->has_heartbeat = true;
+        sighting->heartbeat = own->heartbeat;
     }
-    const text_t *cluster = message->error == NO_FINDING ? cluster_of(sighting) : NULL;
-    if (cluster)
+    const text_t *cluster = cluster_of(sighting);
+    if (cluster && message->error == NO_FINDING)
         sighting->restarts = note_restarts(digest, cluster, sighting->frame, sighting->from->generation);
     if (own)
         sighting->namesake = note_sender(own->generation, sighting->frame);
@@ -46,14 +60,13 @@ static void learn_from_message(const message_t *message, sighting_t *sighting)
     note_mention(sighting->to, message);
     if (message->values.cluster_id.bytes && message->error == NO_FINDING)
         set_cluster(sighting->from, message->values.cluster_id, sighting->frame);
-    else if (sighting->type == BAD_CLUSTER)
+    else if (sighting->type == TYPE_BAD_CLUSTER)
         note_rejection(sighting->from, sighting->to, sighting->frame);
     const entry_t *own = is_request(sighting) ? identify_sender(message, sighting->from, &digest) : NULL;
     if (digest.count)
         learn_from_digest(message, sighting, &digest, own);
-    const unsigned size = tvb_captured_length(message->tvb);
-    note_message(sighting, (text_t){ tvb_get_ptr(message->tvb, 0, (int)size), size });
-    if (sighting->request && !is_answer(sighting->request))
+    note_message(sighting, captured_bytes(message));
+    if (sighting->request && is_syn(sighting->request))
         backdate_to_request(sighting->from, sighting->frame, sighting->request->frame);
 }
 
@@ -76,16 +89,20 @@ static const sighting_t *sighting_for(const message_t *message)
     return sighting;
 }
 
-static void show_text(const message_t *message, int field, const text_t *name)
+/* --- the Exchange subtree --- */
+
+static void show_text(const message_t *message, int field, const text_t *text)
 {
-    if (name)
-        show_generated(message->exchange, proto_tree_add_string(
-                                              message->exchange, field, message->tvb, 0, 0, (const char *)name->bytes));
+    if (!text)
+        return;
+    proto_item *item = proto_tree_add_string(message->exchange, field, message->tvb, 0, 0, (const char *)text->bytes);
+    show_generated(message->exchange, item);
 }
 
-static bool has_frame(const sighting_t *message)
+/* Whether we can refer to a message by its frame number. */
+static bool has_frame(const sighting_t *sighting)
 {
-    return message && !message->is_rejected;
+    return sighting && !sighting->is_filtered_out;
 }
 
 static void show_frame(const message_t *message, int field, const sighting_t *other)
@@ -97,7 +114,8 @@ static void show_frame(const message_t *message, int field, const sighting_t *ot
 static const char *address_and_port(const message_t *message, const speaker_t *speaker)
 {
     const endpoint_t *endpoint = &speaker->endpoint;
-    const char *host = endpoint->size == 4 || endpoint->size == 16 ? address_text(message, (text_t){ endpoint->ip, endpoint->size }) : "";
+    const bool is_ip = endpoint->size == 4 || endpoint->size == 16;
+    const char *host = is_ip ? address_text(message, (text_t){ endpoint->ip, endpoint->size }) : "";
     return wmem_strdup_printf(message->pinfo->pool, "%s:%u", host, endpoint->port);
 }
 
@@ -122,66 +140,129 @@ static void show_ends(const message_t *message, proto_tree *tree, const speaker_
     show_hidden(message, tree, field_dst, (const char *)name_or_address(message, to).bytes);
 }
 
-static void show_exchange(const message_t *message, const sighting_t *sighting, const sighting_t *original)
+/* A message's partners in its handshake. Either may be NULL. */
+typedef struct {
+    const sighting_t *request;
+    const sighting_t *response;
+} links_t;
+
+/* `original` is the message that this one is a copy of, or else the message itself. A copy borrows any links of its
+ * original that it doesn't have itself. */
+static links_t links_of(const sighting_t *sighting, const sighting_t *original)
+{
+    links_t links = { NULL, NULL };
+    const sighting_t *as_answer = sighting->request ? sighting : original;
+    if (are_linked(as_answer->request, as_answer))
+        links.request = as_answer->request;
+    const sighting_t *as_request = sighting->response ? sighting : original;
+    if (are_linked(as_request, as_request->response))
+        links.response = as_request->response;
+    return links;
+}
+
+/* Follows the links back to the earliest message of a handshake that we have. */
+static const sighting_t *handshake_start(const sighting_t *sighting, const sighting_t *request)
+{
+    if (!has_frame(request))
+        return sighting;
+    const sighting_t *syn = request->request;
+    if (has_frame(syn) && are_linked(syn, request))
+        return syn;
+    return request;
+}
+
+/* Completes the subtree's label, as in "Exchange: alice → bob, request in 7, response in 9". */
+static void label_exchange(const message_t *message, const sighting_t *sighting, const sighting_t *original, links_t links)
 {
     proto_tree *tree = message->exchange;
-    const sighting_t *linked = original ? original : sighting; /* a copy has the links of its original */
-    const sighting_t *answer = sighting->request ? sighting : linked, *asker = sighting->response ? sighting : linked;
-    const sighting_t *request = are_linked(answer->request, answer) ? answer->request : NULL;
-    const sighting_t *response = are_linked(asker, asker->response) ? asker->response : NULL;
-    const sighting_t *first = has_frame(request) ? request : linked;
-    if (first == request && are_linked(request->request, request) && has_frame(request->request))
-        first = request->request;
-    const bool may_have_answer = may_be_answered(sighting) || may_be_answered(linked);
+    const char *from = speaker_label(message, sighting->from);
+    const char *to = speaker_label(message, sighting->to);
+    proto_item_append_text(tree, ": %s → %s", from, to);
+    if (has_frame(links.request))
+        proto_item_append_text(tree, ", request in %u", links.request->frame);
+    if (has_frame(links.response))
+        proto_item_append_text(tree, ", response in %u", links.response->frame);
+
+    const bool may_have_response = may_be_answered(sighting) || may_be_answered(original);
+    const bool is_response_unclear = may_have_response && !links.response && !sighting->evidence;
+    const bool is_request_unclear = is_answer(sighting) && !links.request;
+    if (is_response_unclear || is_request_unclear)
+        proto_item_append_text(tree, "@NO_LINK@");
+}
+
+/* `copy_of` is NULL unless the message is a copy. */
+static void show_exchange(const message_t *message, const sighting_t *sighting, const sighting_t *copy_of)
+{
+    proto_tree *tree = message->exchange;
+    const sighting_t *original = copy_of ? copy_of : sighting;
+    const links_t links = links_of(sighting, original);
     show_ends(message, tree, sighting->from, sighting->to);
-    show_frame(message, field_exchange_id, first);
+    show_frame(message, field_exchange_id, handshake_start(original, links.request));
     show_text(message, field_cluster, cluster_of(sighting));
     show_text(message, field_src_node, name_at(sighting->from, sighting->frame));
     show_text(message, field_dst_node, name_at(sighting->to, sighting->frame));
-    show_frame(message, field_copy_of, original);
-    show_frame(message, field_response_in, response);
-    show_frame(message, field_response_to, request);
-    if (request) {
+    show_frame(message, field_copy_of, copy_of);
+    show_frame(message, field_response_in, links.response);
+    show_frame(message, field_response_to, links.request);
+    if (links.request) {
         nstime_t response_time;
-        nstime_delta(&response_time, &sighting->time, &request->time);
+        nstime_delta(&response_time, &sighting->time, &links.request->time);
         show_generated(tree, proto_tree_add_time(tree, field_response_time, message->tvb, 0, 0, &response_time));
     }
-    if (!message->is_visible)
-        return;
-    proto_item_append_text(tree, ": %s → %s", speaker_label(message, sighting->from), speaker_label(message, sighting->to));
-    if (has_frame(request))
-        proto_item_append_text(tree, ", request in %u", request->frame);
-    if (has_frame(response))
-        proto_item_append_text(tree, ", response in %u", response->frame);
-    if ((may_have_answer && !response && !sighting->sign) || (is_answer(sighting) && !request))
-        proto_item_append_text(tree, "@NO_LINK@");
+    if (message->is_visible)
+        label_exchange(message, sighting, original, links);
 }
+
+/* --- findings --- */
 
 static const char *duration(const message_t *message, double seconds)
 {
     wmem_allocator_t *pool = message->pinfo->pool;
-    return seconds < 1 ? wmem_strdup_printf(pool, "%.0f ms", seconds * 1000) : wmem_strdup_printf(pool, "%.1f s", seconds);
+    if (seconds < 1)
+        return wmem_strdup_printf(pool, "%.0f ms", seconds * 1000);
+    return wmem_strdup_printf(pool, "%.1f s", seconds);
 }
 
-/* Reports that a speaker has not answered as it should. `seconds`: those of a late answer, or 0. Its generation is old if it
- * has a successor, and has stopped sending. */
-static void report_response_problem(message_t *message, const sighting_t *sighting, code_t code, const speaker_t *speaker, double seconds)
+static void report_late_response(message_t *message, const speaker_t *responder, double seconds)
+{
+    const char *delay = duration(message, seconds);
+    const char *limit = duration(message, late_after());
+    const char *detail = wmem_strdup_printf(message->pinfo->pool, "after %s, and the limit is %s", delay, limit);
+    report_about(message, CODE_LATE_RESPONSE, message->exchange, detail, speaker_label(message, responder), delay);
+}
+
+/* Whether a request went to a generation that has stopped sending, and has a successor at another address. */
+static bool went_to_old_generation(const sighting_t *request)
+{
+    const generation_t *generation = value_at(request->to->generations, request->frame);
+    if (!generation || !generation->succeeded_in || generation->succeeded_in > request->frame)
+        return false;
+    const uint32_t unanswered_since = request->silent_since ? request->silent_since : request->frame;
+    return generation->last_sent < unanswered_since;
+}
+
+/* Reports a request whose response was late or is missing. */
+static void report_verdict(message_t *message, const sighting_t *request)
 {
     wmem_allocator_t *pool = message->pinfo->pool;
-    const uint32_t frame = sighting->frame, since = sighting->silent_since;
-    const generation_t *generation = value_at(speaker->generations, frame);
-    const char *more = NULL, *detail = NULL;
-    if (seconds > 0) {
-        more = duration(message, seconds);
-        detail = wmem_strdup_printf(pool, "after %s, and the limit is %s", more, duration(message, late_after()));
-    } else if (code == CODE_RESPONSE_NOT_CAPTURED) {
-        detail = why_not_captured(pool, sighting);
-    } else {
-        const bool has_successor = generation && generation->succeeded_in && generation->succeeded_in <= frame;
-        more = has_successor && generation->last_sent < (since ? since : frame) ? "old generation" : NULL;
-        detail = since ? wmem_strdup_printf(pool, "since frame %u", since) : NULL;
+    const code_t code = verdict(request, PINFO_FD_VISITED(message->pinfo));
+    if (code == NO_FINDING)
+        return;
+    if (code == CODE_LATE_RESPONSE) {
+        report_late_response(message, request->to, lateness(request, request->response));
+        return;
     }
-    report_about(message, code, message->exchange, detail, speaker_label(message, speaker), more);
+    const char *detail = NULL;
+    const char *more = NULL;
+    if (code == CODE_RESPONSE_NOT_CAPTURED) {
+        detail = why_not_captured(pool, request);
+    } else {
+        if (request->silent_since)
+            detail = wmem_strdup_printf(pool, "since frame %u", request->silent_since);
+        if (went_to_old_generation(request))
+            more = "old generation";
+    }
+    report_about(message, code, message->exchange, detail, speaker_label(message, request->to), more);
 }
 
 /* Reports a BadCluster as "[Refused: alice, cluster prod, by bob of cluster test]", leaving out any unknown cluster. */
@@ -195,13 +276,14 @@ static void report_rejection(message_t *message, const sighting_t *sighting)
     wmem_strbuf_append_printf(more, "by %s", speaker_label(message, sighting->from));
     if (refusing)
         wmem_strbuf_append_printf(more, " of cluster %s", printable(message, *refusing));
-    report_about(message, CODE_BAD_CLUSTER, message->exchange, NULL, speaker_label(message, sighting->to), wmem_strbuf_get_str(more));
+    const char *node = speaker_label(message, sighting->to);
+    report_about(message, CODE_BAD_CLUSTER, message->exchange, NULL, node, wmem_strbuf_get_str(more));
 }
 
 static void report_events(message_t *message, const sighting_t *sighting, const sighting_t *original)
 {
     packet_info *pinfo = message->pinfo;
-    for (unsigned index = 0; sighting->restarts && index < wmem_array_get_count(sighting->restarts); index++) {
+    for (unsigned index = 0; index < length_of(sighting->restarts); index++) {
         const identity_t *node = (identity_t *)wmem_array_index(sighting->restarts, index);
         const char *name = printable(message, node->node_id);
         const char *detail = wmem_strdup_printf(pinfo->pool, "node '%s', generation %" PRIu64, name, node->generation_id);
@@ -213,35 +295,58 @@ static void report_events(message_t *message, const sighting_t *sighting, const 
     }
     const double late = lateness(sighting->request, sighting);
     if (late > 0)
-        report_response_problem(message, sighting, CODE_LATE_RESPONSE, sighting->from, late);
-    if (sighting->type == BAD_CLUSTER)
+        report_late_response(message, sighting->from, late);
+    if (sighting->type == TYPE_BAD_CLUSTER)
         report_rejection(message, sighting);
-    const code_t code = is_request(sighting) ? verdict(sighting, PINFO_FD_VISITED(pinfo)) : NO_FINDING;
-    if (code != NO_FINDING)
-        report_response_problem(message, sighting, code, sighting->to, lateness(sighting, sighting->response));
+    if (is_request(sighting))
+        report_verdict(message, sighting);
     if (original)
         message->flags = wmem_strdup_printf(pinfo->pool, "%s[Copy of %u] ", message->flags, original->frame);
+}
+
+/* --- the Info column --- */
+
+/* Sets the Info column and the label of the root item. `from` and `to` are node names, or NULL if they are unknown. */
+static void show_info(const message_t *message, const text_t *from, const text_t *to)
+{
+    packet_info *pinfo = message->pinfo;
+    char *text;
+    if (has_header(message))
+        text = wmem_strdup_printf(pinfo->pool, "%s%s", message->flags, summary(message));
+    else
+        text = g_strchomp(wmem_strdup(pinfo->pool, message->flags));
+    proto_item_append_text(message->root, ", %s", text);
+    col_add_str(pinfo->cinfo, COL_INFO, text);
+    if (from || to) {
+        const char *source = from ? printable(message, *from) : "?";
+        const char *destination = to ? printable(message, *to) : "?";
+        col_append_fstr(pinfo->cinfo, COL_INFO, ", %s → %s", source, destination);
+    }
 }
 
 static void describe_message(message_t *message)
 {
     packet_info *pinfo = message->pinfo;
-    const sighting_t *sighting = has_header(message) && !pinfo->flags.in_error_pkt ? sighting_for(message) : NULL;
-    const text_t *from = sighting ? name_at(sighting->from, pinfo->num) : NULL;
-    const text_t *to = sighting ? name_at(sighting->to, pinfo->num) : NULL;
-    const sighting_t *original = sighting ? original_of(sighting, PINFO_FD_VISITED(pinfo)) : NULL;
-    if (sighting && message->exchange)
-        show_exchange(message, sighting, original);
-    if (!sighting && !pinfo->flags.in_error_pkt && message->root)
-        show_ends(message, message->root, speaker_of(&pinfo->src, pinfo->srcport), speaker_of(&pinfo->dst, pinfo->destport));
-    if (sighting)
+    const bool is_quoted_by_icmp = pinfo->flags.in_error_pkt;
+    const sighting_t *sighting = NULL;
+    if (has_header(message) && !is_quoted_by_icmp)
+        sighting = sighting_for(message);
+
+    const text_t *from = NULL;
+    const text_t *to = NULL;
+    if (sighting) {
+        from = name_at(sighting->from, pinfo->num);
+        to = name_at(sighting->to, pinfo->num);
+        const sighting_t *original = original_of(sighting, PINFO_FD_VISITED(pinfo));
+        if (message->exchange)
+            show_exchange(message, sighting, original);
         report_events(message, sighting, original);
-    char *text = wmem_strdup_printf(pinfo->pool, "%s%s", message->flags, has_header(message) ? summary(message) : "");
-    proto_item_append_text(message->root, ", %s", has_header(message) ? text : g_strchomp(text));
-    col_add_str(pinfo->cinfo, COL_INFO, text);
-    if (from || to)
-        col_append_fstr(pinfo->cinfo, COL_INFO, ", %s → %s", from ? printable(message, *from) : "?",
-                        to ? printable(message, *to) : "?");
+    } else if (message->root && !is_quoted_by_icmp) {
+        const speaker_t *source = speaker_of(&pinfo->src, pinfo->srcport);
+        const speaker_t *destination = speaker_of(&pinfo->dst, pinfo->destport);
+        show_ends(message, message->root, source, destination);
+    }
+    show_info(message, from, to);
     if (message->root)
         show_computed(message, from, to);
 }

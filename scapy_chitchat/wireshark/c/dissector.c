@@ -19,45 +19,60 @@ static tvbuff_t *skip_prefix(tvbuff_t *tvb)
     return tvb_captured_length(tvb) > skip_bytes ? tvb_new_subset_remaining(tvb, (int)skip_bytes) : NULL;
 }
 
-/* On the usual ports those datagrams are ours that begin as a message. Who names ports means every datagram there. */
+/* Whether to leave a datagram to other dissectors. On the default ports, we only claim datagrams that start with the
+ * magic number. If the user has chosen the ports, we claim everything. */
 static bool is_foreign(tvbuff_t *tvb, const packet_info *pinfo)
 {
-    return ranges_are_equal(ports, default_ports)
-        && (value_is_in_range(default_ports, pinfo->srcport) || value_is_in_range(default_ports, pinfo->destport))
-        && !has_magic(tvb);
+    if (!ranges_are_equal(ports, default_ports))
+        return false;
+    const bool is_on_default_port
+        = value_is_in_range(default_ports, pinfo->srcport) || value_is_in_range(default_ports, pinfo->destport);
+    return is_on_default_port && !has_magic(tvb);
 }
 
-/* Reads a message, as far as it can be read. */
+static void show_trailing_bytes(const reader_t *reader)
+{
+    const unsigned size = reader->stop - reader->at;
+    proto_item *item = show(reader, field_trailing_data, reader->at, size, ENC_NA);
+    const bool repeats_magic = reader->at >= 3 && size >= 2 && !memcmp(reader->bytes + reader->at, reader->bytes, 2);
+    const char *hint = "";
+    if (repeats_magic)
+        hint = "; they look like another message, so Linux may have coalesced datagrams (GRO)";
+    remark(reader->message, CODE_TRAILING_BYTES, item, "bytes: %u%s", size, hint);
+}
+
+/* Reads as much of a message as possible. */
 static void read_message(message_t *message)
 {
-    const unsigned size = tvb_captured_length(message->tvb);
-    const bool is_captured_short = tvb_reported_length(message->tvb) > size;
-    /* an ICMP error quotes the start of what it is about; the first fragment is all there is where IP does not reassemble */
-    message->is_truncated = is_captured_short || message->pinfo->flags.in_error_pkt || message->pinfo->fragmented;
+    const packet_info *pinfo = message->pinfo;
+    const text_t captured = captured_bytes(message);
+    const bool is_captured_short = tvb_reported_length(message->tvb) > captured.size;
+    /* An ICMP error quotes only the start of a datagram. With IP reassembly off, we only get the first fragment. */
+    message->is_truncated = is_captured_short || pinfo->flags.in_error_pkt || pinfo->fragmented;
     reader_t reader = {
-        .message = message, .tvb = message->tvb, .stop = size, .tree = message->root,
-        .bytes = guarded_bytes(message, tvb_get_ptr(message->tvb, 0, (int)size), size),
+        .message = message, .tvb = message->tvb, .stop = captured.size, .tree = message->root,
+        .bytes = guarded_bytes(message, captured.bytes, captured.size),
     };
     const bool succeeded = read_layers(&reader);
     message->is_valid = succeeded && message->error == NO_FINDING;
-    if (!succeeded) {
+    if (!succeeded)
         show_rest(&reader);
-    } else if (reader.at < size) {
-        proto_item *rest = show(&reader, field_trailing_data, reader.at, size - reader.at, ENC_NA);
-        const bool is_repeated = reader.at >= 3 && size - reader.at >= 2 && !memcmp(reader.bytes + reader.at, reader.bytes, 2);
-        const char *hint = is_repeated ? "; they look like another message, so Linux may have coalesced datagrams (GRO)" : "";
-        remark(message, CODE_TRAILING_BYTES, rest, "bytes: %u%s", size - reader.at, hint);
-    }
+    else if (reader.at < reader.stop)
+        show_trailing_bytes(&reader);
     if (is_captured_short && message->error != CODE_CUT)
-        report(message, CODE_CUT, NULL, wmem_strdup_printf(message->pinfo->pool, "%u bytes were captured", size));
+        report(message, CODE_CUT, NULL, wmem_strdup_printf(pinfo->pool, "%u bytes were captured", captured.size));
 }
 
 static int dissect(tvbuff_t *tvb, packet_info *pinfo, proto_tree *tree, void *data _U_)
 {
     tvbuff_t *inside = skip_prefix(tvb);
-    if (inside && !has_magic(inside) && show_older_release(inside, pinfo, tree))
+    if (!inside)
+        return 0;
+    if (!has_magic(inside) && is_from_older_release(inside)) {
+        show_older_release(inside, pinfo, tree);
         return (int)tvb_captured_length(tvb);
-    if (!inside || is_foreign(inside, pinfo))
+    }
+    if (is_foreign(inside, pinfo))
         return 0;
     has_message = true;
     col_set_str(pinfo->cinfo, COL_PROTOCOL, PROTOCOL_NAME);

@@ -27,10 +27,12 @@ static int dissect_fragment(tvbuff_t *tvb, packet_info *pinfo, proto_tree *tree 
     if (at + HEADER_SIZE > size || !looks_like_message(tvb_new_subset_remaining(tvb, at)))
         return 0;
     const int udp = at - UDP_HEADER;
-    if ((unsigned)udp + tvb_get_ntohs(tvb, udp + 4) > tvb_reported_length(tvb)) {
+    const unsigned datagram_end = (unsigned)udp + tvb_get_ntohs(tvb, udp + 4);
+    if (datagram_end > tvb_reported_length(tvb)) {
         const speaker_t *from = speaker_of(&pinfo->src, tvb_get_ntohs(tvb, udp));
         const speaker_t *to = speaker_of(&pinfo->dst, tvb_get_ntohs(tvb, udp + 2));
-        note_fragment(from, to, tvb_get_ptr(tvb, at + HEADER_SIZE - 1, 1)[0], pinfo->num);
+        const uint8_t type = tvb_get_ptr(tvb, at + HEADER_SIZE - 1, 1)[0];
+        note_fragment(from, to, type, pinfo->num);
     }
     return 0;
 }

@@ -73,20 +73,37 @@ def _literal(value: object) -> str:
 
 
 def _registration(shown: ShownField) -> str:
-    """Return the arguments with which the C dissector registers the field ``shown`` in Wireshark."""
-    names = f"VALS(NAMES_{shown.names})" if shown.names else "NULL"
-    number = f"FT_{shown.form.upper()}, BASE_{'HEX' if shown.is_hexadecimal else 'DEC'}, {names}"
+    """Return the arguments of the FIELD macro that follow the key."""
+    meaning = _literal(shown.meaning or None)
+    return f"{_literal(shown.label)}, {_literal(shown.name)}, {_display(shown)}, {meaning}"
+
+
+def _display(shown: ShownField) -> str:
+    """Return a field's C type, display base and value names."""
+    if shown.form in FORMS:
+        return FORMS[shown.form]
+    field_type = f"FT_{shown.form.upper()}"
     if shown.counts_bytes:
-        number = f"FT_{shown.form.upper()}, BASE_DEC | BASE_UNIT_STRING, &BYTES_UNIT"
-    form, meaning = FORMS.get(shown.form, number), _literal(shown.meaning or None)
-    return f"{_literal(shown.label)}, {_literal(shown.name)}, {form}, {meaning}"
+        return f"{field_type}, BASE_DEC | BASE_UNIT_STRING, &BYTES_UNIT"
+    base = "BASE_HEX" if shown.is_hexadecimal else "BASE_DEC"
+    names = f"VALS(NAMES_{shown.names})" if shown.names else "NULL"
+    return f"{field_type}, {base}, {names}"
+
+
+def _braces(*members: object) -> str:
+    """Return a C initializer with these members, which are already C."""
+    return "{ " + ", ".join(map(str, members)) + " }"
 
 
 def _struct(tables: Tables, layers: Iterable[Layer]) -> str:
-    """Return the C structure that stores the values of all fields of ``layers``, except lists."""
-    rows = [row for layer in layers for row in tables.rows(layer) if row["kind"] not in LISTS]
-    members = {row["name"]: "uint64_t" if row["kind"] in NUMBERS else "text_t" for row in rows}
-    return f"typedef struct {{ {' '.join(f'{kind} {name};' for name, kind in members.items())} }}"
+    """Return the typedef, without its name, of a struct that stores the values of all non-list fields of ``layers``."""
+    c_types = {}
+    for layer in layers:
+        for row in tables.rows(layer):
+            if row["kind"] not in LISTS:
+                c_types[row["name"]] = "uint64_t" if row["kind"] in NUMBERS else "text_t"
+    members = " ".join(f"{c_type} {name};" for name, c_type in c_types.items())
+    return f"typedef struct {{ {members} }}"
 
 
 def _table_name(layer: Layer) -> str:
@@ -100,8 +117,19 @@ def _field_array(tables: Tables, layer: Layer) -> str:
     return "\n".join([f"static const field_t {_table_name(layer)}[] = {{", *rows, "    { .name = NULL },", "};"])
 
 
-def _field_initializer(row: Row, values: str) -> str:
-    """Return the C initializer for the field that ``row`` describes. ``values``: the C structure for field values."""
+def _field_initializer(row: Row, struct: str) -> str:
+    """Return the members of the field_t for ``row``. ``struct`` is the C type that stores the layer's values."""
+    members = _descriptive_members(row)
+    if "only_if" in row:
+        members |= _condition_members(row, "only_if")
+    if "unless" in row:
+        members |= _condition_members(row, "unless")
+    members |= _offset_members(row, struct)
+    return ", ".join(f".{name} = {value}" for name, value in members.items())
+
+
+def _descriptive_members(row: Row) -> dict[str, str]:
+    """Return the members of a field_t that say what the field is."""
     kind, key = row["kind"], row["key"]
     members = {"kind": kind.upper(), "field": f"&field_{key}"}
     for name in ("name", "size", "breaks", "expected", "room", "repeated", "last", "compressed"):
@@ -116,39 +144,62 @@ def _field_initializer(row: Row, values: str) -> str:
         members["time"] = f"&field_{row['time']}"
     if kind == "address":
         members["field_v6"] = f"&field_{key}v6"
-    places = {"size_from": (values, row.get("size_from"))}
     if kind in LISTS:
         members["list"] = constant("LIST", row["name"])
         members["is_counted"] = _literal("size_from" in row)
-    else:
-        places["value"] = (values, row["name"])
     if kind == "blocks":
-        block = f"{row['only']}_t"
         members["holds"] = constant("LIST", row["holds"])
-        places = {"type": (block, row["type"]), "data": (block, row["data"])}
+    return members
+
+
+def _condition_members(row: Row, presence: str) -> dict[str, str]:
+    """Return the members of a field_t that make it conditional. ``presence`` is "only_if" or "unless"."""
+    other, equals = row[presence]
+    return {"presence": presence.upper(), "equals": _literal(equals), "of_message": _literal(other == "version")}
+
+
+def _offset_members(row: Row, struct: str) -> dict[str, str]:
+    """Return the members of a field_t that are offsets into a struct of values."""
+    members = {}
+    if row["kind"] == "blocks":
+        members["type"] = f"offsetof({row['only']}_t, {row['type']})"
+        members["data"] = f"offsetof({row['only']}_t, {row['data']})"
+    elif row.get("size_from"):
+        members["size_from"] = f"offsetof({struct}, {row['size_from']})"
+    if row["kind"] not in LISTS:
+        members["value"] = f"offsetof({struct}, {row['name']})"
     for presence in ("only_if", "unless"):
         if presence in row:
-            other, equals = row[presence]
-            of_message = other == "version"
-            members |= {"presence": presence.upper(), "equals": _literal(equals), "of_message": _literal(of_message)}
-            places["other"] = ("values_t" if of_message else values, other)
-    members |= {name: f"offsetof({of}, {field})" for name, (of, field) in places.items() if field}
-    return ", ".join(f".{name} = {value}" for name, value in members.items())
+            other, _ = row[presence]
+            owner = "values_t" if other == "version" else struct  # the version is in the message's header
+            members["other"] = f"offsetof({owner}, {other})"
+    return members
 
 
 def _field_pointers(keys: Sequence[str]) -> str:
-    """Return a C array of pointers to the fields with these keys, with NULL at its end."""
-    return f"(int *const[]){{ {', '.join([*(f'&field_{key}' for key in keys), 'NULL'])} }}" if keys else "NULL"
+    """Return a NULL-terminated C array of pointers to these fields, or NULL if there are none."""
+    if not keys:
+        return "NULL"
+    pointers = [f"&field_{key}" for key in keys]
+    return "(int *const[])" + _braces(*pointers, "NULL")
 
 
 def _kind_initializer(tables: Tables, layer: Layer) -> str:
-    """Return the C text that describes one kind of list item. ``layer``: the layer of such items."""
+    """Return the kind_t for a layer that is used as a list item."""
     facts = tables.facts(layer)
-    key, name, fields = facts["key"], _literal(facts["name"]), _table_name(layer)
-    lists = f"{_field_pointers(facts['section_fields'])}, {_field_pointers(facts.get('opens', []))}"
-    forms = ", ".join(_summary_initializer(tables, layer, form) for form in facts["summaries"])
-    words = f"(const summary_t[]){{ {forms} }}, {_literal(facts['noun'] or None)}, {facts['since']}"
-    return f"{{ {name}, &field_{key}, &branch_{key}, {fields}, {len(facts['shows'])}, {lists}, {words} }}"
+    summaries = [_summary_initializer(tables, layer, summary) for summary in facts["summaries"]]
+    return _braces(
+        _literal(facts["name"]),
+        f"&field_{facts['key']}",
+        f"&branch_{facts['key']}",
+        _table_name(layer),
+        len(facts["shows"]),
+        _field_pointers(facts["section_fields"]),
+        _field_pointers(facts.get("opens", [])),
+        "(const summary_t[])" + _braces(*summaries),
+        _literal(facts["noun"] or None),
+        facts["since"],
+    )
 
 
 def _summary_initializer(tables: Tables, layer: Layer, form: Row) -> str:
@@ -165,12 +216,25 @@ def _summary_initializer(tables: Tables, layer: Layer, form: Row) -> str:
 
 
 def _list_initializer(tables: Tables, row: Row) -> str:
-    """Return the C initializer for a list and the kinds of its items. ``row``: describes the field with the list."""
-    key, by_tag = row["key"], row.get("by_tag", {})
-    held = {row["only"]} if "only" in row else set(by_tag.values())
-    shows = [key, *(each for layer in tables.items if tables.key(layer) in held for each in tables.keys(layer))]
-    only = constant("KIND", row.get("only", "count"))
-    kinds = ", ".join(constant("KIND", by_tag.get(tag, "count")) for tag in range(max(by_tag, default=-1) + 1))
-    tags = f"(const kind_id_t[]){{ {kinds} }}, {max(by_tag) + 1}" if by_tag else "NULL, 0"
-    code = constant("CODE", row["refused_as"]) if "refused_as" in row else "NO_FINDING"
-    return f"{{ {_literal(row['name'])}, &field_{key}, &branch_{key}, {_field_pointers(shows)}, {only}, {tags}, {code} }}"
+    """Return the list_t for a field that holds a list."""
+    key = row["key"]
+    by_tag = row.get("by_tag", {})
+    item_keys = {row["only"]} if "only" in row else set(by_tag.values())
+    field_keys = [key]
+    for layer in tables.items:
+        if tables.key(layer) in item_keys:
+            field_keys += tables.keys(layer)
+
+    # KIND_COUNT means "no kind".
+    tag_count = max(by_tag, default=-1) + 1
+    kinds = [constant("KIND", by_tag.get(tag, "count")) for tag in range(tag_count)]
+    return _braces(
+        _literal(row["name"]),
+        f"&field_{key}",
+        f"&branch_{key}",
+        _field_pointers(field_keys),
+        constant("KIND", row.get("only", "count")),
+        "(const kind_id_t[])" + _braces(*kinds) if kinds else "NULL",
+        tag_count,
+        constant("CODE", row["refused_as"]) if "refused_as" in row else "NO_FINDING",
+    )

@@ -53,15 +53,20 @@ static inline bool read_field(reader_t *reader, const field_t *field, void *valu
     return true;
 }
 
-static bool read_fields(reader_t *reader, const field_t *field, void *values)
+static inline bool is_field_present(message_t *message, const field_t *field, void *values)
 {
-    for (; field->name; field++) {
-        if (field->presence != ALWAYS) {
-            void *owner = field->of_message ? &reader->message->values : values;
-            if ((*number_at(owner, field->other) == field->equals) != (field->presence == ONLY_IF))
-                continue;
-        }
-        TRY(read_field(reader, field, values));
+    if (field->presence == ALWAYS)
+        return true;
+    void *owner = field->of_message ? &message->values : values;
+    const bool is_equal = *number_at(owner, field->other) == field->equals;
+    return field->presence == ONLY_IF ? is_equal : !is_equal;
+}
+
+static bool read_fields(reader_t *reader, const field_t *fields, void *values)
+{
+    for (const field_t *field = fields; field->name; field++) {
+        if (is_field_present(reader->message, field, values))
+            TRY(read_field(reader, field, values));
     }
     return true;
 }
@@ -138,30 +143,38 @@ static bool read_item_fields(reader_t *reader, kind_id_t id, item_t *item)
     TRY(read_fields(reader, kind->fields, item));
     if (reader->tree && message->is_visible)
         show_summary(reader, kind, item);
-    if (kind->opens && open_section(reader, start, id))
-        keep_repeated(reader, kind->fields, item);
-    if (error_count == message->error_count)
+    if (kind->opens && reader->tree) {
+        open_section(reader, start, id);
+        if (message->section.is_repeating)
+            keep_repeated(reader, kind->fields, item);
+    }
+    const bool is_item_valid = error_count == message->error_count;
+    if (is_item_valid)
         check_item(reader, start, id, item);
     return true;
 }
 
-/* Reads the header and the body that belongs to it. Behind a header that a node refuses nothing is looked at. */
+/* Reads the header, and then the body for its message type. After an invalid header, the rest is shown as bytes. */
 static bool read_layers(reader_t *reader)
 {
     message_t *message = reader->message;
     TRY(read_fields(reader, FIELDS_OF_CHITCHAT, &message->values));
     const unsigned type = (unsigned)message->values.type;
-    if (message->error == NO_FINDING && type < array_length(SINCE) && message->values.version < SINCE[type])
+    const bool is_type_too_new = type < array_length(SINCE) && message->values.version < SINCE[type];
+    if (message->error == NO_FINDING && is_type_too_new)
         report_error(message, CODE_BAD_TYPE, reader->tree, "type %u needs version %u", type, SINCE[type]);
-    if (message->error == NO_FINDING && !message->pinfo->flags.in_error_pkt) {
+    if (message->error != NO_FINDING) {
+        show_rest(reader);
+        return true;
+    }
+    if (!message->pinfo->flags.in_error_pkt) { /* reserve its position above the body */
         message->exchange = proto_item_add_subtree(show(reader, field_exchange, 0, 0, ENC_NA), branch_exchange);
         show_generated(message->root, message->exchange);
     }
-    if (message->error != NO_FINDING)
-        show_rest(reader);
-    else if (type < array_length(BODIES) && BODIES[type])
-        return read_fields(reader, BODIES[type], &message->values);
-    return true;
+    const bool has_body = type < array_length(BODIES) && BODIES[type];
+    if (!has_body)
+        return true;
+    return read_fields(reader, BODIES[type], &message->values);
 }
 
 /* --- recognizing a message --- */

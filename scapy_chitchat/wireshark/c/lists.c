@@ -41,27 +41,32 @@ static void close_branch(const reader_t *reader, proto_tree *branch, unsigned st
         proto_item_set_len(branch, (int)(reader->at - start));
 }
 
-/* An item opens a section. Gives whether the others want to know what to say of it. */
-static bool open_section(reader_t *reader, unsigned start, kind_id_t kind)
+/* Starts a section under the item that was just read. */
+static void open_section(reader_t *reader, unsigned start, kind_id_t kind)
 {
-    if (!reader->tree)
-        return false;
     const bool is_repeating = is_wanted(reader->message, KINDS[kind].opens);
     reader->message->section = (section_t){ .tree = reader->tree, .start = start, .is_repeating = is_repeating };
-    return is_repeating;
 }
 
-/* "10 nodes, 57 keys": the items of a list by kind. `before`: earlier counts, to count only the items of one section. */
+/* Returns a list's item counts, such as "10 nodes, 57 keys". To count just one section, pass the counts from `before` it. */
 static const char *describe_counts(const message_t *message, list_id_t id, const unsigned *before)
 {
     const list_t *list = &LISTS[id];
+    const kind_id_t *kinds = list->tags ? list->by_tag : &list->only;
     wmem_strbuf_t *line = wmem_strbuf_new(message->pinfo->pool, "");
-    for (unsigned tag = 0; tag < MAX(list->tags, 1); tag++) {
-        const kind_id_t kind = list->tags ? list->by_tag[tag] : list->only;
-        if (kind == KIND_COUNT || !KINDS[kind].noun || (before && KINDS[kind].opens))
+    for (unsigned index = 0; index < MAX(list->tags, 1); index++) {
+        const kind_id_t kind = kinds[index];
+        if (kind == KIND_COUNT || !KINDS[kind].noun)
             continue;
-        const unsigned count = message->counts[id][kind] - (before ? before[kind] : 0);
-        wmem_strbuf_append_printf(line, "%s%s", wmem_strbuf_get_len(line) ? ", " : "", plural(message, count, KINDS[kind].noun));
+        unsigned count = message->counts[id][kind];
+        if (before) {
+            if (KINDS[kind].opens)
+                continue; /* a section doesn't count its own heading */
+            count -= before[kind];
+        }
+        if (wmem_strbuf_get_len(line) > 0)
+            wmem_strbuf_append(line, ", ");
+        wmem_strbuf_append(line, plural(message, count, KINDS[kind].noun));
     }
     return wmem_strbuf_get_str(line);
 }
@@ -104,8 +109,23 @@ static bool read_item(reader_t *reader, kind_id_t id, item_t *item)
     return succeeded;
 }
 
-/* The kind of the item that starts here, or KIND_COUNT. */
-static kind_id_t kind_at(reader_t *reader, const list_t *list)
+static void report_unknown_tag(reader_t *reader, const list_t *list, unsigned tag)
+{
+    wmem_strbuf_t *expected = wmem_strbuf_new(reader->message->pinfo->pool, "");
+    for (unsigned valid_tag = 0; valid_tag < list->tags; valid_tag++) {
+        const kind_id_t kind = list->by_tag[valid_tag];
+        if (kind == KIND_COUNT)
+            continue;
+        if (wmem_strbuf_get_len(expected) > 0)
+            wmem_strbuf_append(expected, ", ");
+        wmem_strbuf_append_printf(expected, "%u (%s)", valid_tag, KINDS[kind].name);
+    }
+    report_error(reader->message, list->refused_as, reader->tree, "tag %u; expected one of %s%s", tag,
+                 wmem_strbuf_get_str(expected), stream_position(reader, reader->at));
+}
+
+/* Returns the kind of the next item without consuming its tag. On failure, reports an error and returns KIND_COUNT. */
+static kind_id_t peek_kind(reader_t *reader, const list_t *list)
 {
     if (list->only != KIND_COUNT)
         return list->only;
@@ -114,36 +134,42 @@ static kind_id_t kind_at(reader_t *reader, const list_t *list)
         return KIND_COUNT;
     }
     const unsigned tag = reader->bytes[reader->at];
-    if (tag < list->tags && list->by_tag[tag] != KIND_COUNT) {
-        const unsigned since = KINDS[list->by_tag[tag]].since;
-        if (reader->message->values.version >= since)
-            return list->by_tag[tag];
-        report_error(reader->message, list->refused_as, reader->tree, "tag %u needs version %u%s", tag, since,
-               stream_position(reader, reader->at));
+    if (tag >= list->tags || list->by_tag[tag] == KIND_COUNT) {
+        report_unknown_tag(reader, list, tag);
         return KIND_COUNT;
     }
-    wmem_strbuf_t *known = wmem_strbuf_new(reader->message->pinfo->pool, "");
-    for (unsigned other_tag = 0; other_tag < list->tags; other_tag++) {
-        if (list->by_tag[other_tag] != KIND_COUNT)
-            wmem_strbuf_append_printf(known, "%s%u (%s)", wmem_strbuf_get_len(known) ? ", " : "", other_tag,
-                                      KINDS[list->by_tag[other_tag]].name);
+    const kind_id_t kind = list->by_tag[tag];
+    if (reader->message->values.version < KINDS[kind].since) {
+        report_error(reader->message, list->refused_as, reader->tree, "tag %u needs version %u%s", tag,
+                     KINDS[kind].since, stream_position(reader, reader->at));
+        return KIND_COUNT;
     }
-    report_error(reader->message, list->refused_as, reader->tree, "tag %u; expected one of %s%s", tag,
-           wmem_strbuf_get_str(known), stream_position(reader, reader->at));
-    return KIND_COUNT;
+    return kind;
 }
 
-/* Whether nothing more is to be shown of a message that has used up its budget. All items count, shown or not, so that each
- * pass has the same finding. A filter asks for few of them, and so may go further. */
-static bool handle_tree_limit(message_t *message, proto_tree *branch)
+/* Stops adding to the tree once the message has used up its budget. Items count whether or not they are shown, so that
+ * every pass reports the same finding. */
+static void handle_tree_limit(reader_t *reader, proto_tree *branch, list_id_t list)
 {
-    if (message->is_over_limit)
-        return true;
-    message->is_over_limit = true;
-    report(message, CODE_TREE_LIMIT, branch, wmem_strdup_printf(message->pinfo->pool, "more than %u items", tree_items));
-    if (!message->is_visible)
-        message->budget = (int64_t)tree_items * @MORE_FOR_FILTERS@;
-    return message->is_visible;
+    message_t *message = reader->message;
+    if (!message->is_over_limit) {
+        message->is_over_limit = true;
+        const char *detail = wmem_strdup_printf(message->pinfo->pool, "more than %u items", tree_items);
+        report(message, CODE_TREE_LIMIT, branch, detail);
+        if (!message->is_visible) { /* a filter only creates the few items that it needs, so it gets one extension */
+            message->budget = (int64_t)tree_items * @MORE_FOR_FILTERS@;
+            return;
+        }
+    }
+    if (reader->tree) {
+        close_section(reader, branch, list);
+        reader->tree = NULL;
+    }
+}
+
+static inline bool has_more_items(const reader_t *reader, uint64_t items_read, uint64_t count)
+{
+    return count == ALL_ITEMS ? reader->at < reader->stop : items_read < count;
 }
 
 /* Reads `count` items, or all remaining ones if `count` is ALL_ITEMS. */
@@ -152,8 +178,8 @@ static bool read_each_item(reader_t *reader, list_id_t list, uint64_t count)
     message_t *message = reader->message;
     proto_tree *branch = reader->tree;
     item_t item;
-    for (uint64_t read = 0; count == ALL_ITEMS ? reader->at < reader->stop : read < count; read++) {
-        const kind_id_t kind = kind_at(reader, &LISTS[list]);
+    for (uint64_t items_read = 0; has_more_items(reader, items_read, count); items_read++) {
+        const kind_id_t kind = peek_kind(reader, &LISTS[list]);
         if (kind == KIND_COUNT) {
             show_rest(reader);
             return false;
@@ -167,10 +193,8 @@ static bool read_each_item(reader_t *reader, list_id_t list, uint64_t count)
         }
         message->counts[list][kind]++;
         message->budget -= KINDS[kind].leaves;
-        if (message->budget < 0 && handle_tree_limit(message, branch) && reader->tree) {
-            close_section(reader, branch, list);
-            reader->tree = NULL;
-        }
+        if (message->budget < 0)
+            handle_tree_limit(reader, branch, list);
     }
     return true;
 }
@@ -193,9 +217,11 @@ static bool read_items(reader_t *reader, list_id_t list, uint64_t count)
     message->section = outer_section;
     reader->tree = tree;
     close_branch(reader, branch, start);
-    const char *words = branch && message->is_visible ? describe_counts(message, list, NULL) : "";
-    if (*words)
-        proto_item_append_text(branch, " (%s)", list == LIST_DIGEST ? describe_digest(message) : words);
+    if (branch && message->is_visible) {
+        const char *counts = describe_counts(message, list, NULL);
+        if (*counts)
+            proto_item_append_text(branch, " (%s)", list == LIST_DIGEST ? describe_digest(message) : counts);
+    }
     message->was_read_completely[list] = succeeded;
     if (!reader->stream)
         message->ends[list] = reader->at;

@@ -22,7 +22,24 @@
  * calls identify_sender(). The Lua dissector follows the same rules, which the top of lua/names.lua states in full.
  */
 
-#define MAX_KEPT (256 * 1024 * 1024) /* bytes about nodes: hostile digests may name any number */
+/* The memory limit for generations, nodes and digests, because hostile digests can invent any number of nodes. Nodes that
+ * appear after it is reached get no name. */
+#define MAX_KEPT (256 * 1024 * 1024)
+
+/* An address that is quiet for more seconds than this may have changed hands. Too low, and truncated captures lose names
+ * between ordinary gossip rounds. Too high, and a replacement node inherits the old name. */
+#define LONGEST_PAUSE @LONGEST_PAUSE@
+
+/* How many seconds a node may take to start. If it is missing for longer, requests to it count as unanswered. */
+#define LONGEST_START @LONGEST_START@
+
+/* Generation IDs from this value up are assumed to be timestamps. */
+#define EARLIEST_TIME @EARLIEST_TIME@
+
+/* The number of restarts to report per message. */
+#define MAX_RESTARTS @MAX_NAMED@
+
+#define NO_INDEX (-1)
 
 /* The fields that identify a generation on the wire. */
 typedef struct {
@@ -34,22 +51,22 @@ typedef struct {
 
 typedef struct speaker speaker_t;
 
-/* A generation of a node. */
+/* One run of a node. */
 typedef struct {
     identity_t identity;
-    speaker_t *speaker; /* at the address of its identity */
-    uint64_t stated; /* its highest heartbeat from that address */
-    uint32_t last_sent; /* its last frame with a digest, or 0 */
-    uint32_t succeeded_in; /* the frame from which it has a successor at another address, or 0 */
-    const text_t *cluster; /* in which it was last met, or NULL */
-    struct node *node; /* in that cluster, or NULL */
+    speaker_t *speaker; /* the address that it advertises; NULL only for `untracked_generation` */
+    uint64_t own_heartbeat; /* its highest heartbeat in a digest from that address */
+    uint32_t last_sent; /* the last frame in which it sent a digest, or 0 */
+    uint32_t succeeded_in; /* the first frame that lists a successor at another address, or 0 */
+    const text_t *cluster; /* the cluster in which it was last listed, or NULL */
+    struct node *node; /* its node in that cluster, or NULL */
 } generation_t;
 
-/* A node of a cluster. */
+/* A node ID within a cluster, across all of its generations. */
 typedef struct node {
-    identity_t key; /* its name, with the cluster in place of generation and address */
-    uint64_t youngest; /* generation_id */
-    uint32_t frame; /* that had the youngest generation first */
+    identity_t key; /* see node_key() */
+    uint64_t latest_generation_id;
+    uint32_t latest_since; /* the frame in which that generation first appeared */
     const generation_t *last_sender;
 } node_t;
 
@@ -64,10 +81,10 @@ typedef struct {
     entry_t *entries;
 } digest_t;
 
-/* A history: a value from a frame on, and what was before. */
+/* A value that changes over time, as a linked list with the newest value first. */
 typedef struct history {
-    struct history *before;
-    uint32_t frame;
+    struct history *previous;
+    uint32_t frame; /* the value applies from this frame on */
     const void *value;
 } history_t;
 
@@ -79,31 +96,48 @@ typedef struct {
 
 struct speaker {
     endpoint_t endpoint;
-    generation_t *generation;
-    history_t *generations, *clusters;
-    const generation_t *sender, *sender_before; /* the last two that have sent from here, or NULL */
-    bool is_shared; /* by two that send in turn */
-    bool has_spoken, is_mentioned;
-    double unknown_since, unknown_until; /* the times of its first mention, and of the last one without `generations` */
-    digest_t candidates; /* those entries that have risen with each statement */
-    digest_t digest; /* its last one, if that was read to its end */
-    wmem_map_t *resets; /* the version of the last reset that it has got, by generation; or NULL */
-    text_t heard; /* its last message with a digest */
-    nstime_t heard_at;
-    uint32_t back_in; /* if that message was cut and ended a pause, its frame or that of its request; otherwise 0 */
-    int own; /* the place of its own entry there, or -1 */
+    generation_t *generation; /* the current owner, or NULL */
+    history_t *generations; /* of generation_t */
+    history_t *clusters; /* of text_t: the cluster IDs in its Syns */
+    bool ignores_hearsay; /* rule 2 no longer applies, so only its own digests can give it an owner */
+
+    /* The times of the first and last messages that mentioned it before it had an owner. */
+    bool is_mentioned;
+    double unknown_since, unknown_until;
+
+    /* Rule 1: the entries whose heartbeat has increased in every digest so far. */
+    digest_t candidates;
+
+    /* Rule 5: the last two different generations that sent from here, or NULL. */
+    const generation_t *sender, *previous_sender;
+    bool is_shared;
+
+    /* The last message with a digest that it sent. */
+    text_t last_bytes;
+    nstime_t last_time;
+    digest_t digest; /* empty unless the whole digest was read */
+    int own_index; /* the sender's entry in the digest, or NO_INDEX */
+    uint32_t resumed_in; /* if the message was truncated and followed a pause, its frame or its request's; or else 0 */
+
+    wmem_map_t *resets; /* generation_t → the version of the last reset that it received; may be NULL */
 };
 
-static generation_t stranger; /* all generations behind MAX_KEPT */
-static wmem_map_t *generations, *speakers, *nodes;
+/* --- the tables of generations, speakers and nodes --- */
+
+static wmem_map_t *generations; /* identity_t → generation_t */
+static wmem_map_t *speakers; /* endpoint_t → speaker_t */
+static wmem_map_t *nodes; /* node_key() → node_t */
+static generation_t untracked_generation; /* stands in for all new generations once MAX_KEPT is reached */
 static size_t bytes_kept;
 
-static unsigned hash_identity(const void *identity)
+static const digest_t EMPTY_DIGEST = { 0, NULL };
+
+static unsigned hash_identity(const void *key)
 {
-    const identity_t *of = (const identity_t *)identity;
-    unsigned hash = wmem_strong_hash(of->node_id.bytes, of->node_id.size);
-    hash = 31 * hash + wmem_strong_hash((const uint8_t *)&of->generation_id, sizeof of->generation_id);
-    return 31 * hash + wmem_strong_hash(of->ip.bytes, of->ip.size) + (unsigned)of->port;
+    const identity_t *identity = (const identity_t *)key;
+    unsigned hash = wmem_strong_hash(identity->node_id.bytes, identity->node_id.size);
+    hash = 31 * hash + wmem_strong_hash((const uint8_t *)&identity->generation_id, sizeof identity->generation_id);
+    return 31 * hash + wmem_strong_hash(identity->ip.bytes, identity->ip.size) + (unsigned)identity->port;
 }
 
 static bool is_same_text(text_t left, text_t right)
@@ -163,23 +197,47 @@ static text_t keep_text(text_t text)
     return (text_t){ (const uint8_t *)memcpy(bytes, text.bytes, text.size), text.size };
 }
 
-static void record_value(history_t **history, const void *value, uint32_t frame)
+/* Copies a digest so that it outlives its packet. The copy is empty if it would exceed MAX_KEPT. */
+static digest_t keep_digest(const digest_t *digest)
 {
-    if (*history && (*history)->frame >= frame)
-        (*history)->value = value;
-    if (*history && (*history)->value == value)
-        return;
-    history_t *history = wmem_new(wmem_file_scope(), history_t);
-    *history = (history_t){ *history, frame, value };
-    *history = history;
+    const size_t size = digest->count * sizeof(entry_t);
+    if (size == 0 || bytes_kept + size > MAX_KEPT)
+        return EMPTY_DIGEST;
+    bytes_kept += size;
+    return (digest_t){ digest->count, (entry_t *)wmem_memdup(wmem_file_scope(), digest->entries, size) };
 }
 
-/* The value at the time of a frame, or NULL; one that was not known yet is taken from later. */
+static void free_digest(const digest_t *digest)
+{
+    bytes_kept -= digest->count * sizeof(entry_t);
+    wmem_free(wmem_file_scope(), digest->entries);
+}
+
+/* --- histories --- */
+
+/* Records that `value` applies from `frame` on. If the newest record isn't older than that, it is overwritten. */
+static void record_value(history_t **history, const void *value, uint32_t frame)
+{
+    history_t *newest = *history;
+    if (newest && newest->frame >= frame) {
+        newest->value = value;
+        return;
+    }
+    if (newest && newest->value == value)
+        return;
+    history_t *record = wmem_new(wmem_file_scope(), history_t);
+    *record = (history_t){ .previous = newest, .frame = frame, .value = value };
+    *history = record;
+}
+
+/* Returns the value at a frame, or NULL. Frames from before the first record get the first value. */
 static const void *value_at(const history_t *history, uint32_t frame)
 {
-    while (history && history->before && history->frame > frame)
-        history = history->before;
-    return history ? history->value : NULL;
+    if (!history)
+        return NULL;
+    while (history->previous && history->frame > frame)
+        history = history->previous;
+    return history->value;
 }
 
 static const text_t *name_at(const speaker_t *speaker, uint32_t frame)
@@ -190,7 +248,8 @@ static const text_t *name_at(const speaker_t *speaker, uint32_t frame)
 
 static void set_cluster(speaker_t *speaker, text_t cluster, uint32_t frame)
 {
-    if (speaker->clusters && speaker->clusters->value && is_same_text(*(const text_t *)speaker->clusters->value, cluster))
+    const text_t *current = speaker->clusters ? speaker->clusters->value : NULL;
+    if (current && is_same_text(*current, cluster))
         return;
     const text_t copy = keep_text(cluster);
     record_value(&speaker->clusters, wmem_memdup(wmem_file_scope(), &copy, sizeof copy), frame);
@@ -207,16 +266,21 @@ static void note_mention(speaker_t *speaker, const message_t *message)
     speaker->is_mentioned = true;
 }
 
-/* Whether the first node at an address appears only after a frame, and was missing no longer than a start takes. */
+/* Whether the first node at an address was still starting up at `frame`. */
 static bool starts_after(const speaker_t *speaker, uint32_t frame)
 {
-    const history_t *history = speaker->generations;
-    while (history && history->before)
-        history = history->before;
-    return history && history->frame > frame && speaker->unknown_until - speaker->unknown_since <= @LONGEST_START@;
+    const history_t *oldest = speaker->generations;
+    if (!oldest)
+        return false;
+    while (oldest->previous)
+        oldest = oldest->previous;
+    const double seconds_unknown = speaker->unknown_until - speaker->unknown_since;
+    return oldest->frame > frame && seconds_unknown <= LONGEST_START;
 }
 
-static void name_speaker(speaker_t *speaker, generation_t *generation, uint32_t frame)
+/* --- rules 2 to 4: gaining and losing an owner --- */
+
+static void set_owner(speaker_t *speaker, generation_t *generation, uint32_t frame)
 {
     speaker->generation = generation;
     record_value(&speaker->generations, generation, frame);
@@ -227,259 +291,369 @@ static bool is_younger(const generation_t *generation, const generation_t *other
     return generation->identity.generation_id > other->identity.generation_id;
 }
 
-/* Whether is_younger() tells which came later. The generation IDs of different nodes do so only if they are times. */
-static bool are_ordered(const generation_t *generation, const generation_t *other)
+static bool is_same_node(const generation_t *generation, const generation_t *other)
 {
-    return is_same_text(generation->identity.node_id, other->identity.node_id)
-        || MIN(generation->identity.generation_id, other->identity.generation_id) >= @EARLIEST_TIME@;
+    return is_same_text(generation->identity.node_id, other->identity.node_id);
 }
 
-/* Rule 3. Only a digest from the address itself gives it an owner again. */
-static void disown(speaker_t *speaker, uint32_t frame)
+/* Whether is_younger() is meaningful. Different nodes' generation IDs can only be compared if they are timestamps. */
+static bool are_comparable(const generation_t *generation, const generation_t *other)
 {
-    name_speaker(speaker, NULL, frame);
-    speaker->has_spoken = true;
-    speaker->heard.size = 0;
+    if (is_same_node(generation, other))
+        return true;
+    return MIN(generation->identity.generation_id, other->identity.generation_id) >= EARLIEST_TIME;
 }
 
-/* Rules 2 and 3: a digest places a new generation at an address. One that is cut may lack a later generation there. */
-static void hear_of(generation_t *generation, speaker_t *speaker, const message_t *message)
+static void clear_owner(speaker_t *speaker, uint32_t frame)
+{
+    set_owner(speaker, NULL, frame);
+    speaker->ignores_hearsay = true;
+    speaker->last_bytes.size = 0; /* so that its next digest is examined even if it is a repeat */
+}
+
+/* Rules 2 and 3: some digest lists a new generation at the speaker's address. */
+static void note_hearsay(generation_t *generation, speaker_t *speaker, const message_t *message)
 {
     note_mention(speaker, message);
     const generation_t *owner = speaker->generation;
-    const bool is_later = !owner || (are_ordered(generation, owner) && is_younger(generation, owner));
-    const bool is_other_node = owner && !is_same_text(owner->identity.node_id, generation->identity.node_id);
-    const bool is_captured_short = tvb_reported_length(message->tvb) > tvb_captured_length(message->tvb);
-    if (is_later && !speaker->has_spoken && !is_captured_short)
-        name_speaker(speaker, generation, message->pinfo->num);
-    else if (is_other_node && (is_later || !are_ordered(generation, owner)))
-        disown(speaker, message->pinfo->num);
+    if (owner && are_comparable(generation, owner) && !is_younger(generation, owner))
+        return; /* a predecessor that the cluster still remembers */
+
+    const bool is_latest = !owner || are_comparable(generation, owner);
+    /* The part that wasn't captured might list an even later generation at this address. */
+    const bool is_fully_captured = tvb_reported_length(message->tvb) <= tvb_captured_length(message->tvb);
+    if (is_latest && is_fully_captured && !speaker->ignores_hearsay)
+        set_owner(speaker, generation, message->pinfo->num);
+    else if (owner && !is_same_node(owner, generation))
+        clear_owner(speaker, message->pinfo->num);
 }
 
-/* Rule 3: a speaker refuses the Syn of another. Its owner keeps the address only if that is of a different cluster. */
-static void note_rejection(speaker_t *speaker, const speaker_t *refused, uint32_t frame)
+/* Rule 3: `speaker` has answered a Syn from `rejected` with BadCluster. Its owner wouldn't reject its own cluster. */
+static void note_rejection(speaker_t *speaker, const speaker_t *rejected, uint32_t frame)
 {
-    const text_t *cluster = value_at(speaker->clusters, frame), *refused_cluster = value_at(refused->clusters, frame);
+    const text_t *cluster = value_at(speaker->clusters, frame);
     if (!cluster && speaker->generation)
         cluster = speaker->generation->cluster;
-    if (!cluster || (refused_cluster && is_same_text(*cluster, *refused_cluster))) {
-        disown(speaker, frame);
+    const text_t *rejected_cluster = value_at(rejected->clusters, frame);
+    const bool rejects_own_cluster = cluster && rejected_cluster && is_same_text(*cluster, *rejected_cluster);
+    if (!cluster || rejects_own_cluster) {
+        clear_owner(speaker, frame);
         record_value(&speaker->clusters, NULL, frame);
     }
 }
 
-/* Rule 4: a speaker answers in `frame` the request in `asked_in`. */
-static void backdate_to_request(speaker_t *speaker, uint32_t frame, uint32_t asked_in)
+/* Rule 4: whoever sent an answer was already there when the request arrived. */
+static void backdate_to_request(speaker_t *speaker, uint32_t answer_frame, uint32_t request_frame)
 {
-    if (speaker->generations && speaker->generations->frame > asked_in)
-        speaker->generations->frame = asked_in;
-    if (speaker->back_in == frame)
-        speaker->back_in = asked_in;
+    if (speaker->generations && speaker->generations->frame > request_frame)
+        speaker->generations->frame = request_frame;
+    if (speaker->resumed_in == answer_frame)
+        speaker->resumed_in = request_frame;
 }
 
-/* Copies what a digest says, to be dropped later; nothing where there is no room for it. */
-static digest_t keep_digest(const digest_t *digest)
-{
-    const size_t size = digest->count * sizeof(entry_t);
-    if (size == 0 || bytes_kept + size > MAX_KEPT)
-        return (digest_t){ 0, NULL };
-    bytes_kept += size;
-    return (digest_t){ digest->count, (entry_t *)wmem_memdup(wmem_file_scope(), digest->entries, size) };
-}
-
-static void drop_digest(const digest_t *digest)
-{
-    bytes_kept -= digest->count * sizeof(entry_t);
-    wmem_free(wmem_file_scope(), digest->entries);
-}
-
-/* The generation of a node that an entry of a digest is about. */
+/* Returns the one generation_t for an identity, so that generations can be compared by pointer. */
 static generation_t *intern_generation(const message_t *message, const identity_t *identity)
 {
     generation_t *generation = (generation_t *)wmem_map_lookup(generations, identity);
-    if (generation || bytes_kept > MAX_KEPT)
-        return generation ? generation : &stranger;
+    if (generation)
+        return generation;
+    if (bytes_kept > MAX_KEPT)
+        return &untracked_generation;
+
     bytes_kept += sizeof(generation_t) + sizeof(speaker_t) + identity->node_id.size;
     generation = wmem_new0(wmem_file_scope(), generation_t);
+    generation->speaker = speaker_at(identity->ip.bytes, identity->ip.size, (unsigned)identity->port);
+    /* The identity's strings point into the packet, so swap them for copies that last. */
     generation->identity = *identity;
     generation->identity.node_id = keep_text(identity->node_id);
-    generation->speaker = speaker_at(identity->ip.bytes, identity->ip.size, (unsigned)identity->port);
     generation->identity.ip.bytes = generation->speaker->endpoint.ip;
     wmem_map_insert(generations, &generation->identity, generation);
-    hear_of(generation, generation->speaker, message);
+    note_hearsay(generation, generation->speaker, message);
     return generation;
 }
 
-/* The first entry of each generation in a digest. */
+/* --- rules 1 and 5: finding the sender in a digest --- */
+
+/* How strongly a digest suggests that an entry with the source address is the sender, weakest first. */
+typedef enum { NOT_LISTED, LISTED, SENT_LAST_TIME, HEARTBEAT_INCREASED } rank_t;
+
+typedef struct {
+    int index; /* NO_INDEX if there is no such entry, or if there is a tie */
+    rank_t rank;
+} ranked_entry_t;
+
+static rank_t rank_of(const speaker_t *speaker, const entry_t *entry)
+{
+    if (entry->heartbeat > entry->generation->own_heartbeat)
+        return HEARTBEAT_INCREASED;
+    if (entry->generation == speaker->sender)
+        return SENT_LAST_TIME;
+    return LISTED;
+}
+
+/* Picks the likeliest sender among the entries that advertise the speaker's address, and updates their `own_heartbeat`.
+ * There can be several, because a digest still lists the generations that used the address before. */
+static ranked_entry_t match_by_address(const speaker_t *speaker, const digest_t *digest)
+{
+    ranked_entry_t best = { NO_INDEX, NOT_LISTED };
+    bool is_tied = false;
+    for (int index = 0; index < (int)digest->count; index++) {
+        const entry_t *entry = &digest->entries[index];
+        generation_t *generation = entry->generation;
+        if (generation->speaker != speaker)
+            continue;
+        const rank_t rank = rank_of(speaker, entry);
+        if (rank > best.rank) {
+            best = (ranked_entry_t){ index, rank };
+            is_tied = false;
+        } else if (rank == best.rank) {
+            const generation_t *rival = digest->entries[best.index].generation;
+            if (!are_comparable(generation, rival))
+                is_tied = true;
+            if (is_younger(generation, rival))
+                best.index = index;
+        }
+        generation->own_heartbeat = MAX(generation->own_heartbeat, entry->heartbeat);
+    }
+    if (is_tied)
+        best.index = NO_INDEX;
+    return best;
+}
+
+/* Narrows the speaker's candidates down to the entries whose heartbeat has increased again. Returns the index of the
+ * sender's entry once only one is left, or else NO_INDEX. */
+static int match_by_heartbeat(const message_t *message, speaker_t *speaker, const digest_t *digest)
+{
+    const digest_t previous = speaker->candidates;
+    wmem_map_t *previous_entries = wmem_map_new(message->pinfo->pool, g_direct_hash, g_direct_equal);
+    for (unsigned index = 0; index < previous.count; index++)
+        wmem_map_insert(previous_entries, previous.entries[index].generation, &previous.entries[index]);
+
+    const bool is_only_entry = digest->count == 1; /* a node always lists itself */
+    const bool must_increase = previous.count > 0 && !is_only_entry;
+    digest_t remaining = { 0, wmem_alloc_array(message->pinfo->pool, entry_t, digest->count) };
+    int last_index = NO_INDEX;
+    for (unsigned index = 0; index < digest->count; index++) {
+        const entry_t *entry = &digest->entries[index];
+        if (entry->generation == &untracked_generation)
+            continue;
+        if (entry->heartbeat < entry->generation->own_heartbeat)
+            continue; /* a node is never out of date about itself */
+        const entry_t *earlier = (const entry_t *)wmem_map_lookup(previous_entries, entry->generation);
+        const bool has_increased = earlier && entry->heartbeat > earlier->heartbeat;
+        if (must_increase && !has_increased)
+            continue;
+        remaining.entries[remaining.count++] = *entry;
+        last_index = (int)index;
+    }
+    free_digest(&previous);
+    speaker->candidates = keep_digest(&remaining);
+
+    const bool is_conclusive = must_increase || is_only_entry;
+    return is_conclusive && remaining.count == 1 ? last_index : NO_INDEX;
+}
+
+/* Rule 5: notices when a sender comes back after another one has used its address. */
+static void track_alternation(speaker_t *speaker, const generation_t *sender)
+{
+    if (sender == speaker->sender)
+        return;
+    if (sender == speaker->previous_sender)
+        speaker->is_shared = true;
+    speaker->previous_sender = speaker->sender;
+    speaker->sender = sender;
+}
+
+/* Applies rules 1 and 5. Returns the index of the sender's entry in a digest, or NO_INDEX. */
+static int match_sender(const message_t *message, speaker_t *speaker, const digest_t *digest, bool is_truncated)
+{
+    if (digest->count == 0)
+        return NO_INDEX;
+    const ranked_entry_t best = match_by_address(speaker, digest);
+    int index = best.index;
+    if (is_truncated && best.rank != HEARTBEAT_INCREASED)
+        index = NO_INDEX; /* a better entry may be in the missing part */
+    if (best.rank == NOT_LISTED && message->error == NO_FINDING)
+        index = match_by_heartbeat(message, speaker, digest);
+
+    if (index != NO_INDEX)
+        track_alternation(speaker, digest->entries[index].generation);
+    if (speaker->is_shared) {
+        speaker->generations = NULL;
+        speaker->generation = NULL;
+        return NO_INDEX;
+    }
+    return index;
+}
+
+static bool has_truncated_digest(const message_t *message)
+{
+    return message->error == CODE_CUT && !is_complete(message, LIST_DIGEST);
+}
+
+/* Whether this is the speaker's first digest, or its first after a pause. */
+static bool follows_pause(const message_t *message, const speaker_t *speaker)
+{
+    if (!speaker->last_bytes.bytes)
+        return true;
+    nstime_t pause;
+    nstime_delta(&pause, &message->pinfo->abs_ts, &speaker->last_time);
+    return nstime_to_sec(&pause) > LONGEST_PAUSE;
+}
+
+/* Sets or clears a speaker's owner from a digest that it sent. `resumes`: the digest is truncated and follows a pause. */
+static void update_owner(const message_t *message, speaker_t *speaker, const digest_t *digest, bool resumes)
+{
+    const uint32_t frame = message->pinfo->num;
+    const bool is_truncated = has_truncated_digest(message);
+    speaker->own_index = match_sender(message, speaker, digest, is_truncated);
+    if (speaker->own_index != NO_INDEX) {
+        speaker->ignores_hearsay = true;
+        set_owner(speaker, digest->entries[speaker->own_index].generation, frame);
+    } else if (is_truncated && speaker->resumed_in) {
+        /* After a pause, the owner's heartbeat has to increase twice. Once isn't enough, because a new node at the address
+         * repeats the old node's last heartbeat. */
+        clear_owner(speaker, speaker->resumed_in);
+    } else if (resumes) {
+        clear_owner(speaker, frame);
+    } else if (speaker->generation && message->error == NO_FINDING) {
+        clear_owner(speaker, frame); /* even the complete digest doesn't confirm the owner */
+    }
+    speaker->resumed_in = resumes ? frame : 0;
+}
+
+static void remember_digest(const message_t *message, speaker_t *speaker, const digest_t *digest, text_t bytes)
+{
+    wmem_free(wmem_file_scope(), (void *)speaker->last_bytes.bytes);
+    speaker->last_bytes = (text_t){ wmem_memdup(wmem_file_scope(), bytes.bytes, bytes.size), bytes.size };
+    free_digest(&speaker->digest);
+    speaker->digest = is_complete(message, LIST_DIGEST) ? keep_digest(digest) : EMPTY_DIGEST;
+}
+
+/* Learns from a digest who is at `speaker`, the source of the message. Returns the sender's own entry, or NULL. */
+static const entry_t *identify_sender(const message_t *message, speaker_t *speaker, const digest_t *digest)
+{
+    const bool is_truncated = has_truncated_digest(message);
+    if (digest->count == 0 && !is_truncated)
+        return NULL;
+    const bool resumes = is_truncated && follows_pause(message, speaker);
+    speaker->last_time = message->pinfo->abs_ts;
+
+    /* A node sends the same Syn to several peers in each round. Only the first one tells us anything. */
+    const text_t bytes = captured_bytes(message);
+    const bool is_repeat = speaker->last_bytes.bytes && is_same_text(speaker->last_bytes, bytes);
+    if (resumes || !is_repeat) {
+        update_owner(message, speaker, digest, resumes);
+        remember_digest(message, speaker, digest, bytes);
+    }
+    if (speaker->own_index == NO_INDEX || (unsigned)speaker->own_index >= digest->count)
+        return NULL;
+    return &digest->entries[speaker->own_index];
+}
+
+/* --- restarts and duplicate node IDs --- */
+
+/* Nodes are looked up by node ID and cluster. Packing those into an identity_t lets us reuse its hash functions. */
+static identity_t node_key(text_t node_id, text_t cluster)
+{
+    const uint64_t cluster_hash = wmem_strong_hash(cluster.bytes, cluster.size);
+    return (identity_t){ .node_id = node_id, .generation_id = cluster_hash, .ip = cluster };
+}
+
+/* Returns a generation's node in its cluster, creating it if necessary. Returns NULL once MAX_KEPT is reached. */
+static node_t *intern_node(const generation_t *generation, uint32_t frame)
+{
+    const identity_t key = node_key(generation->identity.node_id, *generation->cluster);
+    node_t *node = (node_t *)wmem_map_lookup(nodes, &key);
+    if (node || bytes_kept > MAX_KEPT)
+        return node;
+    bytes_kept += sizeof *node;
+    node = wmem_new(wmem_file_scope(), node_t);
+    *node = (node_t){ .key = key, .latest_generation_id = generation->identity.generation_id, .latest_since = frame };
+    wmem_map_insert(nodes, &node->key, node);
+    return node;
+}
+
+/* Whether a generation replaces its node's latest one. A lower generation ID normally belongs to an old run that others
+ * still remember. But if that generation is the sender, the node has restarted with its clock set back. */
+static bool supersedes_latest(const generation_t *generation, const generation_t *sender)
+{
+    const uint64_t latest_id = generation->node->latest_generation_id;
+    if (generation == sender)
+        return generation->identity.generation_id != latest_id;
+    return generation->identity.generation_id > latest_id;
+}
+
+static void add_restart(wmem_array_t **restarts, const identity_t *identity)
+{
+    if (!*restarts)
+        *restarts = wmem_array_new(wmem_file_scope(), sizeof(identity_t));
+    if (wmem_array_get_count(*restarts) < MAX_RESTARTS)
+        wmem_array_append(*restarts, identity, 1);
+}
+
+/* Assigns a digest's generations to their nodes. Returns the identities of those that reveal a restart, or NULL. */
+static wmem_array_t *note_restarts(
+    const digest_t *digest, const text_t *cluster, uint32_t frame, const generation_t *sender)
+{
+    wmem_array_t *restarts = NULL;
+    for (unsigned index = 0; index < digest->count; index++) {
+        generation_t *generation = digest->entries[index].generation;
+        const bool is_known = generation->cluster && is_same_text(*generation->cluster, *cluster);
+        if (is_known || generation == &untracked_generation)
+            continue;
+        generation->cluster = cluster;
+        node_t *node = intern_node(generation, frame);
+        generation->node = node;
+        if (!node || !supersedes_latest(generation, sender))
+            continue;
+        /* Generations that first appear in the same frame aren't a restart that we witnessed. */
+        if (node->latest_since < frame)
+            add_restart(&restarts, &generation->identity);
+        node->latest_generation_id = generation->identity.generation_id;
+        node->latest_since = frame;
+    }
+    return restarts;
+}
+
+/* Notes that a generation has sent a digest. If another generation with the same node ID has sent from another address
+ * since this one last did, both must be running. Returns that other generation, or NULL. */
+static const generation_t *note_sender(generation_t *generation, uint32_t frame)
+{
+    const bool has_sent_before = generation->last_sent != 0;
+    generation->last_sent = frame;
+    node_t *node = generation->node;
+    if (!node)
+        return NULL;
+    const generation_t *other = node->last_sender;
+    node->last_sender = generation;
+    if (has_sent_before && other && other->speaker != generation->speaker)
+        return other;
+    return NULL;
+}
+
+/* --- resets --- */
+
+/* Returns a map from each generation to its first entry in a digest. */
 static wmem_map_t *entries_by_generation(const message_t *message, const digest_t *digest)
 {
     wmem_map_t *entries = wmem_map_new(message->pinfo->pool, g_direct_hash, g_direct_equal);
-    for (unsigned index = digest->count; index-- > 0;)
+    for (unsigned index = digest->count; index-- > 0;) /* backwards, so that the first entry wins */
         wmem_map_insert(entries, digest->entries[index].generation, &digest->entries[index]);
     return entries;
 }
 
-/* Notes a reset of a generation up to the version `collected`. Gives whether the speaker has nothing to discard: its last digest
- * shows no keys of that generation, or it has got this reset before. `entries`: those of that digest, by generation. */
-static bool note_reset(speaker_t *speaker, wmem_map_t *entries, const identity_t *identity, uint64_t collected)
+/* Notes that `receiver` was told to discard a generation's keys. `entries` is its last digest, by generation. Returns true
+ * if it has nothing to discard, either because it has no such keys or because it has had this reset before. */
+static bool note_reset(speaker_t *receiver, wmem_map_t *entries, const identity_t *identity, uint64_t gc_version)
 {
-    const entry_t *entry = (const entry_t *)wmem_map_lookup(entries, wmem_map_lookup(generations, identity));
+    const generation_t *generation = (const generation_t *)wmem_map_lookup(generations, identity);
+    const entry_t *entry = (const entry_t *)wmem_map_lookup(entries, generation);
     if (!entry)
-        return speaker->digest.count > 0;
-    if (!speaker->resets)
-        speaker->resets = wmem_map_new(wmem_file_scope(), g_direct_hash, g_direct_equal);
-    void *now = GSIZE_TO_POINTER(collected);
-    return wmem_map_insert(speaker->resets, entry->generation, now) == now || entry->max_version == 0;
-}
-
-/* The place of the only entry that has risen in each digest from here, and is not behind what its node has stated; or -1. */
-static int only_rising(const message_t *message, speaker_t *speaker, const digest_t *digest)
-{
-    const digest_t before = speaker->candidates;
-    const bool has_before = before.count > 0 && digest->count > 1;
-    wmem_map_t *heartbeats = wmem_map_new(message->pinfo->pool, g_direct_hash, g_direct_equal);
-    for (unsigned index = 0; index < before.count; index++)
-        wmem_map_insert(heartbeats, before.entries[index].generation, &before.entries[index]);
-    digest_t now = { 0, wmem_alloc_array(message->pinfo->pool, entry_t, digest->count) };
-    int last = -1;
-    for (unsigned index = 0; index < digest->count; index++) {
-        const entry_t *entry = &digest->entries[index];
-        const entry_t *earlier = (const entry_t *)wmem_map_lookup(heartbeats, entry->generation);
-        if (!entry->generation->speaker || entry->heartbeat < entry->generation->stated)
-            continue;
-        if (has_before && !(earlier && entry->heartbeat > earlier->heartbeat))
-            continue;
-        now.entries[now.count++] = *entry;
-        last = (int)index;
-    }
-    drop_digest(&before);
-    speaker->candidates = keep_digest(&now);
-    return now.count == 1 && (has_before || digest->count == 1) ? last : -1;
-}
-
-typedef enum { NO_ENTRY, LISTED, LAST_SENDER, RISEN } rank_t; /* how much speaks for an entry */
-
-typedef struct {
-    int place; /* -1 if there is none, or if two nodes are equally good */
-    rank_t rank;
-} ranked_t;
-
-/* The best entry with the address of the speaker. Notes the heartbeat that each such generation has stated. */
-static ranked_t advertised(const speaker_t *speaker, const digest_t *digest)
-{
-    ranked_t best = { -1, NO_ENTRY };
-    bool is_tied = false;
-    for (int index = 0; index < (int)digest->count; index++) {
-        generation_t *generation = digest->entries[index].generation;
-        if (generation->speaker != speaker)
-            continue;
-        const uint64_t heartbeat = digest->entries[index].heartbeat;
-        const rank_t rank = heartbeat > generation->stated ? RISEN : generation == speaker->sender ? LAST_SENDER : LISTED;
-        if (rank > best.rank) {
-            best = (ranked_t){ index, rank };
-            is_tied = false;
-        } else if (rank == best.rank) {
-            const generation_t *rival = digest->entries[best.place].generation;
-            is_tied |= !are_ordered(generation, rival);
-            best.place = is_younger(generation, rival) ? index : best.place;
-        }
-        generation->stated = MAX(generation->stated, heartbeat);
-    }
-    return (ranked_t){ is_tied ? -1 : best.place, best.rank };
-}
-
-/* The place of the sender's entry in a digest, or -1. In one that was read in part, only the address counts. */
-static int own_entry(const message_t *message, speaker_t *speaker, const digest_t *digest, bool is_truncated)
-{
-    const ranked_t best = advertised(speaker, digest);
-    int own = is_truncated && best.rank != RISEN ? -1 : best.place;
-    if (best.rank == NO_ENTRY && message->error == NO_FINDING)
-        own = only_rising(message, speaker, digest);
-    const generation_t *sender = own < 0 ? NULL : digest->entries[own].generation;
-    if (sender && sender != speaker->sender) {
-        speaker->is_shared |= sender == speaker->sender_before;
-        speaker->sender_before = speaker->sender;
-        speaker->sender = sender;
-    }
-    if (!speaker->is_shared)
-        return own;
-    speaker->generations = NULL;
-    speaker->generation = NULL;
-    return -1;
-}
-
-/* Learns from a digest who sends it. Gives the sender's own entry, or NULL. Nodes send the same Syn to several others in a
- * round: it says nothing new. */
-static const entry_t *identify_sender(const message_t *message, speaker_t *speaker, const digest_t *digest)
-{
-    const unsigned size = tvb_captured_length(message->tvb), frame = message->pinfo->num;
-    const text_t heard = { tvb_get_ptr(message->tvb, 0, (int)size), size };
-    const bool is_truncated = message->error == CODE_CUT && !is_complete(message, LIST_DIGEST);
-    if (!digest->count && !is_truncated)
-        return NULL;
-    nstime_t pause;
-    nstime_delta(&pause, &message->pinfo->abs_ts, &speaker->heard_at);
-    const bool is_back = is_truncated && (!speaker->heard.bytes || nstime_to_sec(&pause) > @LONGEST_PAUSE@);
-    speaker->heard_at = message->pinfo->abs_ts;
-    if (!speaker->heard.bytes || is_back || !is_same_text(speaker->heard, heard)) {
-        speaker->own = digest->count ? own_entry(message, speaker, digest, is_truncated) : -1;
-        if (speaker->own >= 0) {
-            speaker->has_spoken = true;
-            name_speaker(speaker, digest->entries[speaker->own].generation, frame);
-        } else if (is_back || (is_truncated && speaker->back_in)) {
-            disown(speaker, speaker->back_in ? speaker->back_in : frame);
-        } else if (speaker->generation && message->error == NO_FINDING) {
-            disown(speaker, frame);
-        }
-        wmem_free(wmem_file_scope(), (void *)speaker->heard.bytes);
-        speaker->heard = (text_t){ (const uint8_t *)wmem_memdup(wmem_file_scope(), heard.bytes, size), size };
-        speaker->back_in = is_back ? frame : 0;
-        drop_digest(&speaker->digest);
-        speaker->digest = keep_digest(is_complete(message, LIST_DIGEST) ? digest : &(digest_t){ 0, NULL });
-    }
-    return speaker->own >= 0 && (unsigned)speaker->own < digest->count ? &digest->entries[speaker->own] : NULL;
-}
-
-#define MAX_RESTARTS @MAX_NAMED@ /* of one message */
-
-/* The identities in a digest that are new for a node that an earlier frame had in this cluster, or NULL. An older one is
- * new only if it is the sender's `own`, as after a clock was set back: others may just remember it. */
-static wmem_array_t *note_restarts(const digest_t *digest, const text_t *cluster, uint32_t frame, const generation_t *own)
-{
-    wmem_array_t *found = NULL;
-    for (unsigned index = 0; index < digest->count; index++) {
-        generation_t *generation = digest->entries[index].generation;
-        if (!generation->speaker || (generation->cluster && is_same_text(*generation->cluster, *cluster)))
-            continue;
-        generation->cluster = cluster;
-        const identity_t *identity = &generation->identity;
-        const identity_t key = { identity->node_id, wmem_strong_hash(cluster->bytes, cluster->size), *cluster, 0 };
-        node_t *node = (node_t *)wmem_map_lookup(nodes, &key);
-        if (!node && bytes_kept <= MAX_KEPT) {
-            bytes_kept += sizeof *node;
-            node = wmem_new(wmem_file_scope(), node_t);
-            *node = (node_t){ key, identity->generation_id, frame, NULL };
-            wmem_map_insert(nodes, &node->key, node);
-        } else if (node && identity->generation_id != node->youngest
-                   && (identity->generation_id > node->youngest || generation == own)) {
-            if (node->frame < frame && !found)
-                found = wmem_array_new(wmem_file_scope(), sizeof(identity_t));
-            if (node->frame < frame && wmem_array_get_count(found) < MAX_RESTARTS)
-                wmem_array_append(found, identity, 1);
-            node->youngest = identity->generation_id;
-            node->frame = frame;
-        }
-        generation->node = node;
-    }
-    return found;
-}
-
-/* Notes that a generation sends. Gives another one with its name, at another address, that has sent since its last message. */
-static const generation_t *note_sender(generation_t *generation, uint32_t frame)
-{
-    const generation_t *other = generation->node && generation->last_sent ? generation->node->last_sender : NULL;
-    generation->last_sent = frame;
-    if (generation->node)
-        generation->node->last_sender = generation;
-    return other && other->speaker != generation->speaker ? other : NULL;
+        return receiver->digest.count > 0; /* without a digest, we can't tell what it has */
+    if (!receiver->resets)
+        receiver->resets = wmem_map_new(wmem_file_scope(), g_direct_hash, g_direct_equal);
+    void *version = GSIZE_TO_POINTER(gc_version);
+    void *previous_version = wmem_map_insert(receiver->resets, entry->generation, version);
+    return previous_version == version || entry->max_version == 0;
 }

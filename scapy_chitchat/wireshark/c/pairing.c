@@ -1,60 +1,112 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * Which message answers which. The top of lua/pairing.lua states the rules, and the functions have the same names.
+ * Works out which message answers which, and which requests went unanswered.
+ *
+ * A handshake is a Syn, a SynAck and an Ack. The Syn and the SynAck are *requests*; the SynAck, the Ack and a BadCluster
+ * are *answers*. Nothing on the wire ties them together, and captures lose and duplicate packets, so we infer the links
+ * from order, timing and heartbeats. A false warning is worse than none: whenever the evidence is ambiguous, we mark the
+ * request as *in doubt*, and it gets neither a link nor a warning.
+ *
+ * In the first pass, note_message() keeps a *sighting* of each message and queues each request in its *flow* (one per
+ * sender, receiver and message type). When a frame is displayed, verdict() says what became of its request. The rules:
+ *
+ * 1. Candidates. A SynAck that repeats a waiting Syn's heartbeat is for that Syn. Otherwise, timing decides.
+ * 2. Links. If there are as many answers as candidates, they are linked in order. If not, all are in doubt.
+ * 3. Copies. The same bytes sent to the same destination a moment later are a copy, which needs no partner of its own.
+ * 4. Other addresses. A node may answer from a different address than the one that was asked.
+ * 5. Indirect evidence. An Ack proves that there was a SynAck, even if the capture doesn't have it.
+ * 6. Silence. A node that leaves several requests in a row unanswered is silent.
+ * 7. Gaps. An answer without a request proves that the capture loses packets, which can explain missing answers nearby.
+ *
+ * For example:
+ *
+ *   frame 1   0.000 s   A → B   Syn, A's heartbeat is 7      waits in the flow (A, B, Syn)
+ *   frame 2   1.000 s   A → B   Syn, A's heartbeat is 8      waits behind frame 1
+ *   frame 3   1.002 s   B → A   SynAck, repeats heartbeat 8  answers frame 2, and waits in the flow (B, A, SynAck)
+ *   frame 4   1.003 s   A → B   Ack                          answers frame 3, which came just before it
+ *
+ * Frame 1 was *passed over*, and nothing suggests that the capture lost packets, so it is reported as unanswered.
+ *
+ * The Lua dissector follows the same rules, and the top of lua/pairing.lua states them in full. Change both files
+ * together: tests/wireshark/test_pairing.py runs each of its scenarios against both dissectors.
  */
 
-#define TOGETHER @TOGETHER@ /* seconds within which a near node answers */
-#define COPIED_WITHIN @COPIED_WITHIN@ /* seconds from a message to its copy */
-#define MAX_BETWEEN @MAX_BETWEEN@ /* and messages */
-#define MAX_WAITING @MAX_WAITING@ /* requests in a flow */
-#define WARM_UP @WARM_UP@ /* seconds in which an answer may be for a request from before the capture */
-#define MAX_SKEW @MAX_SKEW@ /* seconds between the clocks of merged captures */
-#define SILENT_AFTER @SILENT_AFTER@ /* requests */
-#define EXCUSES_LOSS @EXCUSES_LOSS@ /* seconds around a gap */
+/* Messages at most this many seconds apart count as sent together. Too low, and a nearby node's answer no longer looks
+ * prompt. Too high, and more requests compete for each answer, so fewer are linked. */
+#define TOGETHER @TOGETHER@
+
+/* A copy follows its original within this many seconds and messages. Too low, and copies look like unanswered requests.
+ * Too high, and a message that really was sent twice is mistaken for a copy. */
+#define COPIED_WITHIN @COPIED_WITHIN@
+#define MAX_BETWEEN @MAX_BETWEEN@
+
+/* The number of requests that can wait in a flow. It bounds the work per answer; older requests can't be linked. */
+#define MAX_WAITING @MAX_WAITING@
+
+/* For this many seconds at the start, an answer may be for a request from before the capture, so it proves no gap. */
+#define WARM_UP @WARM_UP@
+
+/* How many seconds the clocks of merged captures may differ. With more skew, repeated Syns look unanswered. */
+#define MAX_SKEW @MAX_SKEW@
+
+/* The number of unanswered requests in a row that make a node silent. Too low, and ordinary packet loss is enough. */
+#define SILENT_AFTER @SILENT_AFTER@
+
+/* How many seconds away a gap can be and still explain one missing answer, or a whole silence. Higher values hide real
+ * failures, and lower ones blame nodes for packets that only the capture lost. */
+#define EXCUSES_LOSS @EXCUSES_LOSS@
 #define EXCUSES_SILENCE @EXCUSES_SILENCE@
+
 #define NO_TYPE UINT64_MAX
 
-/* What is known of a frame's message from other messages. */
+static unsigned late_after_ms = @LATE_AFTER@; /* a preference */
+
+/* --- state --- */
+
+/* What we remember about one message. Frame numbers start at 1, so 0 means "no frame". Unset pointers are NULL. */
 typedef struct sighting {
+    /* The message itself, filled in by conversation.c. */
     speaker_t *from;
     speaker_t *to;
     uint64_t type;
     uint32_t frame;
     nstime_t time;
-    bool has_digest, is_truncated;
-    bool has_heartbeat, repeats_heartbeat; /* a Syn that of its sender, an answer that of its receiver */
-    uint64_t heartbeat, repeated;
-    struct sighting *request, *response; /* those that it is linked with, or NULL */
+    bool has_digest;
+    bool is_truncated;
+    bool has_heartbeat; /* it is a Syn, and we found the sender's own `heartbeat` in its digest */
+    uint64_t heartbeat;
+    bool repeats_heartbeat; /* it is a SynAck, and its digest lists the receiver with `repeated_heartbeat` */
+    uint64_t repeated_heartbeat;
+    wmem_array_t *restarts; /* the identities of the restarted nodes that first appear here */
+    const generation_t *namesake; /* another running node that has the sender's name */
+
+    /* What the rules have concluded. */
+    struct sighting *request;
+    struct sighting *response;
+    struct sighting *original; /* the message that this one is a copy of */
     bool is_in_doubt; /* it may have been answered */
-    bool meets_silence; /* it is among the requests that make up a silence */
-    bool is_guessed; /* neither its time nor a heartbeat proves that it answers its request */
-    bool is_rejected; /* by a read filter, so that the next frame has its number */
-    const char *sign; /* the words before `sign_frame`, or NULL */
-    uint32_t sign_frame;
-    uint32_t fragment_in; /* the frame with the first fragment of its answer, or 0 */
-    struct sighting *original; /* the message that it is a copy of, or NULL */
+    bool is_guessed; /* neither timing nor a heartbeat proves that it answers its request */
+    bool is_part_of_silence;
+    bool is_filtered_out; /* a read filter dropped it, so the next frame has taken its number */
+    uint32_t silent_since; /* the first request that its destination left unanswered, if that was silent already */
+    uint32_t answer_fragment_frame; /* the first IP fragment of its answer */
+    const char *evidence; /* rule 5: a phrase that is completed by `evidence_frame` */
+    uint32_t evidence_frame;
+
+    /* The linked lists that it is in. */
     struct flow *flow;
-    struct sighting *next; /* in that flow of requests */
-    struct sighting *passed_over_before; /* among the requests that an answer has passed over */
-    struct sighting *next_answer; /* among the answers of a flow */
-    struct sighting *next_in_round; /* among the Syns that its sender has sent together */
-    uint32_t silent_since; /* the first frame to which its destination has not answered, or 0 */
-    wmem_array_t *restarts; /* the generations that are new here, or NULL */
-    const generation_t *namesake; /* another one with the name of its sender that is running too, or NULL */
+    struct sighting *next; /* flow_t.first */
+    struct sighting *next_answer; /* flow_t.first_answer */
+    struct sighting *next_passed_over; /* flow_t.passed_over */
+    struct sighting *next_in_round; /* peer_t.round */
 } sighting_t;
 
+/* A run of unanswered requests to one generation of a node. */
 typedef struct {
-    const speaker_t *from;
-    const speaker_t *to;
-    uint64_t type;
-} direction_t;
-
-/* The requests since the last answer. */
-typedef struct {
-    unsigned count;
     sighting_t **requests;
-    unsigned room; /* for so many */
-    const generation_t *generation; /* of their destination */
+    unsigned count;
+    unsigned capacity;
+    const generation_t *generation;
 } silence_t;
 
 /* What the rules know about a speaker. */
@@ -62,65 +114,66 @@ typedef struct {
     struct {
         sighting_t *first, *last;
         unsigned count;
-    } round; /* the last Syns that it has sent together */
-    uint32_t has_read; /* the frame of the latest request that it has answered */
-    silence_t silence;
-    wmem_array_t *gaps; /* the answers to it whose requests are missing */
-    const sighting_t *after_reading; /* its first Syn whose heartbeat has counted more than a round, or NULL */
+    } round; /* the Syns of its latest gossip round */
+    uint32_t last_answered_frame; /* the latest request that it has answered */
+    silence_t silence; /* counts the requests from all senders */
+    wmem_array_t *gaps; /* the answers to this speaker whose requests are missing */
+    const sighting_t *first_syn_after_reading; /* its first Syn whose heartbeat shows that it has received something */
 } peer_t;
 
-/* Waiting requests of one type and direction, the oldest first; and the messages that answer the first of them. */
+typedef struct {
+    const speaker_t *from;
+    const speaker_t *to;
+    uint64_t type;
+} flow_key_t;
+
+/* The requests of one type from one speaker to another. An answered request stays in the queue until its burst of
+ * answers is over, because one more answer can still change the links. */
 typedef struct flow {
-    direction_t direction;
-    sighting_t *first, *last, *first_answer, *last_answer;
-    unsigned count, answers;
-    sighting_t *passed_over; /* the last of the requests that the last answer has passed over, or NULL */
-    const sighting_t *newest_answered; /* the Syn with the highest heartbeat, or NULL */
-    const generation_t *answered_generation; /* its sender */
-    silence_t silence;
+    flow_key_t key;
+    sighting_t *first, *last; /* the queue of requests, oldest first */
+    unsigned request_count;
+    sighting_t *first_answer, *last_answer; /* the current burst of answers, for the requests at the front */
+    unsigned answer_count;
+    sighting_t *passed_over; /* the requests that this burst skipped, newest first */
+    const sighting_t *newest_answered; /* the answered Syn with the highest heartbeat */
+    const generation_t *answered_generation; /* the sender of that Syn */
+    silence_t silence; /* counts only this flow's requests */
 } flow_t;
 
-static wmem_map_t *flows, *peers;
+static wmem_map_t *flows; /* flow_key_t → flow_t */
+static wmem_map_t *peers; /* speaker_t → peer_t */
+static wmem_array_t *gaps; /* all answers that prove a gap, in frame order */
 static sighting_t *first_sighting, *last_sighting;
-static sighting_t *last_of_ended_frames; /* the last message of a frame that has ended */
-static wmem_array_t *gaps; /* the sightings that prove one */
-static bool has_answers;
-static unsigned late_after_ms = @LATE_AFTER@; /* a preference */
+static sighting_t *last_of_ended_frames; /* `last_sighting` as it was when the previous frame ended */
+static bool capture_has_answers;
 
-/* The last messages, as a ring. */
+/* A ring buffer of the latest messages, for finding copies. The newest is at `recent_count % MAX_BETWEEN`. */
 static struct {
     sighting_t *sighting;
     text_t bytes;
 } recent[MAX_BETWEEN];
 static unsigned recent_count;
 
-static unsigned hash_direction(const void *direction)
+static unsigned hash_flow_key(const void *key)
 {
-    return wmem_strong_hash((const uint8_t *)direction, sizeof(direction_t));
+    return wmem_strong_hash((const uint8_t *)key, sizeof(flow_key_t));
 }
 
-static gboolean is_same_direction(const void *left, const void *right)
+static gboolean is_same_flow_key(const void *left, const void *right)
 {
-    return memcmp(left, right, sizeof(direction_t)) == 0;
+    return memcmp(left, right, sizeof(flow_key_t)) == 0;
 }
 
 static void forget_sightings(void)
 {
-    flows = wmem_map_new(wmem_file_scope(), hash_direction, is_same_direction);
+    flows = wmem_map_new(wmem_file_scope(), hash_flow_key, is_same_flow_key);
     memset(recent, 0, sizeof recent);
     recent_count = 0;
     peers = wmem_map_new(wmem_file_scope(), g_direct_hash, g_direct_equal);
     gaps = wmem_array_new(wmem_file_scope(), sizeof(sighting_t *));
-    has_answers = false;
+    capture_has_answers = false;
     first_sighting = last_sighting = last_of_ended_frames = NULL;
-}
-
-/* Ends a frame of the first pass. If a message before it had its number, a read filter has rejected that one. */
-static void end_frame(uint32_t frame)
-{
-    if (last_of_ended_frames && last_of_ended_frames->frame == frame)
-        last_of_ended_frames->is_rejected = true;
-    last_of_ended_frames = last_sighting;
 }
 
 static peer_t *peer_of(const speaker_t *speaker)
@@ -136,22 +189,24 @@ static peer_t *peer_of(const speaker_t *speaker)
 
 static flow_t *flow_of(const speaker_t *from, const speaker_t *to, uint64_t type)
 {
-    const direction_t direction = { from, to, type };
-    flow_t *flow = (flow_t *)wmem_map_lookup(flows, &direction);
+    const flow_key_t key = { from, to, type };
+    flow_t *flow = (flow_t *)wmem_map_lookup(flows, &key);
     if (!flow) {
         flow = wmem_new0(wmem_file_scope(), flow_t);
-        flow->direction = direction;
-        wmem_map_insert(flows, &flow->direction, flow);
+        flow->key = key;
+        wmem_map_insert(flows, &flow->key, flow);
     }
     return flow;
 }
 
-/* The type of the messages that one of this type answers, or NO_TYPE. */
+/* --- message types and times --- */
+
+/* Returns the type of the request that a message of this type answers, or NO_TYPE. */
 static uint64_t answered_type(uint64_t type)
 {
     for (size_t index = 0; index < array_length(ANSWERS); index++) {
-        if (ANSWERS[index][1] == type)
-            return ANSWERS[index][0];
+        if (ANSWERS[index].answer == type)
+            return ANSWERS[index].request;
     }
     return NO_TYPE;
 }
@@ -159,7 +214,7 @@ static uint64_t answered_type(uint64_t type)
 static bool is_request(const sighting_t *sighting)
 {
     for (size_t index = 0; index < array_length(ANSWERS); index++) {
-        if (ANSWERS[index][0] == sighting->type)
+        if (ANSWERS[index].request == sighting->type)
             return true;
     }
     return false;
@@ -170,27 +225,43 @@ static bool is_answer(const sighting_t *sighting)
     return answered_type(sighting->type) != NO_TYPE;
 }
 
+static bool is_syn(const sighting_t *sighting)
+{
+    return sighting->type == TYPE_SYN;
+}
+
+static bool is_ack(uint64_t type)
+{
+    return answered_type(type) == TYPE_SYN_ACK;
+}
+
+/* Returns the flow that runs the opposite way to an answer, where its request normally waits. */
+static flow_t *opposite_flow(const sighting_t *answer)
+{
+    return flow_of(answer->to, answer->from, answered_type(answer->type));
+}
+
 static bool has_same_ends(const sighting_t *one, const sighting_t *other)
 {
     return one->from == other->from && one->to == other->to;
 }
 
-static double seconds_between(const nstime_t *earlier, const nstime_t *later)
+static double seconds_between(const sighting_t *earlier, const sighting_t *later)
 {
-    nstime_t between;
-    nstime_delta(&between, later, earlier);
-    return nstime_to_sec(&between);
+    nstime_t delta;
+    nstime_delta(&delta, &later->time, &earlier->time);
+    return nstime_to_sec(&delta);
 }
 
 static bool are_together(const sighting_t *earlier, const sighting_t *later)
 {
-    return seconds_between(&earlier->time, &later->time) <= TOGETHER;
+    return seconds_between(earlier, later) <= TOGETHER;
 }
 
 static bool are_within(const sighting_t *one, const sighting_t *other, double seconds)
 {
-    const double between = seconds_between(&one->time, &other->time);
-    return -seconds <= between && between <= seconds;
+    const double delta = seconds_between(one, other);
+    return -seconds <= delta && delta <= seconds;
 }
 
 static double late_after(void)
@@ -198,55 +269,52 @@ static double late_after(void)
     return late_after_ms / 1000.0;
 }
 
-static void drop(flow_t *flow, unsigned requests)
+/* --- the queues of a flow --- */
+
+static void enqueue_request(flow_t *flow, sighting_t *request)
 {
-    for (; requests > 0 && flow->first; requests--, flow->count--)
+    if (flow->last)
+        flow->last->next = request;
+    else
+        flow->first = request;
+    flow->last = request;
+    flow->request_count++;
+}
+
+static void enqueue_answer(flow_t *flow, sighting_t *answer)
+{
+    if (flow->last_answer)
+        flow->last_answer->next_answer = answer;
+    else
+        flow->first_answer = answer;
+    flow->last_answer = answer;
+    flow->answer_count++;
+}
+
+/* Removes the oldest `count` requests, which makes their links final, and ends the current burst of answers. */
+static void retire_requests(flow_t *flow, unsigned count)
+{
+    for (unsigned retired = 0; retired < count && flow->first; retired++) {
         flow->first = flow->first->next;
+        flow->request_count--;
+    }
     if (!flow->first)
         flow->last = NULL;
     flow->first_answer = flow->last_answer = flow->passed_over = NULL;
-    flow->answers = 0;
+    flow->answer_count = 0;
 }
 
-/* Answers that come together end with a pause. Each has then used up one request. */
-static void drop_answered(flow_t *flow, const sighting_t *now)
+/* A pause ends a burst of answers. Each answer in it has then used up one request. */
+static void end_burst_after_pause(flow_t *flow, const sighting_t *now)
 {
     if (flow->last_answer && !are_together(flow->last_answer, now))
-        drop(flow, flow->answers);
+        retire_requests(flow, flow->answer_count);
 }
 
 static void end_silence(flow_t *flow)
 {
-    flow->silence.count = peer_of(flow->direction.to)->silence.count = 0;
-}
-
-/* Rule 6: counts a request. Gives the frame since which its destination is silent, or 0. A new generation starts from zero. */
-static uint32_t count_unanswered(silence_t *silence, sighting_t *request)
-{
-    silence->count = silence->generation == request->to->generation ? MIN(silence->count + 1, MAX_WAITING) : 1;
-    silence->generation = request->to->generation;
-    if (silence->count > silence->room) {
-        silence->room = 2 * silence->count;
-        silence->requests = (sighting_t **)wmem_realloc(wmem_file_scope(), silence->requests, silence->room * sizeof request);
-    }
-    silence->requests[silence->count - 1] = request;
-    if (silence->count < SILENT_AFTER || seconds_between(&silence->requests[0]->time, &request->time) <= late_after())
-        return 0;
-    for (unsigned index = 0; index < silence->count; index++)
-        silence->requests[index]->meets_silence = true;
-    return silence->requests[0]->frame;
-}
-
-/* The destination may be silent to everybody, or only to this sender. */
-static void note_silence(sighting_t *request)
-{
-    if (request->original && has_same_ends(request->original, request))
-        request->silent_since = request->original->silent_since;
-    if (request->original || request->is_in_doubt)
-        return;
-    const uint32_t to_everybody = count_unanswered(&peer_of(request->to)->silence, request);
-    const uint32_t to_sender = count_unanswered(&request->flow->silence, request);
-    request->silent_since = to_everybody ? to_everybody : to_sender;
+    flow->silence.count = 0;
+    peer_of(flow->key.to)->silence.count = 0;
 }
 
 static bool may_be_answered(const sighting_t *request)
@@ -254,342 +322,592 @@ static bool may_be_answered(const sighting_t *request)
     return request->response || request->is_in_doubt;
 }
 
-/* Notes that a request may have been answered. That also holds for its original. */
-static void doubt(sighting_t *request)
+static void mark_in_doubt(sighting_t *request)
 {
     request->is_in_doubt = true;
     end_silence(request->flow);
     if (request->original)
-        doubt(request->original);
+        mark_in_doubt(request->original);
 }
 
-/* Rule 1: the requests that an answer may be for begin at the place that this gives, and end before `*end`. */
-static unsigned candidates(sighting_t *const *requests, unsigned *end, const sighting_t *answer)
+/* --- rule 1: candidates --- */
+
+/* A snapshot of a flow's queue, sorted out for one answer:
+ *
+ *   [0, first)     too old, so the answer passes over them
+ *   [first, end)   the candidates
+ *   [end, ...)     too new: their heartbeat is higher than the one that the answer repeats
+ */
+typedef struct {
+    sighting_t *requests[MAX_WAITING];
+    unsigned first;
+    unsigned end;
+} candidates_t;
+
+static bool repeats_heartbeat_of(const sighting_t *answer, const sighting_t *request)
 {
-    while (answer->repeats_heartbeat && *end > 0 && requests[*end - 1]->heartbeat > answer->repeated)
-        --*end;
-    unsigned first = *end;
-    while (answer->repeats_heartbeat && first > 0 && requests[first - 1]->has_heartbeat
-           && requests[first - 1]->heartbeat == answer->repeated)
-        first--;
-    if (first < *end || *end == 0)
-        return first;
-    /* an older Syn may have gone to the address before a node was there */
-    const sighting_t *last = requests[*end - 1];
-    const bool only_recent = !is_answer(last) && (answer->repeats_heartbeat || are_together(last, answer));
-    for (; first > 0; first--) {
-        const sighting_t *request = requests[first - 1];
-        if (!are_together(request, answer) && (only_recent || request->frame < peer_of(answer->from)->has_read))
-            break;
-    }
-    return first;
+    return answer->repeats_heartbeat && request->has_heartbeat && request->heartbeat == answer->repeated_heartbeat;
 }
 
-/* Rule 2: adds an answer for the first `waiting` requests of a flow, which are `requests`. */
-static void link_answer(flow_t *flow, sighting_t *const *requests, unsigned waiting, sighting_t *answer, bool is_doubtful)
+static bool is_too_new(const sighting_t *request, const sighting_t *answer)
 {
-    *(flow->last_answer ? &flow->last_answer->next_answer : &flow->first_answer) = answer;
-    flow->last_answer = answer;
-    flow->answers++;
-    bool is_certain = !is_doubtful && flow->answers <= waiting;
-    for (unsigned index = flow->answers; index < waiting; index++)
-        is_certain = is_certain && requests[index]->original;
-    for (unsigned index = 0; index < waiting; index++) {
-        if (!is_certain || index >= flow->answers || requests[index]->original)
-            doubt(requests[index]);
-        requests[index]->response = NULL;
-    }
-    unsigned index = 0;
-    for (sighting_t *each = flow->first_answer; each; each = each->next_answer) {
-        each->request = is_certain ? requests[index++] : NULL;
-        if (each->request)
-            each->request->response = each;
-    }
-    if (flow->answers > waiting && flow->passed_over) {
-        doubt(flow->passed_over);
-        flow->passed_over = flow->passed_over->passed_over_before;
-    }
-    peer_of(answer->from)->has_read = MAX(peer_of(answer->from)->has_read, requests[0]->frame);
-    if (flow->answers > MAX_WAITING)
-        drop(flow, waiting);
+    return answer->repeats_heartbeat && request->heartbeat > answer->repeated_heartbeat;
 }
 
-/* Rule 5: the Ack in `frame` is a sign for the last requests of a flow. Gives whether it is the only trace of their answer. */
-static bool note_sign(const flow_t *flow, uint32_t frame)
+/* Judges by timing whether an answer can be for `request`. `newest` is the newest request that isn't too new. */
+static bool is_too_old(const sighting_t *request, const sighting_t *newest, const sighting_t *answer)
 {
-    if (!flow->last || may_be_answered(flow->last))
+    if (are_together(request, answer))
         return false;
-    const uint32_t fragment_in = flow->last->fragment_in;
-    for (sighting_t *request = flow->first; request; request = request->next) {
-        if (are_together(request, flow->last) && !may_be_answered(request)) {
-            request->sign = fragment_in ? "its first fragment is in frame " : "the Ack for it is in frame ";
-            request->sign_frame = fragment_in ? fragment_in : frame;
-            doubt(request);
+    /* An older Syn may have been sent before any node was listening at that address. */
+    if (is_syn(newest) && (answer->repeats_heartbeat || are_together(newest, answer)))
+        return true;
+    /* A node reads its socket in order, so it won't go back to a request from before one that it has answered. */
+    return request->frame < peer_of(answer->from)->last_answered_frame;
+}
+
+static void find_candidates(const flow_t *flow, const sighting_t *answer, candidates_t *found)
+{
+    sighting_t **requests = found->requests;
+    unsigned end = 0;
+    for (sighting_t *request = flow->first; request && end < MAX_WAITING; request = request->next)
+        requests[end++] = request;
+    while (end > 0 && is_too_new(requests[end - 1], answer))
+        end--;
+
+    unsigned first = end;
+    while (first > 0 && repeats_heartbeat_of(answer, requests[first - 1]))
+        first--;
+    const bool heartbeat_matches = first < end;
+    if (!heartbeat_matches) {
+        while (first > 0 && !is_too_old(requests[first - 1], requests[end - 1], answer))
+            first--;
+    }
+    found->first = first;
+    found->end = end;
+}
+
+/* Moves the requests that are too old from the queue to the flow's `passed_over` list. */
+static void pass_over_old_requests(flow_t *flow, const candidates_t *candidates)
+{
+    if (candidates->first == 0)
+        return;
+    retire_requests(flow, candidates->first);
+    for (unsigned index = 0; index < candidates->first; index++) {
+        candidates->requests[index]->next_passed_over = flow->passed_over;
+        flow->passed_over = candidates->requests[index];
+    }
+}
+
+/* --- rule 2: links --- */
+
+/* Whether there is exactly one answer per request. Requests left over at the end don't count if they are copies. */
+static bool counts_match(const flow_t *flow, sighting_t *const *requests, unsigned count)
+{
+    if (flow->answer_count > count)
+        return false;
+    for (unsigned index = flow->answer_count; index < count; index++) {
+        if (!requests[index]->original)
+            return false;
+    }
+    return true;
+}
+
+static void link_in_order(const flow_t *flow, sighting_t *const *requests, unsigned count)
+{
+    sighting_t *answer = flow->first_answer;
+    for (unsigned index = 0; index < count; index++) {
+        sighting_t *request = requests[index];
+        request->response = answer; /* NULL once the answers have run out */
+        if (request->original)
+            mark_in_doubt(request);
+        if (answer) {
+            answer->request = request;
+            answer = answer->next_answer;
         }
     }
-    return !fragment_in;
 }
 
-static void note_fragment(const speaker_t *from, const speaker_t *to, uint64_t type, uint32_t frame)
+static void unlink_all(const flow_t *flow, sighting_t *const *requests, unsigned count)
 {
-    const uint64_t asked = answered_type(type);
-    const uint64_t syn_type = answered_type(asked); /* only for an Ack */
-    if (asked == NO_TYPE)
-        return;
-    has_answers = true;
-    const flow_t *flow = flow_of(to, from, asked);
-    const bool is_awaited = flow->last && !may_be_answered(flow->last);
-    if (is_awaited && !flow->last->fragment_in)
-        flow->last->fragment_in = frame;
-    if (syn_type != NO_TYPE)
-        note_sign(is_awaited ? flow : flow_of(from, to, syn_type), frame);
-}
-
-/* Rule 4: the requests that wait for an answer, at its source address or else at the one that its sender advertises. */
-static flow_t *asking_flow(const sighting_t *answer)
-{
-    flow_t *flow = flow_of(answer->to, answer->from, answered_type(answer->type));
-    drop_answered(flow, answer);
-    if (!flow->first && answer->from->generation && !answer->original) {
-        flow = flow_of(answer->to, answer->from->generation->speaker, answered_type(answer->type));
-        drop_answered(flow, answer);
+    for (unsigned index = 0; index < count; index++) {
+        requests[index]->response = NULL;
+        mark_in_doubt(requests[index]);
     }
-    return flow;
+    for (sighting_t *answer = flow->first_answer; answer; answer = answer->next_answer)
+        answer->request = NULL;
 }
 
-static void doubt_last_round(const sighting_t *answer)
+/* Adds an answer to the current burst, and redoes all of the burst's links. With two Syns, for example, the first SynAck
+ * leaves both in doubt, and the second one then links both. */
+static void link_answer(flow_t *flow, const candidates_t *candidates, sighting_t *answer, bool may_link)
 {
-    for (sighting_t *syn = peer_of(answer->to)->round.first; syn; syn = syn->next_in_round) {
-        if (!(answer->from->generation && syn->to->generation))
-            doubt(syn);
+    sighting_t *const *requests = candidates->requests + candidates->first;
+    const unsigned count = candidates->end - candidates->first;
+
+    enqueue_answer(flow, answer);
+    if (may_link && counts_match(flow, requests, count))
+        link_in_order(flow, requests, count);
+    else
+        unlink_all(flow, requests, count);
+
+    /* A surplus answer must be for one of the requests that we thought were too old. */
+    if (flow->answer_count > count && flow->passed_over) {
+        mark_in_doubt(flow->passed_over);
+        flow->passed_over = flow->passed_over->next_passed_over;
     }
+    if (flow->answer_count > MAX_WAITING)
+        retire_requests(flow, count);
 }
 
-/* Rule 7. */
-static void note_gap(const sighting_t *answer)
+/* --- rule 3: copies --- */
+
+static bool has_unanswered_request(const flow_t *flow)
 {
-    if (!answer->original) {
-        wmem_array_append(gaps, &answer, 1);
-        wmem_array_append(peer_of(answer->to)->gaps, &answer, 1);
+    return flow->request_count > flow->answer_count;
+}
+
+/* Returns the message that this one is a copy of, or NULL.
+ *
+ * Only a digest makes a message's bytes unique. Without one (two empty Acks, say), the source has to match as well, and
+ * the message must not be the answer that another request is waiting for. */
+static sighting_t *find_original(const sighting_t *sighting, text_t bytes)
+{
+    for (unsigned age = 0; age < MIN(recent_count, MAX_BETWEEN); age++) {
+        const unsigned slot = (recent_count - age) % MAX_BETWEEN;
+        sighting_t *earlier = recent[slot].sighting;
+        if (seconds_between(earlier, sighting) > COPIED_WITHIN)
+            return NULL;
+        if (earlier->to != sighting->to || !is_same_text(recent[slot].bytes, bytes))
+            continue;
+        if (!sighting->has_digest) {
+            if (earlier->from != sighting->from)
+                continue;
+            if (is_answer(sighting) && has_unanswered_request(opposite_flow(sighting)))
+                return NULL;
+        }
+        return earlier->original ? earlier->original : earlier;
     }
+    return NULL;
 }
 
-/* The gap just before or after a sighting, if that is within so many seconds; or NULL. */
-static const sighting_t *gap_near(wmem_array_t *list, const sighting_t *sighting, double seconds)
+static void remember_bytes(sighting_t *sighting, text_t bytes)
 {
-    sighting_t *const *all = (sighting_t **)wmem_array_get_raw(list);
-    const int count = (int)wmem_array_get_count(list);
-    int before = -1, after = count;
-    while (after - before > 1) {
-        const int middle = (before + after) / 2;
-        if (all[middle]->frame <= sighting->frame)
-            before = middle;
-        else
-            after = middle;
-    }
-    if (before >= 0 && are_within(all[before], sighting, seconds))
-        return all[before];
-    return after < count && are_within(all[after], sighting, seconds) ? all[after] : NULL;
+    recent_count++;
+    const unsigned slot = recent_count % MAX_BETWEEN;
+    wmem_free(wmem_file_scope(), (void *)recent[slot].bytes.bytes);
+    recent[slot].sighting = sighting;
+    recent[slot].bytes = keep_text(bytes);
 }
 
-/* The sighting which shows that the capture may lack the answer to a request, or NULL. */
-static const sighting_t *excuse_for(const sighting_t *request)
-{
-    const peer_t *receiver = peer_of(request->to);
-    if (!has_answers)
-        return receiver->after_reading;
-    if (request->silent_since || (!is_answer(request) && (request->original ? request->original : request)->meets_silence))
-        return gap_near(receiver->gaps, request, EXCUSES_SILENCE);
-    return gap_near(gaps, request, EXCUSES_LOSS);
-}
-
-/* Rule 3. The request of a copied answer may be a copy that was not recognized. */
+/* If an answer was captured twice, its request may have been too, without our recognizing that copy. */
 static void note_copied_answer(sighting_t *answer)
 {
     answer->is_in_doubt = is_request(answer);
-    const flow_t *flow = flow_of(answer->to, answer->from, answered_type(answer->type));
-    for (sighting_t *request = flow->first; request; request = request->next) {
+    for (sighting_t *request = opposite_flow(answer)->first; request; request = request->next) {
         if (are_together(request, answer) && !request->response)
-            doubt(request);
+            mark_in_doubt(request);
     }
 }
 
-/* A new generation counts its heartbeats from the start. */
+/* Whether a Syn is no newer than one that was already answered. Merged captures repeat Syns like this. */
 static bool is_outdated(const sighting_t *syn)
 {
-    const sighting_t *newest = syn->flow->answered_generation == syn->from->generation ? syn->flow->newest_answered : NULL;
-    return newest && syn->heartbeat <= newest->heartbeat && are_within(syn, newest, MAX_SKEW);
+    const sighting_t *answered = syn->flow->newest_answered;
+    if (!syn->has_heartbeat || !answered)
+        return false;
+    if (syn->flow->answered_generation != syn->from->generation)
+        return false; /* heartbeats start again after a restart */
+    return syn->heartbeat <= answered->heartbeat && are_within(syn, answered, MAX_SKEW);
 }
 
-static void note_answer(sighting_t *answer)
+/* --- rule 4: other addresses --- */
+
+/* Returns the flow in which an answer's request should be waiting. If nothing was sent to the answer's source address, we
+ * try the address that its sender advertises. */
+static flow_t *select_request_flow(const sighting_t *answer)
 {
-    flow_t *flow = asking_flow(answer);
-    has_answers = true;
-    end_silence(flow);
-    sighting_t *requests[MAX_WAITING];
-    unsigned end = 0;
-    for (sighting_t *each = flow->first; each && end < MAX_WAITING; each = each->next)
-        requests[end++] = each;
-    const unsigned first = candidates(requests, &end, answer);
-    const uint64_t syn_type = answered_type(answered_type(answer->type)); /* only for an Ack */
-    const bool is_prompt = end > 0 && are_together(requests[end - 1], answer);
-    const bool lacks_syn_ack = syn_type != NO_TYPE && !is_prompt
-        && note_sign(flow_of(answer->from, answer->to, syn_type), answer->frame);
-    const bool lacks_request = end == 0 || (first == 0 && end <= flow->answers && !flow->passed_over);
-    if (lacks_syn_ack || (lacks_request && seconds_between(&first_sighting->time, &answer->time) > WARM_UP))
-        note_gap(answer);
-    if (first < end) {
-        if (first > 0)
-            drop(flow, first);
-        for (unsigned index = 0; index < first; index++) {
-            requests[index]->passed_over_before = flow->passed_over;
-            flow->passed_over = requests[index];
-        }
-        const sighting_t *request = requests[first];
-        const bool is_repeated = answer->repeats_heartbeat && request->has_heartbeat && request->heartbeat == answer->repeated;
-        answer->is_guessed = !are_together(request, answer) && !is_repeated;
-        if (request->has_heartbeat && !is_outdated(request)) {
-            flow->newest_answered = request;
-            flow->answered_generation = request->from->generation;
-        }
-        link_answer(flow, requests + first, end - first, answer, lacks_syn_ack);
-    } else if (end > 0) {
-        doubt(requests[end - 1]);
-    } else if (syn_type == NO_TYPE && !answer->original) {
-        doubt_last_round(answer);
+    flow_t *flow = opposite_flow(answer);
+    end_burst_after_pause(flow, answer);
+    const generation_t *sender = answer->from->generation;
+    if (flow->first || !sender || answer->original)
+        return flow;
+    flow = flow_of(answer->to, sender->speaker, answered_type(answer->type));
+    end_burst_after_pause(flow, answer);
+    return flow;
+}
+
+/* An answer came from an address that wasn't asked. It may be for any Syn of the receiver's latest round, unless we know
+ * the nodes at both addresses. */
+static void mark_round_in_doubt(const sighting_t *answer)
+{
+    for (sighting_t *syn = peer_of(answer->to)->round.first; syn; syn = syn->next_in_round) {
+        const bool are_both_known = answer->from->generation && syn->to->generation;
+        if (!are_both_known)
+            mark_in_doubt(syn);
     }
 }
 
-/* Rule 3. Only a digest makes bytes unique. Without one, a copy must have the same source, and no request may wait. */
-static sighting_t *find_original(const sighting_t *sighting, text_t bytes)
+static void start_round(peer_t *sender, sighting_t *syn)
 {
-    for (unsigned back = 0; back < MIN(recent_count, MAX_BETWEEN); back++) {
-        const unsigned place = (recent_count - back) % MAX_BETWEEN;
-        sighting_t *other = recent[place].sighting;
-        if (seconds_between(&other->time, &sighting->time) > COPIED_WITHIN)
-            return NULL;
-        if (other->to != sighting->to || !is_same_text(recent[place].bytes, bytes))
-            continue;
-        if (!sighting->has_digest && other->from != sighting->from)
-            continue;
-        if (is_answer(sighting) && !sighting->has_digest) {
-            const flow_t *flow = flow_of(sighting->to, sighting->from, answered_type(sighting->type));
-            if (flow->count > flow->answers)
-                return NULL;
-        }
-        return other->original ? other->original : other;
-    }
-    return NULL;
+    /* For rule 7: a round adds only one to the heartbeat, so a bigger jump means that the node has received messages. */
+    const sighting_t *previous = sender->round.first;
+    const bool has_jumped = previous && previous->has_heartbeat && syn->heartbeat > previous->heartbeat + 1;
+    if (has_jumped && !sender->first_syn_after_reading)
+        sender->first_syn_after_reading = syn;
+    sender->round.first = syn;
+    sender->round.count = 0;
 }
 
 static void add_to_round(sighting_t *syn)
 {
     peer_t *sender = peer_of(syn->from);
-    const sighting_t *first = sender->round.first;
-    if (first && are_together(first, syn) && sender->round.count < MAX_WAITING) {
+    const bool is_same_round = sender->round.first && are_together(sender->round.first, syn);
+    if (is_same_round && sender->round.count < MAX_WAITING)
         sender->round.last->next_in_round = syn;
-    } else {
-        sender->round.first = syn;
-        sender->round.count = 0;
-        if (!sender->after_reading && first && first->has_heartbeat && syn->heartbeat > first->heartbeat + 1)
-            sender->after_reading = syn; /* for rule 7 */
-    }
+    else
+        start_round(sender, syn);
     sender->round.last = syn;
     sender->round.count++;
+}
+
+/* --- rule 5: indirect evidence --- */
+
+static bool is_awaiting_answer(const flow_t *flow)
+{
+    return flow->last && !may_be_answered(flow->last);
+}
+
+/* Treats the Ack in `ack_frame` as evidence that the flow's latest requests were answered. The flow must be awaiting an
+ * answer. */
+static void note_evidence(const flow_t *flow, uint32_t ack_frame)
+{
+    const uint32_t fragment_frame = flow->last->answer_fragment_frame;
+    for (sighting_t *request = flow->first; request; request = request->next) {
+        if (!are_together(request, flow->last) || may_be_answered(request))
+            continue;
+        if (fragment_frame) {
+            request->evidence = "its first fragment is in frame ";
+            request->evidence_frame = fragment_frame;
+        } else {
+            request->evidence = "the Ack for it is in frame ";
+            request->evidence_frame = ack_frame;
+        }
+        mark_in_doubt(request);
+    }
+}
+
+/* Credits an Ack to the unanswered Syns of its sender, if any. Returns true if the capture has no trace of their SynAck,
+ * not even a fragment. */
+static bool infer_missing_syn_ack(const sighting_t *ack)
+{
+    const flow_t *syns = flow_of(ack->from, ack->to, TYPE_SYN);
+    if (!is_awaiting_answer(syns))
+        return false;
+    note_evidence(syns, ack->frame);
+    return !syns->last->answer_fragment_frame;
+}
+
+/* Notes the first IP fragment of a message. A SynAck's first fragment isn't evidence by itself, because only the Ack shows
+ * that the other fragments arrived. */
+static void note_fragment(const speaker_t *from, const speaker_t *to, uint64_t type, uint32_t frame)
+{
+    const uint64_t request_type = answered_type(type);
+    if (request_type == NO_TYPE)
+        return;
+    capture_has_answers = true;
+    const flow_t *flow = flow_of(to, from, request_type);
+    if (is_awaiting_answer(flow) && !flow->last->answer_fragment_frame)
+        flow->last->answer_fragment_frame = frame;
+    if (!is_ack(type))
+        return;
+    if (!is_awaiting_answer(flow))
+        flow = flow_of(from, to, TYPE_SYN); /* the SynAck may be missing too */
+    if (is_awaiting_answer(flow))
+        note_evidence(flow, frame);
+}
+
+/* --- rule 6: silence --- */
+
+static void extend_silence(silence_t *silence, sighting_t *request)
+{
+    if (silence->generation != request->to->generation) { /* a restarted node gets a clean slate */
+        silence->generation = request->to->generation;
+        silence->count = 0;
+    }
+    if (silence->count < MAX_WAITING) /* after that, each request replaces the last one */
+        silence->count++;
+    if (silence->count > silence->capacity) {
+        silence->capacity = 2 * silence->count;
+        const size_t size = silence->capacity * sizeof(sighting_t *);
+        silence->requests = (sighting_t **)wmem_realloc(wmem_file_scope(), silence->requests, size);
+    }
+    silence->requests[silence->count - 1] = request;
+}
+
+/* Counts one more unanswered request. Returns the frame since which its destination has been silent, or 0. */
+static uint32_t count_unanswered(silence_t *silence, sighting_t *request)
+{
+    extend_silence(silence, request);
+    const sighting_t *oldest = silence->requests[0];
+    if (silence->count < SILENT_AFTER || seconds_between(oldest, request) <= late_after())
+        return 0;
+    for (unsigned index = 0; index < silence->count; index++)
+        silence->requests[index]->is_part_of_silence = true;
+    return oldest->frame;
+}
+
+static void note_silence(sighting_t *request)
+{
+    if (request->original) {
+        if (has_same_ends(request->original, request))
+            request->silent_since = request->original->silent_since;
+        return;
+    }
+    if (request->is_in_doubt)
+        return;
+    const uint32_t silent_to_everybody = count_unanswered(&peer_of(request->to)->silence, request);
+    const uint32_t silent_to_sender = count_unanswered(&request->flow->silence, request);
+    request->silent_since = silent_to_everybody ? silent_to_everybody : silent_to_sender;
+}
+
+/* --- rule 7: gaps --- */
+
+/* Whether an answer proves that the capture missed its request. */
+static bool is_request_missing(const flow_t *flow, const candidates_t *candidates, const sighting_t *answer)
+{
+    if (seconds_between(first_sighting, answer) <= WARM_UP)
+        return false;
+    if (candidates->end == 0)
+        return true;
+    const bool has_older_requests = candidates->first > 0 || flow->passed_over;
+    const bool are_all_answered = candidates->end <= flow->answer_count;
+    return are_all_answered && !has_older_requests;
+}
+
+static void note_gap(const sighting_t *answer)
+{
+    if (answer->original)
+        return;
+    wmem_array_append(gaps, &answer, 1);
+    wmem_array_append(peer_of(answer->to)->gaps, &answer, 1);
+}
+
+/* Returns the gap just before or after a sighting if it is at most `seconds` away, or else NULL. */
+static const sighting_t *gap_near(wmem_array_t *list, const sighting_t *sighting, double seconds)
+{
+    sighting_t *const *sorted = (sighting_t **)wmem_array_get_raw(list);
+    const int count = (int)wmem_array_get_count(list);
+    int before = -1;
+    int after = count;
+    while (after - before > 1) { /* binary search */
+        const int middle = (before + after) / 2;
+        if (sorted[middle]->frame <= sighting->frame)
+            before = middle;
+        else
+            after = middle;
+    }
+    if (before >= 0 && are_within(sorted[before], sighting, seconds))
+        return sorted[before];
+    if (after < count && are_within(sorted[after], sighting, seconds))
+        return sorted[after];
+    return NULL;
+}
+
+/* Whether a request went to a silent node. That includes the Syns that began the silence, but not such SynAcks: the
+ * capture may just have lost their Acks, which leaves no evidence. */
+static bool went_to_silent_node(const sighting_t *request)
+{
+    if (request->silent_since)
+        return true;
+    const sighting_t *original = request->original ? request->original : request;
+    return is_syn(request) && original->is_part_of_silence;
+}
+
+/* Returns a message that suggests that the capture lost the answer to a request, or NULL. */
+static const sighting_t *sign_of_capture_loss(const sighting_t *request)
+{
+    const peer_t *receiver = peer_of(request->to);
+    if (!capture_has_answers)
+        return receiver->first_syn_after_reading;
+    /* Random loss doesn't explain a whole silence. That takes a gap close by, in the silent node's own messages. */
+    if (went_to_silent_node(request))
+        return gap_near(receiver->gaps, request, EXCUSES_SILENCE);
+    return gap_near(gaps, request, EXCUSES_LOSS);
+}
+
+/* --- the first pass --- */
+
+/* Notes what we learn from knowing that `request` is the oldest candidate for `answer`. */
+static void note_oldest_candidate(flow_t *flow, const sighting_t *request, sighting_t *answer)
+{
+    answer->is_guessed = !are_together(request, answer) && !repeats_heartbeat_of(answer, request);
+    if (request->has_heartbeat && !is_outdated(request)) {
+        flow->newest_answered = request;
+        flow->answered_generation = request->from->generation;
+    }
+    peer_t *responder = peer_of(answer->from);
+    responder->last_answered_frame = MAX(responder->last_answered_frame, request->frame);
+}
+
+static void note_answer(sighting_t *answer)
+{
+    flow_t *flow = select_request_flow(answer);
+    capture_has_answers = true;
+    end_silence(flow);
+
+    candidates_t candidates;
+    find_candidates(flow, answer, &candidates);
+    sighting_t *newest = candidates.end > 0 ? candidates.requests[candidates.end - 1] : NULL;
+
+    /* An Ack that doesn't directly follow a SynAck may be answering one that the capture lost. */
+    const bool is_prompt = newest && are_together(newest, answer);
+    bool is_syn_ack_missing = false;
+    if (is_ack(answer->type) && !is_prompt)
+        is_syn_ack_missing = infer_missing_syn_ack(answer);
+    if (is_syn_ack_missing || is_request_missing(flow, &candidates, answer))
+        note_gap(answer);
+
+    if (candidates.first < candidates.end) {
+        pass_over_old_requests(flow, &candidates);
+        note_oldest_candidate(flow, candidates.requests[candidates.first], answer);
+        link_answer(flow, &candidates, answer, !is_syn_ack_missing);
+    } else if (newest) {
+        mark_in_doubt(newest); /* it looks too old, but nothing else explains the answer */
+    } else if (!is_ack(answer->type) && !answer->original) {
+        mark_round_in_doubt(answer);
+    }
 }
 
 static void note_request(sighting_t *request)
 {
     flow_t *flow = flow_of(request->from, request->to, request->type);
-    drop_answered(flow, request);
-    if ((flow->first && flow->answers >= flow->count) || flow->count == MAX_WAITING)
-        drop(flow, MAX(flow->answers, 1));
     request->flow = flow;
-    if (request->has_heartbeat && is_outdated(request)) {
+    end_burst_after_pause(flow, request);
+    const bool are_all_answered = flow->first && !has_unanswered_request(flow);
+    if (are_all_answered || flow->request_count == MAX_WAITING)
+        retire_requests(flow, MAX(flow->answer_count, 1));
+
+    if (is_outdated(request)) {
         request->is_in_doubt = true;
         if (flow->last && request->heartbeat < flow->last->heartbeat)
-            return; /* rule 1 needs the Syns in their order */
+            return; /* rule 1 needs the queue to be sorted by heartbeat */
     }
-    *(flow->last ? &flow->last->next : &flow->first) = request;
-    flow->last = request;
-    flow->count++;
-    if (!is_answer(request))
+    enqueue_request(flow, request);
+    if (is_syn(request))
         add_to_round(request);
-    /* the answer of a node to itself need not pass the place of the capture */
-    if (request->from->generation && request->from->generation == request->to->generation)
-        doubt(request);
+
+    /* A node's answer to itself may never pass the point of capture. */
+    const generation_t *sender = request->from->generation;
+    if (sender && sender == request->to->generation)
+        mark_in_doubt(request);
     note_silence(request);
 }
 
-/* Notes a message in the first pass. */
+/* Applies the rules to a new message. Call it once per message, in the first pass. */
 static void note_message(sighting_t *sighting, text_t bytes)
 {
     last_sighting = sighting;
     if (!first_sighting)
         first_sighting = sighting;
-    sighting->original = sighting->is_truncated ? NULL : find_original(sighting, bytes);
-    if (is_answer(sighting) && sighting->original && has_same_ends(sighting->original, sighting)) {
+
+    if (!sighting->is_truncated)
+        sighting->original = find_original(sighting, bytes);
+    const bool is_exact_copy = sighting->original && has_same_ends(sighting->original, sighting);
+    if (is_exact_copy && is_answer(sighting)) {
         note_copied_answer(sighting);
         return;
     }
-    const unsigned place = ++recent_count % MAX_BETWEEN;
-    wmem_free(wmem_file_scope(), (void *)recent[place].bytes.bytes);
-    recent[place].sighting = sighting;
-    recent[place].bytes = keep_text(bytes);
+    remember_bytes(sighting, bytes);
+
     if (is_answer(sighting))
         note_answer(sighting);
     if (is_request(sighting))
         note_request(sighting);
 }
 
-/* The message that this one is a copy of, or NULL. A node may also send one Syn twice: then both get an answer, or none. */
-static const sighting_t *original_of(const sighting_t *sighting, bool is_visited)
+/* Call this after each frame of the first pass. Wireshark doesn't tell us when a read filter drops a frame, but it reuses
+ * the number for the next one. */
+static void end_frame(uint32_t frame)
 {
-    if (!sighting->original || sighting->original->is_rejected)
-        return NULL;
-    const bool may_be_sent_twice = !is_answer(sighting) && has_same_ends(sighting->original, sighting);
-    return may_be_sent_twice && (!is_visited || sighting->response || !sighting->is_in_doubt) ? NULL : sighting->original;
+    if (last_of_ended_frames && last_of_ended_frames->frame == frame)
+        last_of_ended_frames->is_filtered_out = true;
+    last_of_ended_frames = last_sighting;
 }
 
-/* Whether a request and its response are shown as a pair. Near a gap, only heartbeats can prove a late one. Either may be
- * NULL. */
+/* --- results; `is_visited` means that the first pass is over --- */
+
+/* Returns the message that this one should be shown as a copy of, or NULL. */
+static const sighting_t *original_of(const sighting_t *sighting, bool is_visited)
+{
+    const sighting_t *original = sighting->original;
+    if (!original || original->is_filtered_out)
+        return NULL;
+    if (is_answer(sighting) || !has_same_ends(original, sighting))
+        return original;
+    /* A node can really send the same Syn twice. Then both get an answer, or neither does, whereas a copy ends up in doubt. */
+    const bool had_to_share_answer = is_visited && sighting->is_in_doubt && !sighting->response;
+    return had_to_share_answer ? original : NULL;
+}
+
+/* Whether a request and its response should be shown as a pair. Either may be NULL. */
 static bool are_linked(const sighting_t *request, const sighting_t *response)
 {
     if (!request || !response)
         return false;
-    const bool is_late = seconds_between(&request->time, &response->time) > late_after();
-    return !(response->is_guessed && is_late && gap_near(gaps, response, EXCUSES_LOSS));
+    const bool is_late = seconds_between(request, response) > late_after();
+    if (!is_late || !response->is_guessed)
+        return true;
+    /* Near a gap, what looks like a late answer may be a prompt answer to a request that wasn't captured. */
+    return !gap_near(gaps, response, EXCUSES_LOSS);
 }
 
-/* The seconds between a request and its response if that is late; otherwise 0. */
+/* Returns the response time in seconds if the response was late, or else 0. */
 static double lateness(const sighting_t *request, const sighting_t *response)
 {
-    const double seconds = are_linked(request, response) ? seconds_between(&request->time, &response->time) : 0;
+    if (!are_linked(request, response))
+        return 0;
+    const double seconds = seconds_between(request, response);
     return seconds > late_after() ? seconds : 0;
 }
 
-/* The finding about a request, or NO_FINDING: outcome() and verdict() of the Lua dissector in one. */
-static code_t verdict(const sighting_t *request, bool is_visited)
+/* Returns the finding for a request of whose answer there is no trace, or NO_FINDING. */
+static code_t verdict_without_answer(const sighting_t *request, bool is_visited)
 {
-    const sighting_t *original = request->original;
-    if (lateness(request, request->response) > 0)
-        return CODE_LATE_RESPONSE;
-    if (request->sign && !request->response && !(original && original->response))
-        return CODE_RESPONSE_NOT_CAPTURED;
-    if (may_be_answered(request) || (original && !has_same_ends(original, request)))
+    const bool is_overdue = !are_within(request, last_sighting, late_after());
+    const bool stayed_silent = is_visited && request->silent_since;
+    if (!is_overdue && !stayed_silent) { /* the answer may still come */
+        if (request->silent_since && !sign_of_capture_loss(request))
+            return CODE_DESTINATION_SILENT;
         return NO_FINDING;
-    if (!are_within(request, last_sighting, late_after()) || (is_visited && request->silent_since)) {
-        if (excuse_for(request))
-            return CODE_RESPONSE_NOT_CAPTURED;
-        return starts_after(request->to, request->frame) ? CODE_NOT_YET_SEEN : CODE_NO_RESPONSE;
     }
-    return request->silent_since && !excuse_for(request) ? CODE_DESTINATION_SILENT : NO_FINDING;
+    if (sign_of_capture_loss(request))
+        return CODE_RESPONSE_NOT_CAPTURED;
+    if (starts_after(request->to, request->frame))
+        return CODE_NOT_YET_SEEN;
+    return CODE_NO_RESPONSE;
 }
 
-/* The words that explain CODE_RESPONSE_NOT_CAPTURED. */
+/* Returns the finding to report for a request, or NO_FINDING. */
+static code_t verdict(const sighting_t *request, bool is_visited)
+{
+    if (lateness(request, request->response) > 0)
+        return CODE_LATE_RESPONSE;
+    const sighting_t *original = request->original;
+    const bool has_response = request->response || (original && original->response);
+    if (request->evidence && !has_response)
+        return CODE_RESPONSE_NOT_CAPTURED;
+    const bool is_copy_from_other_address = original && !has_same_ends(original, request);
+    if (may_be_answered(request) || is_copy_from_other_address)
+        return NO_FINDING;
+    return verdict_without_answer(request, is_visited);
+}
+
+/* Returns the explanation for CODE_RESPONSE_NOT_CAPTURED. */
 static const char *why_not_captured(wmem_allocator_t *pool, const sighting_t *request)
 {
-    if (request->sign)
-        return wmem_strdup_printf(pool, "%s%u", request->sign, request->sign_frame);
-    return wmem_strdup_printf(pool, "%s%u", has_answers ? "@LACKS_REQUEST@" : "@LACKS_ANSWERS@", excuse_for(request)->frame);
+    if (request->evidence)
+        return wmem_strdup_printf(pool, "%s%u", request->evidence, request->evidence_frame);
+    const char *reason = capture_has_answers ? "@LACKS_REQUEST@" : "@LACKS_ANSWERS@";
+    return wmem_strdup_printf(pool, "%s%u", reason, sign_of_capture_loss(request)->frame);
 }

@@ -52,9 +52,11 @@ def _libraries(command_prefix: Sequence[str]) -> list[str]:
 
 
 def _run(command: Sequence[str]) -> str:
-    """Return the output of a command. Raises CannotBuildError with its first error message."""
-    ran = subprocess.run(command, capture_output=True, text=True)
-    if ran.returncode:
-        complaints = [line for line in ran.stderr.splitlines() if "error" in line] or ran.stderr.splitlines()
-        raise CannotBuildError(f"{command[0]}: {next(iter(complaints), f'exit status {ran.returncode}')}")
-    return ran.stdout.strip()
+    """Return a command's output. If it fails, raise CannotBuildError with its first error message."""
+    process = subprocess.run(command, capture_output=True, text=True)
+    if process.returncode == 0:
+        return process.stdout.strip()
+    lines = process.stderr.splitlines()
+    errors = [line for line in lines if "error" in line]
+    best_first = [*errors, *lines, f"exit status {process.returncode}"]
+    raise CannotBuildError(f"{command[0]}: {best_first[0]}")

@@ -15,10 +15,16 @@
 #define DEFAULT_PORTS "@PORTS@"
 #define HEADER_SIZE @HEADER_SIZE@
 #define DIGEST_NEAR_LIMIT @DIGEST_NEAR_LIMIT@
-static const unsigned ANSWERS[][2] = @ANSWERS@; /* a type of message, and one that answers it */
+
+/* Which message types answer which. */
+static const struct {
+    unsigned request, answer;
+} ANSWERS[] = @ANSWERS@;
 
 #define STATUS_DELETE @DELETE@
-#define BAD_CLUSTER @BAD_CLUSTER@
+#define TYPE_SYN @SYN@
+#define TYPE_SYN_ACK @SYN_ACK@
+#define TYPE_BAD_CLUSTER @BAD_CLUSTER@
 
 static const unit_name_string BYTES_UNIT = { " byte", " bytes" };
 

@@ -9,6 +9,18 @@
  * the next field starts, the function also returns false, and TRY passes that up to a point where reading can resume.
  */
 
+static text_t captured_bytes(const message_t *message)
+{
+    const unsigned size = tvb_captured_length(message->tvb);
+    return (text_t){ tvb_get_ptr(message->tvb, 0, (int)size), size };
+}
+
+/* Returns the length of an array that is created on demand, and so may still be NULL. */
+static unsigned length_of(wmem_array_t *array)
+{
+    return array ? wmem_array_get_count(array) : 0;
+}
+
 /* --- findings --- */
 
 /* Marks an item as computed rather than read from the packet. If nobody needs a field, Wireshark skips creating the item
@@ -31,17 +43,24 @@ static const char *plural(const message_t *message, unsigned count, const char *
     return wmem_strdup_printf(message->pinfo->pool, "%u %s%s", count, noun, count == 1 ? "" : "s");
 }
 
-/* Adds the flag of a finding to Info, once. With a `node`, it reads "[Late response: node-0, 2.5 s]". */
+/* Adds a finding's tag to the Info column, unless it is already there. `node` and `more` may be NULL. With both, the tag
+ * "[Late response] " becomes "[Late response: node-0, 2.5 s] ". */
 static void add_flag(message_t *message, code_t code, const char *node, const char *more)
 {
+    wmem_allocator_t *pool = message->pinfo->pool;
     const char *flag = FINDINGS[code].flag;
-    if (node && ++message->flag_counts[code] > @MAX_NAMED@)
-        return;
-    if (node)
-        flag = wmem_strdup_printf(
-            message->pinfo->pool, "%.*s: %s%s%s] ", (int)strlen(flag) - 2, flag, node, more ? ", " : "", more ? more : "");
+    if (node) {
+        message->flag_counts[code]++;
+        if (message->flag_counts[code] > @MAX_NAMED@)
+            return;
+        const int opening_length = (int)(strlen(flag) - strlen("] "));
+        if (more)
+            flag = wmem_strdup_printf(pool, "%.*s: %s, %s] ", opening_length, flag, node, more);
+        else
+            flag = wmem_strdup_printf(pool, "%.*s: %s] ", opening_length, flag, node);
+    }
     if (!strstr(message->flags, flag))
-        message->flags = wmem_strdup_printf(message->pinfo->pool, "%s%s", message->flags, flag);
+        message->flags = wmem_strdup_printf(pool, "%s%s", message->flags, flag);
 }
 
 /* Attaches a finding to a tree item (the root if `item` is NULL), and tags the Info column as in add_flag(). The `detail`
@@ -198,21 +217,25 @@ static inline bool take_bytes(
     return true;
 }
 
-/* A byte of which a node knows only the values in `names`. `breaks`: nothing after an unknown one can be read. */
+/* Reads a byte that must be one of the values in `names`. field_t explains the other arguments. */
 static inline bool take_known_byte(reader_t *reader, int field, const char *name, const value_string *names,
                                    code_t refused_as, code_t short_as, bool breaks, uint64_t *value)
 {
     unsigned at;
     TRY(take(reader, name, 1, short_as, &at));
     *value = reader->bytes[at];
-    const bool is_known = try_val_to_str((uint32_t)*value, names) != NULL;
-    if (!is_known && breaks)
-        reader->at = at;
-    proto_item *item = is_known || !breaks ? show(reader, field, at, 1, ENC_NA) : reader->tree;
-    if (!is_known)
-        report_error(reader->message, refused_as, item, "%s is %u; expected one of %s%s", name, (unsigned)*value,
-               known_values(reader->message, names), stream_position(reader, at));
-    return is_known || !breaks;
+    if (try_val_to_str((uint32_t)*value, names)) {
+        show(reader, field, at, 1, ENC_NA);
+        return true;
+    }
+    proto_item *item = reader->tree;
+    if (breaks)
+        reader->at = at; /* the byte will be shown as part of the unparsed rest */
+    else
+        item = show(reader, field, at, 1, ENC_NA);
+    report_error(reader->message, refused_as, item, "%s is %u; expected one of %s%s", name, (unsigned)*value,
+                 known_values(reader->message, names), stream_position(reader, at));
+    return !breaks;
 }
 
 /* Reads the magic number. A node first checks that the message has at least `room` bytes, so we do too. */
@@ -280,13 +303,18 @@ static const uint8_t *guarded_bytes(const message_t *message, const uint8_t *byt
 #endif
 }
 
-/* Shows a number as a date, where it has as many digits as seconds or nanoseconds since 1970 have now. */
+/* Also shows a number as a date, if it has as many digits as a current Unix time in seconds (10) or nanoseconds (19). */
 static void show_time(const reader_t *reader, int field, uint64_t number)
 {
-    const uint64_t second = 1000000000;
-    const bool is_seconds = number >= second && number < 10 * second;
-    if (!reader->tree || (!is_seconds && (number < second * second || number >= 10 * second * second)))
+    if (!reader->tree)
         return;
-    const nstime_t time = { (time_t)(is_seconds ? number : number / second), is_seconds ? 0 : (int)(number % second) };
+    const uint64_t billion = 1000000000;
+    nstime_t time;
+    if (number >= billion && number < 10 * billion)
+        time = (nstime_t){ (time_t)number, 0 };
+    else if (number >= billion * billion && number < 10 * billion * billion)
+        time = (nstime_t){ (time_t)(number / billion), (int)(number % billion) };
+    else
+        return;
     show_generated(reader->tree, proto_tree_add_time(reader->tree, field, reader->tvb, 0, 0, &time));
 }

@@ -16,9 +16,9 @@ static int decompress(text_t packed, uint8_t *into, unsigned room, decompress_er
 /* Makes room for `more` bytes, and returns where they go. */
 static uint8_t *grow(const message_t *message, stream_t *stream, size_t more)
 {
-    if (stream->size + more > stream->room) {
-        stream->room = 2 * stream->room + more;
-        stream->bytes = (uint8_t *)wmem_realloc(message->pinfo->pool, stream->bytes, stream->room);
+    if (stream->size + more > stream->capacity) {
+        stream->capacity = 2 * stream->capacity + more;
+        stream->bytes = (uint8_t *)wmem_realloc(message->pinfo->pool, stream->bytes, stream->capacity);
     }
     return stream->bytes + stream->size;
 }
@@ -57,7 +57,20 @@ static void append_block(reader_t *reader, const field_t *blocks, text_t data, b
     }
 }
 
-/* Reads the items that the blocks hold, in a data source of their own. What breaks off there ends the stream alone. */
+/* Returns a buffer through which Wireshark can show a stream's bytes. */
+static tvbuff_t *stream_tvb(const message_t *message, const stream_t *stream, const char *name)
+{
+    const int size = (int)stream->size;
+    const bool is_verbatim_in_message = stream->blocks == 1 && !stream->is_compressed && !stream->is_stopped;
+    if (is_verbatim_in_message)
+        return tvb_new_subset_length(message->tvb, (int)stream->raw_offset, size);
+    const char *origin = stream->is_compressed ? "Decompressed" : "Reassembled";
+    tvbuff_t *tvb = tvb_new_child_real_data(message->tvb, stream->bytes, (unsigned)size, size);
+    add_new_data_source(message->pinfo, tvb, wmem_strdup_printf(message->pinfo->pool, "%s %s", origin, name));
+    return tvb;
+}
+
+/* Reads the items in a stream. It always returns true, because a broken stream doesn't affect what follows its blocks. */
 static bool read_stream_items(reader_t *reader, list_id_t list)
 {
     message_t *message = reader->message;
@@ -65,26 +78,21 @@ static bool read_stream_items(reader_t *reader, list_id_t list)
     if (!decompress_streams)
         return true;
     message->was_read[list] = true;
-    const bool has_all = stream->is_closed && !stream->is_stopped;
-    message->was_read_completely[list] = has_all;
+    const bool has_all_blocks = stream->is_closed && !stream->is_stopped;
+    message->was_read_completely[list] = has_all_blocks;
     if (stream->size == 0)
         return true;
+    const unsigned size = (unsigned)stream->size;
     reader_t inner = {
-        .message = message, .bytes = guarded_bytes(message, stream->bytes, (unsigned)stream->size), .stop = (unsigned)stream->size,
+        .message = message, .bytes = guarded_bytes(message, stream->bytes, size), .stop = size,
         .stream = LISTS[list].name,
     };
     if (reader->tree && is_wanted(message, LISTS[list].fields)) {
         inner.tree = reader->tree;
-        if (stream->blocks == 1 && !stream->is_compressed && !stream->is_stopped) { /* its items are shown in the message itself */
-            inner.tvb = tvb_new_subset_length(message->tvb, (int)stream->raw_offset, (int)inner.stop);
-        } else {
-            const char *origin = stream->is_compressed ? "Decompressed" : "Reassembled";
-            inner.tvb = tvb_new_child_real_data(message->tvb, stream->bytes, inner.stop, (int)inner.stop);
-            add_new_data_source(
-                message->pinfo, inner.tvb, wmem_strdup_printf(message->pinfo->pool, "%s %s", origin, inner.stream));
-        }
+        inner.tvb = stream_tvb(message, stream, inner.stream);
     }
-    message->was_read_completely[list] = read_items(&inner, list, ALL_ITEMS) && has_all;
+    const bool has_all_items = read_items(&inner, list, ALL_ITEMS);
+    message->was_read_completely[list] = has_all_blocks && has_all_items;
     return true;
 }
 
@@ -118,7 +126,7 @@ static bool read_blocks(reader_t *reader, const field_t *blocks)
     close_branch(reader, branch, start);
     reader->message->ends[blocks->holds] = reader->at;
     reader->message->streams[blocks->holds].is_closed = succeeded;
-    if (!succeeded)
+    if (!succeeded) /* our caller will give up, so show the items that we have now */
         read_stream_items(reader, blocks->holds);
     return succeeded;
 }

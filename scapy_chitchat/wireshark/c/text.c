@@ -82,33 +82,52 @@ static bool is_control(const uint8_t *at, unsigned length)
     return at[1] == 0x81 && at[2] >= 0xA6 && at[2] <= 0xA9; /* U+2066 to U+2069: isolates */
 }
 
-/* Text off the wire made fit for one line on a screen: control characters and what turns the reading direction escaped,
- * all that is not ASCII where it is not valid UTF-8, and not too long. */
-static const char *printable_up_to(const message_t *message, text_t text, unsigned longest)
+static bool is_continuation_byte(uint8_t byte)
 {
-    unsigned size = text.size, plain = 0;
-    while (plain < size && text.bytes[plain] >= 0x20 && text.bytes[plain] < 0x7F)
-        plain++;
-    if (plain == size && size <= longest)
-        return wmem_strndup(message->pinfo->pool, (const char *)text.bytes, size);
-    if (size > longest) {
-        size = longest;
-        while (size > 0 && (text.bytes[size] & 0xC0) == 0x80)
-            size--;
+    return (byte & 0xC0) == 0x80;
+}
+
+static bool is_printable_ascii(text_t text)
+{
+    for (unsigned at = 0; at < text.size; at++) {
+        if (text.bytes[at] < 0x20 || text.bytes[at] >= 0x7F)
+            return false;
     }
-    wmem_strbuf_t *line = wmem_strbuf_new(message->pinfo->pool, "");
-    const bool is_utf8 = utf8_error((text_t){ text.bytes, size }) == size;
-    for (unsigned at = 0; at < size;) {
-        const unsigned length = is_utf8 ? sequence_length(text.bytes + at, size - at) : 1;
-        const bool is_plain = !is_control(text.bytes + at, length) && (length > 1 || text.bytes[at] < 0x80);
-        for (unsigned end = at + length; at < end; at++) {
-            if (is_plain)
-                wmem_strbuf_append_c(line, (char)text.bytes[at]);
-            else
+    return true;
+}
+
+/* Appends a string with its control characters escaped. If it isn't valid UTF-8, all non-ASCII bytes are escaped too. */
+static void append_escaped(wmem_strbuf_t *line, text_t text)
+{
+    const bool is_utf8 = utf8_error(text) == text.size;
+    unsigned at = 0;
+    while (at < text.size) {
+        const unsigned length = is_utf8 ? sequence_length(text.bytes + at, text.size - at) : 1;
+        const bool is_stray_byte = length == 1 && text.bytes[at] >= 0x80;
+        const bool needs_escape = is_stray_byte || is_control(text.bytes + at, length);
+        for (const unsigned end = at + length; at < end; at++) {
+            if (needs_escape)
                 wmem_strbuf_append_printf(line, "\\x%02x", text.bytes[at]);
+            else
+                wmem_strbuf_append_c(line, (char)text.bytes[at]);
         }
     }
-    if (size < text.size)
+}
+
+/* Returns a string that is safe to show on one line. Anything after `max_size` bytes is replaced by "...". */
+static const char *printable_up_to(const message_t *message, text_t text, unsigned max_size)
+{
+    if (text.size <= max_size && is_printable_ascii(text))
+        return wmem_strndup(message->pinfo->pool, (const char *)text.bytes, text.size);
+    text_t shown = text;
+    if (text.size > max_size) {
+        shown.size = max_size;
+        while (shown.size > 0 && is_continuation_byte(text.bytes[shown.size]))
+            shown.size--;
+    }
+    wmem_strbuf_t *line = wmem_strbuf_new(message->pinfo->pool, "");
+    append_escaped(line, shown);
+    if (shown.size < text.size)
         wmem_strbuf_append(line, "...");
     return wmem_strbuf_get_str(line);
 }
@@ -127,7 +146,7 @@ static const char *short_key(const message_t *message, text_t key)
     if (key.size <= KEY_HEAD + strlen("...") + KEY_TAIL)
         return printable(message, key);
     unsigned start = key.size - KEY_TAIL;
-    while (start < key.size && (key.bytes[start] & 0xC0) == 0x80)
+    while (start < key.size && is_continuation_byte(key.bytes[start]))
         start++;
     const text_t tail = { key.bytes + start, key.size - start };
     return wmem_strdup_printf(message->pinfo->pool, "%s%s", printable_up_to(message, key, KEY_HEAD), printable(message, tail));

@@ -4,9 +4,9 @@
  * the Scapy layers. message_t and reader_t hold the state while one message is read.
  */
 
-#define MAX_REMARKS 1000 /* of one message: each takes several items of the tree */
-#define MAX_LABEL_BYTES 80 /* bytes of a text in a label */
-#define MAX_REPEATED 4 /* values of an item that those of its section repeat */
+#define MAX_REMARKS 1000 /* per message, because each one adds several items to the tree */
+#define MAX_LABEL_BYTES 80 /* longer strings are shortened in labels */
+#define MAX_REPEATED 4 /* the number of values that a section's items can repeat from its first item */
 
 /* Read functions return false when the rest of their input can't be parsed. This passes that on to the caller. */
 #define TRY(reading) \
@@ -24,32 +24,36 @@ typedef struct remark {
     const char *node, *more; /* see report_about() */
 } remark_t;
 
-/* A field of a layer: what it is, and what its kind needs. Other fields are named by their places in the structure that has
- * the values of the layer. */
+/* Describes one field of a layer. The size_t members are byte offsets into the struct that receives the layer's values. */
 typedef struct {
-    const char *name; /* NULL behind the last field */
+    const char *name; /* NULL marks the end of the array */
     enum { NUMBER, KNOWN, MAGIC, TEXT, PACKED, IP_VERSION, ADDRESS, BLOCKS, ITEMS } kind;
-    int *field;
-    int *field_v6; /* for addresses of IPv6 */
-    int *time; /* for the date that a number may be */
-    size_t value; /* where its own value goes */
-    size_t size_from; /* the field that says how long a text is, of which version an address is, how many items there are */
-    unsigned size; /* of a number */
-    const value_string *names; /* of known values */
-    bool breaks; /* nothing after an unknown value can be read */
-    code_t refused_as, short_as;
-    uint64_t expected; /* the magic number */
-    unsigned room;
-    enum { ALWAYS, ONLY_IF, UNLESS } presence; /* it is there only if, or unless, another field has a value: */
+    int *field; /* Wireshark's ID for the field */
+    size_t value; /* where to store the value */
+    size_t size_from; /* the earlier field that holds this one's length, IP version or item count */
+    code_t refused_as; /* the finding for an invalid value */
+    code_t short_as; /* the finding if the message ends here */
+    unsigned repeated; /* its position, from 1, among the values that the rest of its section repeats; or 0 */
+
+    /* A conditional field is present only if, or unless, the `other` field equals `equals`. */
+    enum { ALWAYS, ONLY_IF, UNLESS } presence;
     size_t other;
-    bool of_message; /* the other field is one of the message, not of this layer */
+    bool of_message; /* `other` is in the message's values, not this layer's */
     uint64_t equals;
-    unsigned repeated; /* its number among the fields that other items of the section repeat, from 1 */
-    list_id_t list;
-    bool is_counted;
-    list_id_t holds; /* the list whose items these blocks hold */
-    size_t type, data; /* fields of a block */
-    uint64_t last, compressed; /* types of blocks */
+
+    /* The rest only applies to some kinds. */
+    unsigned size; /* NUMBER, KNOWN, MAGIC: in bytes */
+    int *time; /* NUMBER: the field for showing it as a date, or NULL */
+    const value_string *names; /* KNOWN: the valid values */
+    bool breaks; /* KNOWN: nothing after an invalid value can be parsed */
+    uint64_t expected; /* MAGIC */
+    unsigned room; /* MAGIC: the number of bytes that a node requires before it checks the value */
+    int *field_v6; /* ADDRESS: replaces `field` for IPv6 */
+    list_id_t list; /* BLOCKS, ITEMS */
+    bool is_counted; /* ITEMS: `size_from` is the count; otherwise the items run to the end */
+    list_id_t holds; /* BLOCKS: the list whose items are inside the blocks */
+    size_t type, data; /* BLOCKS: the offsets of these fields in a block's values */
+    uint64_t last, compressed; /* BLOCKS: the type values with these meanings */
 } field_t;
 
 /* A piece of an item's summary line: literal text, then a field's value. In the last piece, `field` is NULL. */
@@ -64,59 +68,67 @@ typedef struct {
     const summary_part_t *parts;
 } summary_t;
 
-/* Items of a list that belong together: those behind one that opens a section stand below it, and say whose they are. */
+/* A run of items that belong together, such as a node's operations in a delta. The first item opens the section. The
+ * others are nested under it, and repeat some of its values so that filters can tell which node they belong to. */
 typedef struct {
-    proto_tree *tree; /* NULL: there is none */
+    proto_tree *tree; /* NULL if no section is open */
     unsigned start;
-    unsigned before[KIND_COUNT]; /* the counts of its list when it began */
-    const char *flag; /* for the end of its line, or NULL */
-    bool is_repeating; /* somebody looks at the fields in which they say so */
+    unsigned before[KIND_COUNT]; /* the list's item counts when the section began */
+    const char *flag; /* appended to its line, or NULL */
+    bool is_repeating; /* the repeated fields are displayed or filtered on */
     struct {
-        const char *text; /* NULL: it is a number */
+        const char *text; /* NULL for a number */
         uint64_t number;
     } repeated[MAX_REPEATED];
 } section_t;
 
-/* What the blocks of a list hold. */
+/* The decompressed and concatenated contents of a list's blocks. */
 typedef struct {
-    bool is_present; /* the list is in blocks */
+    bool is_present; /* the list is sent in blocks */
     uint8_t *bytes;
     size_t size;
-    size_t room;
+    size_t capacity;
     unsigned blocks;
-    bool is_stopped; /* nothing more is unpacked */
-    bool is_closed; /* the last block was read */
-    bool is_compressed; /* at least one block is */
-    unsigned raw_offset; /* where the data of the last block are in the message */
+    bool is_stopped; /* after an error or the size limit, further blocks are ignored */
+    bool is_closed; /* the closing block was read */
+    bool is_compressed; /* at least one block was compressed */
+    unsigned raw_offset; /* where the last uncompressed block's data is in the message */
 } stream_t;
 
+/* Everything about the message that is being dissected. */
 typedef struct {
     packet_info *pinfo;
     tvbuff_t *tvb;
+    bool is_truncated; /* we only have its first part */
+
+    /* The tree. These pointers are NULL when Wireshark doesn't need one. */
     proto_tree *parent;
     proto_tree *root;
-    proto_tree *exchange; /* below the header; filled in when the message has been read */
-    proto_tree *last_item; /* the branch of the item that was read last */
-    bool is_visible; /* somebody looks at the tree, not only at some fields */
-    bool is_truncated; /* there is only the first part of it */
-    bool is_valid; /* read to its end, and a node would have */
-    code_t error; /* the first thing that a node refuses, or NO_FINDING */
-    const char *flags; /* for the start of Info */
-    unsigned error_count; /* how many there were */
-    remark_t *remarks;
-    remark_t **last_remark;
-    unsigned remark_count;
-    unsigned flag_counts[NO_FINDING]; /* so many nodes have had the flag of each finding */
-    int64_t budget; /* so many more items may be shown */
-    bool is_over_limit; /* it has more items than the preference allows */
+    proto_tree *exchange; /* the Exchange subtree, which is filled in last */
+    proto_tree *last_item; /* the subtree of the list item that was read last */
+    bool is_visible; /* the tree will be displayed, not just filtered on, so labels matter */
+    int64_t budget; /* how many more tree items we may add */
+    bool is_over_limit; /* it has more items than the tree_items preference allows */
     section_t section;
+
+    /* Findings. */
+    bool is_valid; /* it was read to the end without an error */
+    code_t error; /* the first error, or NO_FINDING */
+    unsigned error_count;
+    remark_t *remarks;
+    remark_t **last_remark; /* where to append the next one */
+    unsigned remark_count;
+    const char *flags; /* the bracketed tags at the start of the Info column */
+    unsigned flag_counts[NO_FINDING]; /* per finding, how often a node was tagged with it */
+
+    /* What has been read. */
     values_t values;
     stream_t streams[LIST_COUNT];
     bool was_read[LIST_COUNT];
     bool was_read_completely[LIST_COUNT];
-    unsigned ends[LIST_COUNT];
+    unsigned ends[LIST_COUNT]; /* the offset in the message where each list ends */
     unsigned counts[LIST_COUNT][KIND_COUNT];
-    struct checks *checks; /* what the hand-written checks remember */
+    struct checks *checks; /* the state of checks.c, or NULL before the first item */
 } message_t;
 
 /* Why a block couldn't be decompressed, and the finding to report. */
