@@ -18,10 +18,10 @@ from scapy.packet import Packet
 
 from scapy_chitchat.wireshark.translator.tracing import UnreadableError
 
-AHEAD = 64
+PROBE_SIZE = 64
 """The number of bytes that such a function is given."""
 
-TRIED = 200
+RANDOM_PROBES = 200
 """The number of random messages for which the resulting table is compared with the function."""
 
 
@@ -33,7 +33,7 @@ class _ConstructedError(BaseException):
         self.layer = layer
 
 
-class _Watched(bytes):
+class _WatchedBytes(bytes):
     """Bytes that remember the positions at which a function has read them."""
 
     def __init__(self, _: bytes | int) -> None:
@@ -52,7 +52,7 @@ class _Watched(bytes):
 
 
 @dataclass(frozen=True)
-class ByBytes:
+class DispatchTable:
     """A table that selects a layer by the big-endian number in the ``size`` bytes from offset ``at``."""
 
     at: int
@@ -60,11 +60,11 @@ class ByBytes:
     layers: dict[int, type[Packet]]
     otherwise: type[Packet]
     """The layer for all numbers that are not in ``layers``."""
-    least: int
+    min_size: int
     """The number of bytes that are needed to choose a layer."""
 
 
-class Untouchable:
+class OpaquePacket:
     """A stand-in for a packet, for functions that should use bytes alone. Any attribute raises UnreadableError."""
 
     def __getattr__(self, name: str) -> Any:
@@ -76,10 +76,10 @@ def returns_unchanged(change: Callable[..., Any]) -> bool:
 
     The method is called with messages of many lengths. Those for which it raises an exception are ignored.
     """
-    for length in range(1, 4 * AHEAD):
-        watched = _Watched(length)
+    for length in range(1, 4 * PROBE_SIZE):
+        watched = _WatchedBytes(length)
         try:
-            if change(Untouchable(), watched) is not watched or watched.seen:
+            if change(OpaquePacket(), watched) is not watched or watched.seen:
                 return False
         except UnreadableError:
             return False
@@ -89,52 +89,52 @@ def returns_unchanged(change: Callable[..., Any]) -> bool:
 
 
 @cache
-def layers_made_by(maker: Callable[..., Any]) -> ByBytes | type[Packet]:
-    """Return the layer of the packets that ``maker`` creates, or a ByBytes if the layer depends on the first bytes.
+def layers_made_by(factory: Callable[..., Any]) -> DispatchTable | type[Packet]:
+    """Return the layer of the packets that ``factory`` creates, or a DispatchTable if the layer depends on the first bytes.
 
-    ``maker``: a layer with a ``dispatch_hook``, or a function that is called with bytes and returns a packet.
+    ``factory``: a layer with a ``dispatch_hook``, or a function that is called with bytes and returns a packet.
     """
 
     def choose(data: bytes) -> Any:
         try:
-            return maker(data, _parent=Untouchable())
+            return factory(data, _parent=OpaquePacket())
         except TypeError:  # as Scapy's lists do
-            return maker(data)
+            return factory(data)
 
-    return _by_bytes(choose)
+    return _build_table(choose)
 
 
 @cache
-def layers_guessed_by(method: Callable[..., Any]) -> ByBytes | type[Packet]:
+def layers_guessed_by(method: Callable[..., Any]) -> DispatchTable | type[Packet]:
     """Return the layers that ``method``, such as a ``guess_payload_class``, selects for a payload."""
-    return _by_bytes(lambda data: method(Untouchable(), data))
+    return _build_table(lambda data: method(OpaquePacket(), data))
 
 
-def _by_bytes(choose: Callable[[bytes], Any]) -> ByBytes | type[Packet]:
+def _build_table(choose: Callable[[bytes], Any]) -> DispatchTable | type[Packet]:
     """Return the layers that the function ``choose`` selects, or the layer if it always selects the same.
 
     Raises UnreadableError if the choice depends on anything but one byte or two neighbouring bytes.
     """
     generator = random.Random(0)
-    samples = [bytes(AHEAD), *(generator.randbytes(AHEAD) for _ in range(TRIED))]
-    seen = set().union(*(_chosen(choose, data)[1] for data in samples))
+    samples = [bytes(PROBE_SIZE), *(generator.randbytes(PROBE_SIZE) for _ in range(RANDOM_PROBES))]
+    seen = set().union(*(_probe(choose, data)[1] for data in samples))
     if not seen:
-        return _chosen(choose, samples[0])[0]
+        return _probe(choose, samples[0])[0]
     at, size = min(seen), max(seen) - min(seen) + 1
     if size > 2:
         raise UnreadableError(f"chooses a layer based on {len(seen)} of the first bytes")
-    found = {value: _chosen(choose, _bytes_with(value, at, size))[0] for value in range(256**size)}
-    usual = max(set(found.values()), key=list(found.values()).count)
-    table = {value: layer for value, layer in found.items() if layer is not usual}
+    found = {value: _probe(choose, _bytes_with(value, at, size))[0] for value in range(256**size)}
+    default = max(set(found.values()), key=list(found.values()).count)
+    table = {value: layer for value, layer in found.items() if layer is not default}
     for data in samples:
-        if _chosen(choose, data)[0] is not found[int.from_bytes(data[at : at + size], "big")]:
+        if _probe(choose, data)[0] is not found[int.from_bytes(data[at : at + size], "big")]:
             raise UnreadableError("chooses a layer in a way that the generator cannot trace")
-    return ByBytes(at, size, table, usual, _bytes_needed(choose, found, at, size))
+    return DispatchTable(at, size, table, default, _bytes_needed(choose, found, at, size))
 
 
-def _chosen(choose: Callable[[bytes], Any], data: bytes) -> tuple[type[Packet], set[int]]:
+def _probe(choose: Callable[[bytes], Any], data: bytes) -> tuple[type[Packet], set[int]]:
     """Return the layer that a function chooses for some bytes, and the positions of the bytes that it read."""
-    watched = _Watched(data)
+    watched = _WatchedBytes(data)
     try:
         found = choose(watched)
     except _ConstructedError as made:
@@ -148,7 +148,7 @@ def _chosen(choose: Callable[[bytes], Any], data: bytes) -> tuple[type[Packet], 
 
 def _bytes_with(value: int, at: int, size: int) -> bytes:
     """Return bytes that are all zero except for ``value`` in the ``size`` bytes from offset ``at``."""
-    return (bytes(at) + value.to_bytes(size, "big") + bytes(AHEAD))[:AHEAD]
+    return (bytes(at) + value.to_bytes(size, "big") + bytes(PROBE_SIZE))[:PROBE_SIZE]
 
 
 def _bytes_needed(choose: Callable[[bytes], Any], found: dict[int, type[Packet]], at: int, size: int) -> int:
@@ -158,10 +158,10 @@ def _bytes_needed(choose: Callable[[bytes], Any], found: dict[int, type[Packet]]
     """
     needed = at + size
     examples = {layer: _bytes_with(value, at, size) for value, layer in found.items()}
-    for length in range(needed, AHEAD):
+    for length in range(needed, PROBE_SIZE):
         for layer, data in examples.items():
             try:
-                if _chosen(choose, data[:length])[0] is not layer:
+                if _probe(choose, data[:length])[0] is not layer:
                     needed = length + 1
             except UnreadableError:
                 needed = length + 1

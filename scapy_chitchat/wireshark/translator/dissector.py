@@ -16,13 +16,13 @@ from scapy.packet import Packet
 
 from scapy_chitchat.wireshark.lua.source import LuaSource, literal, quoted
 from scapy_chitchat.wireshark.model.names import layer_name, protocol_title
-from scapy_chitchat.wireshark.translator.dispatch import ByBytes, layers_made_by, returns_unchanged
+from scapy_chitchat.wireshark.translator.dispatch import DispatchTable, layers_made_by, returns_unchanged
 from scapy_chitchat.wireshark.translator.layers import FieldsWriter, Note
 from scapy_chitchat.wireshark.translator.names import DissectorNames, plain
 from scapy_chitchat.wireshark.translator.payloads import PayloadWriter, is_bytes
 from scapy_chitchat.wireshark.translator.tracing import UnreadableError
 
-WIRESHARKS = {Ether: "eth_withoutfcs", IP: "ip", IPv6: "ipv6", ARP: "arp"}
+BUILTIN_DISSECTORS = {Ether: "eth_withoutfcs", IP: "ip", IPv6: "ipv6", ARP: "arp"}
 """Layers that Wireshark dissects itself, and the names of its dissectors."""
 
 OWN_FIELDS = {
@@ -38,7 +38,7 @@ FINDINGS = {
 }
 """The expert infos of a dissector: text, group, severity."""
 
-MAX_NAMED = 12
+MAX_LISTED_LAYERS = 12
 """The most layers that one line names."""
 
 
@@ -71,29 +71,31 @@ class StockDissector:
         self.names = DissectorNames(name, root)
         self.names.layer(root)
         self.notes: list[Note] = []
-        self.asked: set[str] = set()
+        self.used_by_inner: set[str] = set()
         """The names of fields whose values a contained layer needs."""
-        self.waiting: list[type[Packet]] = []
+        self.layers: list[type[Packet]] = []
         """The layers of the dissector, in the order in which they are written."""
-        self.foreign: dict[type[Packet], None] = {}
+        self.untranslatable: dict[type[Packet], None] = {}
         """Layers that are shown as bytes, because they cannot be translated."""
-        self.elsewhere: dict[type[Packet], None] = {}
+        self.external: dict[type[Packet], None] = {}
         """Payloads that are shown as bytes, because they belong to other dissectors."""
         self.out = LuaSource()
         """The functions that read layers."""
         self.choices: dict[str, int] = {}
         """Lua for each choice of layers by their first bytes, with its number."""
         self.start = self.target(root)
-        if refusal(root) and not self.waiting:
-            raise UnreadableError(refusal(root))
+        if why_untranslatable(root) and not self.layers:
+            raise UnreadableError(why_untranslatable(root))
 
     def write_layers(self) -> None:
         """Write the Lua function that reads each layer."""
-        asked = None
-        while asked != self.asked:  # a layer needs a field of the layer around, whose function must keep the value
-            asked = set(self.asked)
+        used_by_inner = None
+        while (
+            used_by_inner != self.used_by_inner
+        ):  # a layer needs a field of the layer around, whose function must keep the value
+            used_by_inner = set(self.used_by_inner)
             self.out, self.notes = LuaSource(), []
-            for layer in self.waiting:  # the list grows meanwhile
+            for layer in self.layers:  # the list grows meanwhile
                 self.write_layer(layer)
 
     # --- layers ---
@@ -104,24 +106,24 @@ class StockDissector:
         return own == other or (not own.startswith("scapy.") and own.partition(".")[0] == other.partition(".")[0])
 
     def target(self, found: Any) -> str:
-        """Return the Lua expression for a layer. ``found``: a layer, a ByBytes, or a function that creates a packet."""
-        if not isinstance(found, (type, ByBytes)) or "dispatch_hook" in getattr(found, "__dict__", {}):
+        """Return the Lua expression for a layer. ``found``: a layer, a DispatchTable, or a function that creates a packet."""
+        if not isinstance(found, (type, DispatchTable)) or "dispatch_hook" in getattr(found, "__dict__", {}):
             found = layers_made_by(found)
-        if not isinstance(found, ByBytes):
+        if not isinstance(found, DispatchTable):
             return self._layer_target(found)
         cases = ", ".join(f"[{value}] = {self._layer_target(layer)}" for value, layer in found.layers.items())
-        place = f"from = {found.at}, size = {found.size}, least = {found.least}"
+        place = f"from = {found.at}, size = {found.size}, min_size = {found.min_size}"
         lua = f"{{ {place}, otherwise = {self._layer_target(found.otherwise)}, by_bytes = {{ {cases} }} }}"
         return f"CHOICES[{self.choices.setdefault(lua, len(self.choices) + 1)}]"
 
     def payload_target(self, found: Any) -> str:
         """Return Lua for the layer of a payload, or ``nil`` to show it as bytes. ``found``: as for ``target``."""
-        if isinstance(found, type) and found in WIRESHARKS and found is not self.root:
-            return f"{{ dissector = {quoted(WIRESHARKS[found])} }}"
+        if isinstance(found, type) and found in BUILTIN_DISSECTORS and found is not self.root:
+            return f"{{ dissector = {quoted(BUILTIN_DISSECTORS[found])} }}"
         if isinstance(found, type) and is_bytes(found):
             return "nil"
         if isinstance(found, type) and not self.owns(found):
-            self.elsewhere[found] = None
+            self.external[found] = None
             return "nil"
         return self.target(found)
 
@@ -129,18 +131,18 @@ class StockDissector:
         """Return the Lua expression for a layer, and note that the dissector needs a function for it."""
         if is_bytes(layer):
             return "BYTES"
-        if refusal(layer):
-            self.foreign[layer] = None
+        if why_untranslatable(layer):
+            self.untranslatable[layer] = None
             return f"{{ foreign = {quoted(layer.__name__)} }}"
-        if layer not in self.waiting:
-            self.waiting.append(layer)
+        if layer not in self.layers:
+            self.layers.append(layer)
         return f"LAYERS.{self.names.layer(layer)}"
 
     def write_layer(self, layer: type[Packet]) -> None:
         """Write the Lua function that reads a layer."""
-        used = set(self.asked)
+        used = set(self.used_by_inner)
         for _ in range(2):  # the first only shows which values of fields the function must store for other fields
-            fields = FieldsWriter(self.names, layer, used, self.asked, self.target)
+            fields = FieldsWriter(self.names, layer, used, self.used_by_inner, self.target)
             fields.write_fields(layer.fields_desc)
             PayloadWriter(fields, self.payload_target).write()
         self.notes += fields.notes
@@ -177,11 +179,13 @@ class StockDissector:
             + ("; the rest of the layer is shown as bytes" if note.ends else "")
             for note in self.notes
         ]
-        lines += [f"{layer.__name__} {refusal(layer)}; it is shown as bytes" for layer in self.foreign]
-        if self.elsewhere:
-            names = sorted({layer.__name__ for layer in self.elsewhere})
-            more = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
-            lines.append(f"layers from other modules are shown as bytes: {', '.join(names[:MAX_NAMED])}{more}")
+        lines += [
+            f"{layer.__name__} {why_untranslatable(layer)}; it is shown as bytes" for layer in self.untranslatable
+        ]
+        if self.external:
+            names = sorted({layer.__name__ for layer in self.external})
+            more = f" and {len(names) - MAX_LISTED_LAYERS} more" if len(names) > MAX_LISTED_LAYERS else ""
+            lines.append(f"layers from other modules are shown as bytes: {', '.join(names[:MAX_LISTED_LAYERS])}{more}")
         return lines
 
     def _tables(self, out: LuaSource, ports: Ports) -> None:
@@ -200,7 +204,7 @@ class StockDissector:
         add(f"PROTOCOL.experts = {{ {', '.join(FINDINGS)} }}")
         add(f'local PORTS = {{ ["udp.port"] = {literal(ports.udp)}, ["tcp.port"] = {literal(ports.tcp)} }}')
         with out.block("local LAYERS = {", "}"):
-            for layer in self.waiting:
+            for layer in self.layers:
                 key = names.layer(layer)
                 add(f"{key} = {{ name = {quoted(layer_name(layer))}, field = F.{key} }},")
         add("local BYTES = {}")
@@ -214,7 +218,7 @@ def _hand_written(name: str) -> list[str]:
 
 
 @cache
-def refusal(layer: type[Packet]) -> str | None:
+def why_untranslatable(layer: type[Packet]) -> str | None:
     """Return why a layer cannot be translated; None if it can."""
     for name in ("dissect", "do_dissect", "do_dissect_payload"):
         if getattr(layer, name) is not getattr(Packet, name):

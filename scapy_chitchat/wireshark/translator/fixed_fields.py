@@ -37,16 +37,16 @@ from scapy.fields import (
 from scapy_chitchat.wire.conditions import BareField
 from scapy_chitchat.wireshark.translator.tracing import UnreadableError
 
-EXACT = 6
+MAX_EXACT_BYTES = 6
 """The most bytes of a number that Lua can compute with exactly: Lua 5.2 has doubles."""
 
-LONGEST_NAME = 100
+MAX_NAME_LENGTH = 100
 """The most characters of a value's name."""
 
 MAX_NAMES = 2000
 """The most values of a field whose names are written."""
 
-IN_HEXADECIMAL = (XByteField, XShortField, XIntField, XLongField, XBitField)
+HEX_FIELDS = (XByteField, XShortField, XIntField, XLongField, XBitField)
 """The classes of fields that are shown in hexadecimal digits."""
 
 
@@ -68,34 +68,34 @@ class Shape:
     """If the value differs from what the bytes say: the Lua function that shows it, and its further arguments."""
 
 
-def reader(field: AnyField) -> object:
+def getfield_of(field: AnyField) -> object:
     """Return the ``getfield`` of a field's class: the function that reads the field's bytes."""
     return getattr(type(field), "getfield", None)
 
 
 def unwrapped(field: AnyField) -> Any:
     """Return the field inside wrappers that only change how Scapy prints or sets it."""
-    while isinstance(field, _FieldContainer) and reader(field) is None:
+    while isinstance(field, _FieldContainer) and getfield_of(field) is None:
         field = field.fld
     return field
 
 
-def value_maker(field: BareField) -> object:
+def m2i_of(field: BareField) -> object:
     """Return the ``m2i`` of a field's class: the function that makes the field's value from its bytes."""
     return getattr(type(field), "m2i", None)
 
 
-def whole_number(size: int, little_endian: bool, *, signed: bool = False) -> Shape:
+def integer_shape(size: int, little_endian: bool, *, signed: bool = False) -> Shape:
     """Return how Wireshark shows a whole number of ``size`` bytes."""
     bits = next((bits for bits in (8, 16, 24, 32, 64) if size * 8 <= bits), 0)
     if not bits:
         return Shape("bytes", size, note="is shown as bytes: it is wider than 64 bits")
     little_endian = little_endian and size > 1
-    value = f"{'signed' if signed else 'unsigned'}{'_le' if little_endian else ''}" if size <= EXACT else ""
+    value = f"{'signed' if signed else 'unsigned'}{'_le' if little_endian else ''}" if size <= MAX_EXACT_BYTES else ""
     return Shape(f"{'int' if signed else 'uint'}{bits}", size, little_endian, value)
 
 
-def _by_format(field: BareField) -> Shape:
+def _struct_shape(field: BareField) -> Shape:
     """Return how Wireshark shows a field that Scapy reads with Python's ``struct``."""
     size = struct.calcsize(field.fmt)
     parts = re.fullmatch(r"([@=<>!])(\d*)(.)", field.fmt)
@@ -110,24 +110,24 @@ def _by_format(field: BareField) -> Shape:
         raise UnreadableError("uses the native byte order, which depends on the machine")
     little_endian = order == "<"
     if code == "s":
-        return _address(field, size)
+        return _bytes_shape(field, size)
     if count not in ("", "1"):
         raise UnreadableError(f"is unpacked as {field.fmt}")
     if code in "bhilqBHILQ":
-        return whole_number(size, little_endian, signed=code.islower())
+        return integer_shape(size, little_endian, signed=code.islower())
     if code in "fd":
         return Shape("float" if code == "f" else "double", size, little_endian)
     return Shape("bytes", size, note=f"is shown as bytes: the struct format {code!r} is not supported")
 
 
-def _address(field: BareField, size: int) -> Shape:
+def _bytes_shape(field: BareField, size: int) -> Shape:
     """Return how Wireshark shows an address or a UUID; as bytes if the field is neither."""
-    if value_maker(field) is UUIDField.m2i:
+    if m2i_of(field) is UUIDField.m2i:
         order = field.uuid_fmt  # type: ignore[attr-defined]  # a UUIDField has it
         if order == UUIDField.FORMAT_REV:
             return Shape("bytes", size, note="is shown as bytes: it is a UUID in reverse byte order")
         return Shape("guid", size, order == UUIDField.FORMAT_LE)
-    return Shape(_ADDRESSES.get((value_maker(field), size), "bytes"), size)
+    return Shape(_ADDRESSES.get((m2i_of(field), size), "bytes"), size)
 
 
 _ADDRESSES: Mapping[tuple[object, int], str] = {
@@ -137,55 +137,55 @@ _ADDRESSES: Mapping[tuple[object, int], str] = {
 }
 """The types of addresses, by the function that makes their value from bytes, and their size."""
 
-BACKWARDS = {"LEMACField.m2i", "BDAddrField.m2i"}
+REVERSED_MACS = {"LEMACField.m2i", "BDAddrField.m2i"}
 """The functions that make a MAC address of reversed bytes, in Scapy itself and for Bluetooth."""
 
-PLAIN_VALUES = {Field.m2i, FlagsField.m2i, NBytesField.m2i, MACField.m2i, IPField.m2i, IP6Field.m2i, UUIDField.m2i}
+TRANSPARENT_M2I = {Field.m2i, FlagsField.m2i, NBytesField.m2i, MACField.m2i, IPField.m2i, IP6Field.m2i, UUIDField.m2i}
 """The functions that make the same value as Wireshark shows."""
 
 
 def shape_of(field: BareField) -> Shape:
     """Return how Wireshark shows a field of fixed size. Raises UnreadableError for any other field."""
-    read = reader(field)
+    read = getfield_of(field)
     if read is Field.getfield:
-        shape = _by_format(field)
+        shape = _struct_shape(field)
     elif read is NBytesField.getfield:
-        shape = whole_number(field.sz, False)
+        shape = integer_shape(field.sz, False)
     elif read is ThreeBytesField.getfield:
-        shape = whole_number(3, False)
+        shape = integer_shape(3, False)
     elif name_of(read) == "LEThreeBytesField.getfield" and getattr(read, "__module__", "").startswith("scapy."):
-        shape = whole_number(3, True)
+        shape = integer_shape(3, True)
     else:
         raise UnreadableError(f"is read by {name_of(read)}, which the generator does not support")
-    return as_shown(field, shape)
+    return _apply_conversion(field, shape)
 
 
 def shape_of_bits(field: BareField, part: Bits) -> Shape:
     """Return how Wireshark shows a field of bits. ``part``: the place of the field in its bytes."""
-    if part.size > 8 or (not part.is_whole() and part.size > EXACT):
+    if part.size > 8 or (not part.is_whole() and part.size > MAX_EXACT_BYTES):
         return Shape("bytes", part.size, note="is shown as the bytes that contain it: the number is too large")
-    return as_shown(field, whole_number(part.size, part.little_endian))
+    return _apply_conversion(field, integer_shape(part.size, part.little_endian))
 
 
-def as_shown(field: BareField, shape: Shape) -> Shape:
+def _apply_conversion(field: BareField, shape: Shape) -> Shape:
     """Return how Wireshark shows a field, given the ``shape`` that follows from its bytes alone.
 
     If Lua cannot compute the value, the field is shown as bytes.
     """
-    maker = value_maker(field)
-    if maker is _ScalingField.m2i and shape.value and not isinstance(field, _BitField):
+    m2i = m2i_of(field)
+    if m2i is _ScalingField.m2i and shape.value and not isinstance(field, _BitField):
         factor, offset = field.scaling, field.offset  # type: ignore[attr-defined]
         return replace(shape, form="double", converted=("scaled", shape.value, repr(factor), repr(offset)))
-    if maker is BCDFloatField.m2i and shape.value:
+    if m2i is BCDFloatField.m2i and shape.value:
         return replace(shape, form="double", converted=("scaled", shape.value, "1 / 256", "0"))
-    if name_of(maker) in BACKWARDS and shape.size == 6:
+    if name_of(m2i) in REVERSED_MACS and shape.size == 6:
         return Shape("ether", 6, converted=("mac_backwards",))
-    if maker not in PLAIN_VALUES:
+    if m2i not in TRANSPARENT_M2I:
         note = f"is shown as bytes: its value is computed by {name_of(maker)}"
         return Shape("bytes", shape.size, note=shape.note or note)
     if "int" not in shape.form:
         return shape
-    in_hexadecimal = isinstance(field, (*IN_HEXADECIMAL, FlagsField)) and shape.form.startswith("uint")
+    in_hexadecimal = isinstance(field, (*HEX_FIELDS, FlagsField)) and shape.form.startswith("uint")
     return replace(shape, base="base.HEX" if in_hexadecimal else "base.DEC")
 
 
@@ -195,7 +195,7 @@ def value_names(field: BareField, bits: int) -> dict[int, str]:
     if not isinstance(names, Mapping) or bits > 32:
         return {}
     return {
-        int(value): str(name)[:LONGEST_NAME]
+        int(value): str(name)[:MAX_NAME_LENGTH]
         for value, name in list(names.items())[:MAX_NAMES]
         if isinstance(value, int) and 0 <= value < 2**bits and isinstance(name, (str, int))
     }
@@ -225,7 +225,7 @@ class Bits:
         return self.width == self.size * 8
 
 
-def places_of_bits(fields: Sequence[_BitField[int]]) -> tuple[int, list[Bits]]:
+def locate_bit_fields(fields: Sequence[_BitField[int]]) -> tuple[int, list[Bits]]:
     """Return how many bytes the first fields of bits fill together, and the place of each of these fields.
 
     Raises UnreadableError if the fields never fill whole bytes. Places are counted in the message as received: Scapy

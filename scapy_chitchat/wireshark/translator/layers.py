@@ -28,8 +28,8 @@ from scapy_chitchat.wireshark.lua.source import LuaSource, quoted
 from scapy_chitchat.wireshark.translator.fixed_fields import (
     Bits,
     Shape,
-    places_of_bits,
-    reader,
+    getfield_of,
+    locate_bit_fields,
     shape_of,
     shape_of_bits,
     unwrapped,
@@ -37,16 +37,16 @@ from scapy_chitchat.wireshark.translator.fixed_fields import (
 )
 from scapy_chitchat.wireshark.translator.names import RESERVED, DissectorNames, plain
 from scapy_chitchat.wireshark.translator.tracing import (
-    AROUND,
-    Around,
+    ENCLOSING_VALUES,
+    EnclosingPacket,
+    FieldValue,
     Number,
     Outcome,
-    ReadField,
     RecordedPacket,
     Trace,
     UnreadableError,
     as_condition,
-    asks_identity,
+    caller_uses_is,
     outcomes,
 )
 from scapy_chitchat.wireshark.translator.variable_fields import writer_for
@@ -68,21 +68,26 @@ class FieldsWriter:
     """Writes the Lua that reads the fields of one layer.
 
     Functions of the layer, such as a ``length_from``, need the values of other fields. The writer collects the names of
-    these fields: in ``used`` for this layer, in ``asked`` for the layer that contains it. ``target``: returns the Lua
+    these fields: in ``used`` for this layer, in ``used_by_inner`` for the layer that contains it. ``target``: returns the Lua
     expression for a layer.
     """
 
     def __init__(
-        self, names: DissectorNames, layer: type[Packet], used: set[str], asked: set[str], target: Callable[[Any], str]
+        self,
+        names: DissectorNames,
+        layer: type[Packet],
+        used: set[str],
+        used_by_inner: set[str],
+        target: Callable[[Any], str],
     ) -> None:
         self.names = names
         self.layer = layer
         self.used = used
-        self.asked = asked
+        self.used_by_inner = used_by_inner
         self.target = target
         self.out = LuaSource()
         self.notes: list[Note] = []
-        self.known: dict[str, ReadField] = {}
+        self.known: dict[str, FieldValue] = {}
         """The fields that come before, by name."""
         self._defaults_used: set[str] = set()
         """The fields that a condition asked for before they were read: Scapy then takes their defaults."""
@@ -95,11 +100,11 @@ class FieldsWriter:
         ``trace``: decides the function's conditions. ``or_default``: use the default of an absent field, not None.
         """
         known = self.known.get(name)
-        if known is None and name in AROUND:
-            needed = f"there(r, {AROUND[name]}, {quoted(name)})"
-            if asks_identity() and self.out.lines[-1:] != ["  " * self.out.depth + needed]:
+        if known is None and name in ENCLOSING_VALUES:
+            needed = f"require_value(r, {ENCLOSING_VALUES[name]}, {quoted(name)})"
+            if caller_uses_is() and self.out.lines[-1:] != ["  " * self.out.depth + needed]:
                 self.out.add(needed)  # the function was told that there is a packet around
-            return Around(AROUND[name], trace, self.asked)
+            return EnclosingPacket(ENCLOSING_VALUES[name], trace, self.used_by_inner)
         default = next((field.default for field in self.layer.fields_desc if field.name == name), None)
         if known is None:
             if isinstance(default, int):
@@ -108,13 +113,13 @@ class FieldsWriter:
             raise UnreadableError(f"depends on {name}, which has not been read yet")
         if known.reason:
             raise UnreadableError(f"depends on {name}, which {known.reason}")
-        if known.may_lack and asks_identity():
+        if known.is_optional and caller_uses_is():
             raise UnreadableError(f"checks whether {name} is present")
         self.used.add(name)
-        if known.may_lack and or_default and isinstance(default, int):
+        if known.is_optional and or_default and isinstance(default, int):
             return Number(f"({known.lua} or {int(default)})", trace, known.flags)
-        if known.may_lack:
-            return Number(f"there(r, {known.lua}, {quoted(name)})", trace, known.flags, known.lua)
+        if known.is_optional:
+            return Number(f"require_value(r, {known.lua}, {quoted(name)})", trace, known.flags, known.lua)
         return Number(known.lua, trace, known.flags)
 
     def result_of(self, function: Callable[..., Any], *more: object) -> Outcome:
@@ -155,7 +160,7 @@ class FieldsWriter:
                 self.out.forget(*before)
                 self.note(field.name, str(error), ends=True)
                 self.out.add(f"unread(r, {quoted(field.name)})")
-                self.known[field.name] = ReadField(reason="is not decoded")
+                self.known[field.name] = FieldValue(reason="is not decoded")
                 return
             ends = any(map(_may_end, rest[:count]))
             del rest[:count]
@@ -170,7 +175,7 @@ class FieldsWriter:
         field = unwrapped(fields[0])
         if isinstance(field, ConditionalField):
             return self._write_conditional(fields)
-        if reader(field) is _BitField.getfield:
+        if getfield_of(field) is _BitField.getfield:
             return self._write_bits(fields)
         self.write_field(field)
         return 1
@@ -178,38 +183,38 @@ class FieldsWriter:
     def _write_conditional(self, fields: Sequence[AnyField]) -> int:
         """Write the Lua that reads the first fields, which exist under the same condition. Return their number."""
         condition = self.condition(fields[0])
-        together = [unwrapped(fields[0])]
+        group = [unwrapped(fields[0])]
         for field in map(unwrapped, fields[1:]):
-            if not isinstance(field, ConditionalField) or _may_end(together[-1]):
+            if not isinstance(field, ConditionalField) or _may_end(group[-1]):
                 break
             self._defaults_used.clear()
             try:
                 is_same = self.condition(field) == condition
             except UnreadableError:
                 is_same = False
-            if not is_same or self._defaults_used & {other.name for other in together}:
+            if not is_same or self._defaults_used & {other.name for other in group}:
                 break
-            together.append(field)
+            group.append(field)
         if condition == "false":
-            return len(together)
+            return len(group)
         with self.out.block(f"if {condition} then"):
-            self.write_fields([field.fld for field in together])
-        for field in together:
+            self.write_fields([field.fld for field in group])
+        for field in group:
             known = self.known.get(field.name)
             if known is not None and not known.reason:
-                self.known[field.name] = replace(known, may_lack=True)
-        return len(together)
+                self.known[field.name] = replace(known, is_optional=True)
+        return len(group)
 
     def _write_bits(self, fields: Sequence[AnyField]) -> int:
         """Write the Lua that reads the first fields of bits, which fill whole bytes together. Return their number."""
-        together = []
+        group = []
         for field in map(unwrapped, fields):
-            if isinstance(field, ConditionalField) or reader(field) is not _BitField.getfield:
+            if isinstance(field, ConditionalField) or getfield_of(field) is not _BitField.getfield:
                 break
-            together.append(field)
-        size, parts = places_of_bits(together)
-        self.out.add(f"room(r, {size})")
-        for field, part in zip(together, parts, strict=False):
+            group.append(field)
+        size, parts = locate_bit_fields(group)
+        self.out.add(f"require_bytes(r, {size})")
+        for field, part in zip(group, parts, strict=False):
             shape = shape_of_bits(field, part)
             options = self._display_options(field, shape, part.width)
             if shape.base and not part.is_whole():
@@ -220,7 +225,7 @@ class FieldsWriter:
             leaf, flags = f"{add}(r.tree, F.{key}, {span})", self._declare_flags(field, key, part)
             self.out.add(f"show_flags({leaf}, {add}, {span}, {{ {', '.join(flags)} }})" if flags else leaf)
             value = f"part({shape.value}(r, r.at + {part.at}, {part.size}), {part.shift}, {part.width})"
-            self._keep_value(field, shape, value)
+            self._register_value(field, shape, value)
         self.out.add(f"r.at = r.at + {size}")
         return len(parts)
 
@@ -243,19 +248,19 @@ class FieldsWriter:
             self.note(field.name, shape.note)
         value_texts = value_names(field, bits) if shape.base else {}
         key = f"{self.names.layer(self.layer)}_{plain(field.name)}"
-        options = (shape.base, self.names.of_values(key, value_texts) if value_texts else "")
+        options = (shape.base, self.names.value_table(key, value_texts) if value_texts else "")
         return [option for option in options if option]
 
-    def _keep_value(self, field: BareField, shape: Shape, value: str) -> bool:
+    def _register_value(self, field: BareField, shape: Shape, value: str) -> bool:
         """Write Lua that stores the value of a field, if functions of the layer need it. Return whether it is stored.
 
         ``value``: Lua for the value. ``shape``: says whether it is a number. Only numbers are stored.
         """
         if not shape.value or type(field).i2h not in (Field.i2h, FlagsField.i2h):
-            self.known[field.name] = ReadField(reason=shape.note or "cannot be used as a number")
+            self.known[field.name] = FieldValue(reason=shape.note or "cannot be used as a number")
             return False
         variable = self.variable(field.name)
-        self.known[field.name] = ReadField(variable, getattr(field, "names", None))
+        self.known[field.name] = FieldValue(variable, getattr(field, "names", None))
         if field.name in self.used:
             self.out.add(f"{variable} = {value}")
         return field.name in self.used
@@ -269,13 +274,13 @@ class FieldsWriter:
         shape = shape_of(field)
         if shape.converted:
             key = self.names.field(self.layer, field.name, shape.form)
-            self.known[field.name] = ReadField(reason="is not an integer")
+            self.known[field.name] = FieldValue(reason="is not an integer")
             function, *arguments = shape.converted
             self.out.add(f"{function}({', '.join(['r', f'F.{key}', str(shape.size), *arguments])})")
             return
         key = self.names.field(self.layer, field.name, shape.form, *self._display_options(field, shape, shape.size * 8))
         read = f"{'fixed_le' if shape.little_endian else 'fixed'}(r, F.{key}, {shape.size})"
-        if not self._keep_value(field, shape, f"{shape.value}(r, {read}, {shape.size})"):
+        if not self._register_value(field, shape, f"{shape.value}(r, {read}, {shape.size})"):
             self.out.add(read)
 
 

@@ -44,7 +44,7 @@ class DissectorNames:
         if layer not in self._layers:
             name = plain(layer.__name__)
             numbered = (f"{name}_{number}" for number in count(2))
-            unique = next(each for each in chain([name], numbered) if each not in self._layers.values())
+            unique = next(candidate for candidate in chain([name], numbered) if candidate not in self._layers.values())
             self._layers[layer] = unique
             self.fields[unique] = self.declaration(unique, layer_name(layer), "none")
         return self._layers[layer]
@@ -75,7 +75,7 @@ class DissectorNames:
         """Return the Lua expression that declares a field. ``name``: its name in filters, without the first word."""
         return f"ProtoField.{kind}({', '.join([quoted(f'{self.abbreviation}.{name}'), quoted(label), *options])})"
 
-    def of_values(self, key: str, values: Mapping[int, str]) -> str:
+    def value_table(self, key: str, values: Mapping[int, str]) -> str:
         """Return Lua for the names of a field's values. If the table NAMES lacks them, add them as ``key``."""
         table = literal(values)
         name = next((name for name, known in self.values.items() if known == table), key)

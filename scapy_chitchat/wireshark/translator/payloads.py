@@ -70,12 +70,14 @@ class PayloadWriter:
         before = len(self.out.lines), self.out.depth
         try:
             if self.layer.guess_payload_class is Packet.guess_payload_class:
-                cases, usual = self._bindings()
-                while cases and not isinstance(usual, Conditional) and self.target(cases[-1][1]) == self.target(usual):
+                cases, default = self._bindings()
+                while (
+                    cases and not isinstance(default, Conditional) and self.target(cases[-1][1]) == self.target(default)
+                ):
                     cases.pop()
             else:
-                cases, usual = [], self._chosen_layer(self.layer.guess_payload_class)
-            for choice in self.out.branches(cases, usual):
+                cases, default = [], self._chosen_layer(self.layer.guess_payload_class)
+            for choice in self.out.branches(cases, default):
                 self._write_branches(choice, lambda layer: self._write_layer(size, layer))
         except UnreadableError as error:
             self.out.forget(*before)

@@ -88,7 +88,7 @@ local function show_rest(r, field)
   r.at = r.stop
 end
 
-local function say_short(r)
+local function report_too_short(r)
   r.tree:add_proto_expert_info(r.cut and CUT or TOO_SHORT)
 end
 
@@ -102,7 +102,7 @@ local function unread(r, name)
 end
 
 -- Returns the value of a field that may be absent.
-local function there(r, value, name)
+local function require_value(r, value, name)
   if value == nil then
     unread(r, name)
   end
@@ -110,18 +110,18 @@ local function there(r, value, name)
 end
 
 -- Checks that `size` bytes follow.
-local function room(r, size)
+local function require_bytes(r, size)
   if r.at + size > r.stop then
-    say_short(r)
+    report_too_short(r)
     show_rest(r, F.unread)
     error(SHORT, 0)
   end
 end
 
 -- Returns a function that reads a field of fixed size and returns where the field starts. `show` is `add`, or `add_le` for little-endian numbers.
-local function fixed_by(show)
+local function fixed_reader(show)
   return function(r, field, size)
-    room(r, size)
+    require_bytes(r, size)
     local at = r.at
     show(r.tree, field, r.tvb(at, size))
     r.at = at + size
@@ -129,13 +129,13 @@ local function fixed_by(show)
   end
 end
 
-local fixed, fixed_le = fixed_by(add), fixed_by(add_le)
+local fixed, fixed_le = fixed_reader(add), fixed_reader(add_le)
 
 -- Reads a number with seven bits in each byte, the lowest first. The highest bit tells that another byte follows.
-local function varying(r, field)
+local function read_varint(r, field)
   local at, number, factor, last = r.at, 0, 1, false
   while not last do
-    room(r, 1)
+    require_bytes(r, 1)
     local value = byte(r.bytes, r.at + 1)
     number, factor, last = number + value % 128 * factor, factor * 128, value < 128
     r.at = r.at + 1
@@ -149,7 +149,7 @@ end
 
 -- Reads a MAC address whose last byte comes first.
 local function mac_backwards(r, field, size)
-  room(r, size)
+  require_bytes(r, size)
   local bytes = { byte(r.bytes, r.at + 1, r.at + size) }
   local text = string.format("%02x:%02x:%02x:%02x:%02x:%02x", bytes[6], bytes[5], bytes[4], bytes[3], bytes[2], bytes[1])
   add(r.tree, field, r.tvb(r.at, size), Address.ether(text))
@@ -158,7 +158,7 @@ end
 
 -- Reads a number, and shows it times `factor`, plus `offset`.
 local function scaled(r, field, size, value, factor, offset)
-  room(r, size)
+  require_bytes(r, size)
   add(r.tree, field, r.tvb(r.at, size), value(r, r.at, size) * factor + offset)
   r.at = r.at + size
 end
@@ -167,7 +167,7 @@ end
 local function available(r, size)
   local left = r.stop - r.at
   if size > left then
-    say_short(r)
+    report_too_short(r)
     return left
   end
   return size >= 0 and size or math.max(0, left + size)
@@ -212,10 +212,10 @@ end
 
 -- Reads text up to `mark`, then skips the mark and `more` bytes. Without a mark, the text has all remaining bytes. Each
 -- character has `wide` bytes.
-local function until_mark(r, field, mark, wide, more, encoding)
+local function until_mark(r, field, mark, char_size, more, encoding)
   local at = r.at
   local first, last = find(r.bytes, mark, at + 1, true)
-  while first and (first - 1 - at) % wide ~= 0 do
+  while first and (first - 1 - at) % char_size ~= 0 do
     first, last = find(r.bytes, mark, first + 1, true)
   end
   if not last or last > r.stop then
@@ -234,27 +234,27 @@ local function branch(r, field, label, read, ...)
   local item = add(tree, field, r.tvb(start, r.stop - start))
   item:set_text(label)
   r.tree = item
-  local done, trouble = pcall(read, r, ...)
+  local ok, problem = pcall(read, r, ...)
   r.tree = tree
   item:set_len(r.at - start)
-  if not done then
-    error(trouble, 0)
+  if not ok then
+    error(problem, 0)
   end
 end
 
 -- Returns the layer that starts here. `of` is this layer, or a choice by the first bytes.
-local function layer_at(r, of)
-  if not of.by_bytes then
-    return of
+local function layer_at(r, target)
+  if not target.by_bytes then
+    return target
   end
-  if r.stop - r.at < of.least then
-    room(r, of.least)
+  if r.stop - r.at < target.min_size then
+    require_bytes(r, target.min_size)
   end
-  return of.by_bytes[unsigned(r, r.at + of.from, of.size)] or of.otherwise
+  return target.by_bytes[unsigned(r, r.at + target.from, target.size)] or target.otherwise
 end
 
-local function read_layer(r, of, relation)
-  local layer = layer_at(r, of)
+local function read_layer(r, target, relation)
+  local layer = layer_at(r, target)
   if layer == BYTES then
     return show_rest(r, F.payload)
   end
@@ -264,12 +264,12 @@ local function read_layer(r, of, relation)
   if r.depth >= MAX_DEPTH then
     return unread(r, layer.name)
   end
-  local start, around = r.start, r.values
-  r.start, r.depth, r.values = r.at, r.depth + 1, { [relation or PARENT] = around }
-  local done, trouble = pcall(branch, r, layer.field, layer.name, layer.read, r.values)
-  r.start, r.depth, r.values = start, r.depth - 1, around
-  if not done then
-    error(trouble, 0)
+  local start, outer_values = r.start, r.values
+  r.start, r.depth, r.values = r.at, r.depth + 1, { [relation or PARENT] = outer_values }
+  local ok, problem = pcall(branch, r, layer.field, layer.name, layer.read, r.values)
+  r.start, r.depth, r.values = start, r.depth - 1, outer_values
+  if not ok then
+    error(problem, 0)
   end
 end
 
@@ -277,18 +277,18 @@ end
 local function within(r, size, read, ...)
   local stop = r.stop
   r.stop = r.at + size
-  local done, trouble = pcall(read, r, ...)
-  if not done then
-    if trouble ~= SHORT and trouble ~= LOST then
-      error(trouble, 0) -- a mistake of this file
+  local ok, problem = pcall(read, r, ...)
+  if not ok then
+    if problem ~= SHORT and problem ~= LOST then
+      error(problem, 0) -- a mistake of this file
     end
     r.at = r.stop
   end
   r.stop = stop
-  return done
+  return ok
 end
 
-local function items_within(r, count, read, ...)
+local function read_each_item(r, count, read, ...)
   while r.at < r.stop and (not count or count > 0) do
     local before = r.at
     read(r, ...)
@@ -302,54 +302,54 @@ end
 -- Reads items: those in `size` bytes, or `count` items, or all that follow.
 local function items(r, count, size, read, ...)
   if size then
-    return within(r, available(r, size), items_within, nil, read, ...)
+    return within(r, available(r, size), read_each_item, nil, read, ...)
   end
-  local done, trouble = pcall(items_within, r, count, read, ...)
-  if not done and trouble ~= SHORT then
-    error(trouble, 0)
+  local ok, problem = pcall(read_each_item, r, count, read, ...)
+  if not ok and problem ~= SHORT then
+    error(problem, 0)
   end
 end
 
-local function list(r, field, label, count, size, of)
+local function list(r, field, label, count, size, target)
   if r.at < r.stop and count ~= 0 and size ~= 0 then
-    branch(r, field, label, items, count, size, read_layer, of)
+    branch(r, field, label, items, count, size, read_layer, target)
   end
 end
 
 -- Reads a layer in `size` bytes, and shows those that it leaves as padding.
-local function held(r, size, of)
+local function read_sized_layer(r, size, target)
   size = available(r, size)
   if size > 0 then
     local stop = r.at + size
-    within(r, size, read_layer, of)
+    within(r, size, read_layer, target)
     within(r, stop - r.at, show_rest, F.padding)
   end
 end
 
 -- Gives the remaining bytes to a dissector of Wireshark's own.
-local function hand_over(r, name)
+local function call_dissector(r, name)
   local bytes = r.tvb(r.at, r.stop - r.at):tvb()
   r.at = r.stop
   Dissector.get(name):call(bytes, r.pinfo, r.root)
 end
 
-local function read_payload(r, of)
-  if not of then
+local function read_payload(r, target)
+  if not target then
     show_rest(r, F.payload)
-  elseif of.dissector then
-    hand_over(r, of.dissector)
+  elseif target.dissector then
+    call_dissector(r, target.dissector)
   else
-    read_layer(r, of, BELOW)
+    read_layer(r, target, BELOW)
   end
 end
 
 -- Reads the payload of a layer: `size` bytes, or all that remain.
-local function payload(r, size, of)
+local function payload(r, size, target)
   local left = r.stop - r.at
   size = size and available(r, size) or left
   if size > 0 then
     local stop = r.at + size
-    within(r, size, read_payload, of)
+    within(r, size, read_payload, target)
     if size < left then
       within(r, stop - r.at, show_rest, F.padding)
     end

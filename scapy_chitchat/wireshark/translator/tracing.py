@@ -22,7 +22,7 @@ from scapy.packet import Packet
 MAX_CALLS = 300
 """The most calls of one function. It is called once for each path through it."""
 
-OF_PACKETS = {"guess_payload_class", "default_payload_class", "extract_padding", "post_dissect", "pre_dissect"}
+TRACEABLE_METHODS = {"guess_payload_class", "default_payload_class", "extract_padding", "post_dissect", "pre_dissect"}
 """The methods of Scapy's Packet that use nothing but fields and payload."""
 
 
@@ -53,16 +53,16 @@ class Trace:
 
     def __init__(self, answers: list[bool]) -> None:
         self.answers = answers
-        self.asked: list[str] = []
+        self.used_by_inner: list[str] = []
 
     def decide(self, condition: str) -> bool:
         """Return whether the Lua ``condition`` counts as true on this path. Without a planned decision, it does."""
-        if condition in self.asked:
-            return self.answers[self.asked.index(condition)]
-        self.asked.append(condition)
-        if len(self.asked) > len(self.answers):
+        if condition in self.used_by_inner:
+            return self.answers[self.used_by_inner.index(condition)]
+        self.used_by_inner.append(condition)
+        if len(self.used_by_inner) > len(self.answers):
             self.answers.append(True)
-        return self.answers[len(self.asked) - 1]
+        return self.answers[len(self.used_by_inner) - 1]
 
 
 class Number:
@@ -94,7 +94,7 @@ class Number:
             return None
         raise UnreadableError(f"does arithmetic on a {type(other).__name__}")
 
-    def _computed(self, expression: str, other: object = 0, *, swapped: bool = False) -> Number:
+    def _apply(self, expression: str, other: object = 0, *, swapped: bool = False) -> Number:
         """Return the result of an operator as a Number.
 
         ``expression``: Lua with {0} for this Number and {1} for ``other``. ``swapped``: {0} and {1} change places.
@@ -104,7 +104,7 @@ class Number:
             raise UnreadableError("does arithmetic on something that is not a number")
         return Number(expression.format(*operands), self.trace)
 
-    def _compared(self, operator: str, other: object) -> Any:
+    def _compare(self, operator: str, other: object) -> Any:
         """Return the result of a comparison: a Number that is 1 or 0, or NotImplemented if the two are never equal."""
         operand = self._operand(other)
         if other is None and self.variable:
@@ -112,7 +112,7 @@ class Number:
         if operand is None:
             return NotImplemented
         own = self.variable if self.variable and operator in ("==", "~=") else self.lua
-        return _truth(f"{own} {operator} {operand}", self.trace)
+        return _boolean(f"{own} {operator} {operand}", self.trace)
 
     def __bool__(self) -> bool:
         return self.trace.decide(self.condition)
@@ -126,10 +126,10 @@ class Number:
     __int__ = __index__
 
     def __neg__(self) -> Number:
-        return self._computed("(-{0})")
+        return self._apply("(-{0})")
 
     def __invert__(self) -> Number:
-        return self._computed("(-1 - {0})")
+        return self._apply("(-1 - {0})")
 
     def __getattr__(self, name: str) -> Any:
         """Return whether the flag ``name`` is set. One-letter flags can be joined: ``SA`` is true if both are set."""
@@ -139,16 +139,16 @@ class Number:
         flags = [name] if isinstance(names, list) else list(name)
         if any(flag not in names for flag in flags):
             raise UnreadableError(f"uses the {name} attribute of a flags field")
-        return _truth(" and ".join(f"band({self.lua}, {2 ** names.index(flag)}) ~= 0" for flag in flags), self.trace)
+        return _boolean(" and ".join(f"band({self.lua}, {2 ** names.index(flag)}) ~= 0" for flag in flags), self.trace)
 
 
-def _truth(condition: str, trace: Trace) -> Number:
+def _boolean(condition: str, trace: Trace) -> Number:
     """Return a Number that is 1 if the Lua condition is true, else 0. ``trace``: as for Number."""
     return Number(f"({condition} and 1 or 0)", trace, condition=condition)
 
 
 for _name, _sign in {"eq": "==", "ne": "~=", "lt": "<", "le": "<=", "gt": ">", "ge": ">="}.items():
-    setattr(Number, f"__{_name}__", partialmethod(Number._compared, _sign))
+    setattr(Number, f"__{_name}__", partialmethod(Number._compare, _sign))
 
 for _name, _expression in {
     "add": "({0} + {1})",
@@ -162,8 +162,8 @@ for _name, _expression in {
     "lshift": "({0} * 2 ^ {1})",
     "rshift": "floor({0} / 2 ^ {1})",
 }.items():
-    setattr(Number, f"__{_name}__", partialmethod(Number._computed, _expression))
-    setattr(Number, f"__r{_name}__", partialmethod(Number._computed, _expression, swapped=True))
+    setattr(Number, f"__{_name}__", partialmethod(Number._apply, _expression))
+    setattr(Number, f"__r{_name}__", partialmethod(Number._apply, _expression, swapped=True))
 
 
 @dataclass(frozen=True)
@@ -192,15 +192,15 @@ class Rest:
         raise UnreadableError("counts the bytes that follow")
 
 
-class Around:
+class EnclosingPacket:
     """A stand-in for the packet that contains the current one: its underlayer, or its parent if it is in a list.
 
     ``lua``: the Lua table of its values. ``trace``: decides whether the packet exists, where a function tests that.
-    ``asked``: gets the names of the fields that functions read in the packet.
+    ``used_by_inner``: gets the names of the fields that functions read in the packet.
     """
 
-    def __init__(self, lua: str, trace: Trace, asked: set[str]) -> None:
-        self.__dict__.update(_lua=lua, _trace=trace, _asked=asked)
+    def __init__(self, lua: str, trace: Trace, used_by_inner: set[str]) -> None:
+        self.__dict__.update(_lua=lua, _trace=trace, _asked=used_by_inner)
 
     @property  # type: ignore[misc]
     def __class__(self) -> type:
@@ -212,17 +212,17 @@ class Around:
     def __getattr__(self, name: str) -> Any:
         if name == "getfieldval":
             return self.__getattr__
-        if name in AROUND or name.startswith("__") or not name.isidentifier():
+        if name in ENCLOSING_VALUES or name.startswith("__") or not name.isidentifier():
             raise UnreadableError(f"uses the {name} attribute of the enclosing packet")
         self._asked.add(name)
-        return FarNumber(f'there(r, {self._lua} and {self._lua}["{name}"], "{name}")', self._trace)
+        return EnclosingNumber(f'require_value(r, {self._lua} and {self._lua}["{name}"], "{name}")', self._trace)
 
 
-AROUND = {"underlayer": "v[BELOW]", "parent": "v[PARENT]"}
+ENCLOSING_VALUES = {"underlayer": "v[BELOW]", "parent": "v[PARENT]"}
 """Lua for the values of the packet that contains the current one, by Scapy's attribute for that packet."""
 
 
-class FarNumber(Number):
+class EnclosingNumber(Number):
     """A Number from another packet: the one that contains the current packet.
 
     The layer of that packet is not known here, so the names of the number's bits are unknown.
@@ -237,13 +237,13 @@ class FarNumber(Number):
 
 
 @dataclass(frozen=True)
-class ReadField:
+class FieldValue:
     """A field that was already read: Lua for its value, or the reason why functions cannot use the value."""
 
     lua: str = ""
     flags: Any = None
     """The names of its bits."""
-    may_lack: bool = False
+    is_optional: bool = False
     """Whether the field can be absent."""
     reason: str = ""
     """Why its value cannot be used; empty if it can."""
@@ -269,12 +269,12 @@ class RecordedPacket:
     def __getattr__(self, name: str) -> Any:
         layer = object.__getattribute__(self, "_layer")
         value_of = object.__getattribute__(self, "_value_of")
-        if name in AROUND or any(field.name == name for field in layer.fields_desc):
+        if name in ENCLOSING_VALUES or any(field.name == name for field in layer.fields_desc):
             return value_of(name, False)
         if name == "getfieldval":
             return lambda field: value_of(field, True)
         owner = next((owner for owner in layer.__mro__ if name in owner.__dict__), object)
-        found = owner.__dict__.get(name) if name in OF_PACKETS or owner not in Packet.__mro__ else None
+        found = owner.__dict__.get(name) if name in TRACEABLE_METHODS or owner not in Packet.__mro__ else None
         if isinstance(found, FunctionType):
             return MethodType(found, self)
         if isinstance(found, property) and found.fget:
@@ -311,8 +311,8 @@ def outcomes(call: Callable[[Trace], Outcome]) -> Outcome:
             result = call(trace)
         except Exception as error:  # whatever a layer's own function raises, it was not made for this
             raise UnreadableError(f"raises {type(error).__name__} when it is read") from None
-        for index in reversed(range(planned, len(trace.asked))):
-            result = Conditional(trace.asked[index], result, explore([*trace.answers[:index], False]))
+        for index in reversed(range(planned, len(trace.used_by_inner))):
+            result = Conditional(trace.used_by_inner[index], result, explore([*trace.answers[:index], False]))
         return result
 
     return explore([])
@@ -355,7 +355,7 @@ def _uses_is(code: CodeType) -> bool:
     return any(step.opname == "IS_OP" or step.opname.endswith("NONE") for step in dis.get_instructions(code))
 
 
-def asks_identity() -> bool:
+def caller_uses_is() -> bool:
     """Return whether the function that is being translated compares with ``is``. A stand-in would mislead it."""
     # a Number cannot answer such a question: for Python it is never None
     frame: FrameType | None = sys._getframe(1)

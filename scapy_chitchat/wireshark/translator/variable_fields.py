@@ -29,8 +29,8 @@ from scapy.fields import (
 
 from scapy_chitchat.wire.conditions import BareField
 from scapy_chitchat.wireshark.lua.source import quoted, quoted_bytes
-from scapy_chitchat.wireshark.translator.fixed_fields import name_of, reader, unwrapped, value_maker
-from scapy_chitchat.wireshark.translator.tracing import ReadField, UnreadableError, as_condition, as_number
+from scapy_chitchat.wireshark.translator.fixed_fields import getfield_of, m2i_of, name_of, unwrapped
+from scapy_chitchat.wireshark.translator.tracing import FieldValue, UnreadableError, as_condition, as_number
 
 if TYPE_CHECKING:
     from scapy_chitchat.wireshark.translator.layers import FieldsWriter
@@ -38,10 +38,10 @@ if TYPE_CHECKING:
 
 def _declare_text(writer: FieldsWriter, field: BareField) -> tuple[str, str]:
     """Declare a field of text or bytes in ``writer``. Return its name in the Lua table F, and Lua for its encoding."""
-    writer.known[field.name] = ReadField(reason="is not a number")
-    if value_maker(field) is not _StrField.m2i:
+    writer.known[field.name] = FieldValue(reason="is not a number")
+    if m2i_of(field) is not _StrField.m2i:
         writer.note(
-            field.name, f"is shown as it appears on the wire: its value is computed by {name_of(value_maker(field))}"
+            field.name, f"is shown as it appears on the wire: its value is computed by {name_of(m2i_of(field))}"
         )
     elif not isinstance(field, (_XStrField, StrFixedLenField)):
         return writer.names.field(writer.layer, field.name, "string"), "ENC_UTF_8"
@@ -56,7 +56,7 @@ def _string(writer: FieldsWriter, field: StrLenField | StrFixedLenField) -> None
     writer.out.add(f"span(r, F.{key}, {size}, {encoding})")
 
 
-def _rest(writer: FieldsWriter, field: _StrField[Any]) -> None:
+def _rest_of_packet(writer: FieldsWriter, field: _StrField[Any]) -> None:
     key, encoding = _declare_text(writer, field)
     size = "r.stop - r.at" + (f" - {field.remain}" if field.remain else "")
     writer.out.add(f"span(r, F.{key}, {size}, {encoding})")
@@ -68,16 +68,16 @@ def _terminated(writer: FieldsWriter, field: StrNullField) -> None:
     writer.out.add(f"until_mark(r, F.{key}, {quoted_bytes(mark)}, {len(mark)}, 0, {encoding})")
 
 
-def _stopped(writer: FieldsWriter, field: StrStopField) -> None:
+def _until_stop(writer: FieldsWriter, field: StrStopField) -> None:
     key, encoding = _declare_text(writer, field)
     writer.out.add(f"until_mark(r, F.{key}, {quoted_bytes(field.stop)}, 1, {field.additional}, {encoding})")
 
 
 def _layer_of(writer: FieldsWriter, field: _PacketField[Any]) -> str:
     """Return the Lua expression for the layer of the packets in a field."""
-    writer.known[field.name] = ReadField(reason="is a packet")
-    if value_maker(field) is not _PacketField.m2i:
-        raise UnreadableError(f"holds packets that are created by {name_of(value_maker(field))}")
+    writer.known[field.name] = FieldValue(reason="is a packet")
+    if m2i_of(field) is not _PacketField.m2i:
+        raise UnreadableError(f"holds packets that are created by {name_of(m2i_of(field))}")
     return writer.target(field.cls)
 
 
@@ -87,7 +87,7 @@ def _packet(writer: FieldsWriter, field: _PacketFieldSingle[Any]) -> None:
 
 def _sized_packet(writer: FieldsWriter, field: PacketLenField) -> None:
     layer = _layer_of(writer, field)
-    writer.out.add(f"held(r, {as_number(writer.result_of(field.length_from))}, {layer})")
+    writer.out.add(f"read_sized_layer(r, {as_number(writer.result_of(field.length_from))}, {layer})")
 
 
 def _extent(writer: FieldsWriter, field: PacketListField | FieldListField) -> str:
@@ -98,7 +98,7 @@ def _extent(writer: FieldsWriter, field: PacketListField | FieldListField) -> st
     return f"nil, {number}" if field.length_from else f"{number}, nil"
 
 
-def _list(writer: FieldsWriter, field: PacketListField) -> None:
+def _packet_list(writer: FieldsWriter, field: PacketListField) -> None:
     if field.next_cls_cb is not None:
         raise UnreadableError("calls a function to choose the layer of each item")
     layer = _layer_of(writer, field)
@@ -107,31 +107,31 @@ def _list(writer: FieldsWriter, field: PacketListField) -> None:
     writer.out.add(f"list(r, F.{key}, {quoted(field.name)}, {extent}, {layer})")
 
 
-def _repeated(writer: FieldsWriter, field: FieldListField) -> None:
+def _field_list(writer: FieldsWriter, field: FieldListField) -> None:
     extent = _extent(writer, field)
     item = unwrapped(field.field)
-    if isinstance(item, _FieldContainer) or reader(item) is _BitField.getfield:
+    if isinstance(item, _FieldContainer) or getfield_of(item) is _BitField.getfield:
         raise UnreadableError(f"is a list of {type(item).__name__}")
     item = item.copy()
     item.name = field.name
     with writer.out.block(f"items(r, {extent}, function()", "end)"):
         writer.write_field(item)
-    writer.known[field.name] = ReadField(reason="is a list")
+    writer.known[field.name] = FieldValue(reason="is a list")
 
 
-def _multiple(writer: FieldsWriter, field: MultipleTypeField) -> None:
+def _multiple_type(writer: FieldsWriter, field: MultipleTypeField) -> None:
     """Write the Lua that reads one of several fields, chosen by conditions."""
-    several = ReadField(reason="is one of several fields")
+    several = FieldValue(reason="is one of several fields")
     cases: list[tuple[str, AnyField]] = []
-    usual: AnyField = field.dflt
+    default: AnyField = field.dflt
     for alternative, exists in field.flds:
         condition = as_condition(writer.result_of(exists[0] if isinstance(exists, tuple) else exists))
         if condition == "true":
-            usual = alternative
+            default = alternative
             break
         cases.append((condition, alternative))
     known = []
-    for chosen in writer.out.branches(cases, usual):
+    for chosen in writer.out.branches(cases, default):
         writer.known.pop(field.name, None)
         writer.write_fields([chosen])
         known.append(writer.known.get(field.name, several))
@@ -149,7 +149,7 @@ def _padded(writer: FieldsWriter, field: PadField) -> None:
         writer.out.add(f"span(r, F.{key}, math.min(r.stop - r.at, (start - r.at) % {field._align}))")
 
 
-def _aligned(writer: FieldsWriter, field: ReversePadField) -> None:
+def _padded_before(writer: FieldsWriter, field: ReversePadField) -> None:
     """Write the Lua that reads a field, and the padding before it."""
     if (type(field).padlen, type(field).original_length) != (PadField.padlen, ReversePadField.original_length):
         raise UnreadableError(f"is padded by {name_of(type(field).padlen)}")
@@ -158,19 +158,19 @@ def _aligned(writer: FieldsWriter, field: ReversePadField) -> None:
     writer.write_fields([field.fld])
 
 
-def _varying(writer: FieldsWriter, field: BareField) -> None:
+def _varint(writer: FieldsWriter, field: BareField) -> None:
     """Write the Lua that reads a number of variable length: seven bits in each byte, the lowest first."""
     if getattr(field, "extension_bit", 7) != 7:
         raise UnreadableError("is a variable-length number whose extension bit is not the highest bit")
     key = writer.names.field(writer.layer, field.name, "uint32", "base.DEC")
     variable = writer.variable(field.name)
-    writer.known[field.name] = ReadField(variable)
-    writer.out.add(f"{variable} = varying(r, F.{key})")
+    writer.known[field.name] = FieldValue(variable)
+    writer.out.add(f"{variable} = read_varint(r, F.{key})")
 
 
-def _addresses(writer: FieldsWriter, field: FieldListField) -> None:
+def _ipv6_list(writer: FieldsWriter, field: FieldListField) -> None:
     """Write the Lua that reads a list of IPv6 addresses."""
-    writer.known[field.name] = ReadField(reason="is a list")
+    writer.known[field.name] = FieldValue(reason="is a list")
     extent = _extent(writer, field)
     key = writer.names.field(writer.layer, field.name, "ipv6")
     writer.out.add(f"items(r, {extent}, fixed, F.{key}, 16)")
@@ -186,30 +186,30 @@ def _rest_of_element(writer: FieldsWriter, field: BareField) -> None:
 WRITERS: dict[object, Callable[[FieldsWriter, Any], None]] = {
     StrLenField.getfield: _string,
     StrFixedLenField.getfield: _string,
-    _StrField.getfield: _rest,
+    _StrField.getfield: _rest_of_packet,
     StrNullField.getfield: _terminated,
-    StrStopField.getfield: _stopped,
+    StrStopField.getfield: _until_stop,
     _PacketFieldSingle.getfield: _packet,
     PacketLenField.getfield: _sized_packet,
-    PacketListField.getfield: _list,
-    FieldListField.getfield: _repeated,
-    MultipleTypeField.getfield: _multiple,
+    PacketListField.getfield: _packet_list,
+    FieldListField.getfield: _field_list,
+    MultipleTypeField.getfield: _multiple_type,
     PadField.getfield: _padded,
-    ReversePadField.getfield: _aligned,
-    BitExtendedField.getfield: _varying,
+    ReversePadField.getfield: _padded_before,
+    BitExtendedField.getfield: _varint,
 }
 """The functions that write the Lua for a field, by the function that reads its bytes in Scapy."""
 
-WRITERS_ELSEWHERE: dict[tuple[str, str], Callable[[FieldsWriter, Any], None]] = {
-    ("scapy.contrib.mqtt", "VariableFieldLenField.getfield"): _varying,
+WRITERS_BY_NAME: dict[tuple[str, str], Callable[[FieldsWriter, Any], None]] = {
+    ("scapy.contrib.mqtt", "VariableFieldLenField.getfield"): _varint,
     ("scapy.contrib.pfcp", "ExtraDataField.getfield"): _rest_of_element,
-    ("scapy.layers.inet6", "IP6ListField.getfield"): _addresses,
+    ("scapy.layers.inet6", "IP6ListField.getfield"): _ipv6_list,
 }
 """The same by module and name of the function, for modules that only some protocols need: they are not imported."""
 
 
 def writer_for(field: BareField) -> Callable[[FieldsWriter, Any], None] | None:
     """Return the function that writes the Lua for a field; None if the field has a fixed size, or is unknown."""
-    read = reader(field)
+    read = getfield_of(field)
     name = (getattr(read, "__module__", ""), getattr(read, "__qualname__", ""))
-    return WRITERS.get(read) or WRITERS_ELSEWHERE.get(name)
+    return WRITERS.get(read) or WRITERS_BY_NAME.get(name)

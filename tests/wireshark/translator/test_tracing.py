@@ -75,7 +75,7 @@ def test_lua_gives_what_python_gives(lua: str) -> None:
     want(lua)
     fields = writer()
     source = READING.read_text("utf-8").partition("-- Fields\n")[0].replace("TreeItem.", "nil and TreeItem.")
-    lines = [source, "local function there(r, value) return value or error('not there') end", "local r"]
+    lines = [source, "local function require_value(r, value) return value or error('not there') end", "local r"]
     for data in MESSAGES:
         packet = Sample(data)
         values = {name: int(value) for name, value in packet.fields.items()}
