@@ -1,8 +1,16 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Translates functions that choose a layer by the first bytes: a ``dispatch_hook``, or a function in place of a class.
+"""Translates functions that choose a layer from raw bytes, such as a ``dispatch_hook``.
 
-Such a function uses tables and calls classes, so it cannot be recorded. Instead, it is called for each value of the
-bytes that it looks at.
+These functions look values up in dicts and construct packets, so tracing.py can't follow them. We treat them as black
+boxes instead. Take this one::
+
+    def dispatch_hook(cls, data, *args, **kwargs):
+        return {1: Ping, 2: Pong}.get(data[0], Unknown)
+
+1. Call it with random messages, and record which offsets it reads. Here, that is only offset 0.
+2. Call it with every possible value at those offsets. That gives {1: Ping, 2: Pong}, and Unknown for all other values.
+3. Check that this table predicts its answers for the random messages.
+4. Call it with shorter messages, to find out how many bytes it needs.
 """
 
 from __future__ import annotations
@@ -19,14 +27,17 @@ from scapy.packet import Packet
 from scapy_chitchat.wireshark.translator.tracing import UnreadableError
 
 PROBE_SIZE = 64
-"""The number of bytes that such a function is given."""
+"""The length of the test messages. A function that looks further into a message can't be translated."""
 
 RANDOM_PROBES = 200
 """The number of random messages for which the resulting table is compared with the function."""
 
 
 class _ConstructedError(BaseException):
-    """Stops a function that chooses a layer, as soon as it creates a packet. ``layer``: the layer of this packet."""
+    """Aborts a function as soon as it starts to construct a packet of ``layer``.
+
+    It isn't an Exception, so that an ``except Exception`` in that function can't swallow it.
+    """
 
     def __init__(self, layer: type[Packet]) -> None:
         super().__init__(layer)
@@ -53,19 +64,19 @@ class _WatchedBytes(bytes):
 
 @dataclass(frozen=True)
 class DispatchTable:
-    """A table that selects a layer by the big-endian number in the ``size`` bytes from offset ``at``."""
+    """Selects a layer by a key, which is the big-endian number in the ``size`` bytes at offset ``at``."""
 
     at: int
     size: int
     layers: dict[int, type[Packet]]
     otherwise: type[Packet]
-    """The layer for all numbers that are not in ``layers``."""
+    """The layer for any key that isn't in ``layers``."""
     min_size: int
     """The number of bytes that are needed to choose a layer."""
 
 
 class OpaquePacket:
-    """A stand-in for a packet, for functions that should use bytes alone. Any attribute raises UnreadableError."""
+    """A fake packet for functions that should only look at bytes. Using any attribute raises UnreadableError."""
 
     def __getattr__(self, name: str) -> Any:
         raise UnreadableError("depends on the enclosing packet")
@@ -90,15 +101,15 @@ def returns_unchanged(change: Callable[..., Any]) -> bool:
 
 @cache
 def layers_made_by(factory: Callable[..., Any]) -> DispatchTable | type[Packet]:
-    """Return the layer of the packets that ``factory`` creates, or a DispatchTable if the layer depends on the first bytes.
+    """Return the layer of the packets that ``factory`` creates, or a DispatchTable if that depends on the bytes.
 
-    ``factory``: a layer with a ``dispatch_hook``, or a function that is called with bytes and returns a packet.
+    ``factory`` is a layer with a ``dispatch_hook``, or a function that takes bytes and returns a packet.
     """
 
     def choose(data: bytes) -> Any:
         try:
             return factory(data, _parent=OpaquePacket())
-        except TypeError:  # as Scapy's lists do
+        except TypeError:  # it doesn't take _parent; Scapy's list fields fall back in the same way
             return factory(data)
 
     return _build_table(choose)

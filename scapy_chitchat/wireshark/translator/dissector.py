@@ -1,5 +1,17 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes a Wireshark dissector for any layer of Scapy, with all layers that belong to it."""
+"""Assembles a complete Lua dissector for a Scapy layer and the layers that it leads to.
+
+We don't know those layers in advance. Whenever the code for one layer refers to another, ``target`` queues that layer
+and returns the Lua expression for it, which is one of these:
+
+    LAYERS.ping             a layer that we translate
+    CHOICES[1]              a choice of layers that depends on the next bytes (see dispatch.py)
+    BYTES                   Raw or Padding
+    { foreign = "DNS" }     a layer that we can't translate, and so show as bytes
+    { dissector = "ip" }    a payload that we hand over to Wireshark's own dissector
+
+The finished file has the declarations, then reading.lua, one function per layer, and finally message.lua.
+"""
 
 from __future__ import annotations
 
@@ -23,14 +35,14 @@ from scapy_chitchat.wireshark.translator.payloads import PayloadWriter, is_bytes
 from scapy_chitchat.wireshark.translator.tracing import UnreadableError
 
 BUILTIN_DISSECTORS = {Ether: "eth_withoutfcs", IP: "ip", IPv6: "ipv6", ARP: "arp"}
-"""Layers that Wireshark dissects itself, and the names of its dissectors."""
+"""The payload layers that we leave to Wireshark, with the names of its dissectors."""
 
 OWN_FIELDS = {
     "payload": "Payload",
     "padding": "Padding",
     "unread": "Undecoded bytes",
 }
-"""Fields of bytes that belong to no layer, with their labels."""
+"""The labels of the fields for bytes that don't belong to any layer."""
 
 FINDINGS = {
     "TOO_SHORT": ("The message ends in the middle of a field", "MALFORMED", "ERROR"),
@@ -39,7 +51,7 @@ FINDINGS = {
 """The expert infos of a dissector: text, group, severity."""
 
 MAX_LISTED_LAYERS = 12
-"""The most layers that one line names."""
+"""How many layers from other modules are listed by name before the rest are just counted."""
 
 
 @dataclass(frozen=True)
@@ -61,9 +73,10 @@ def bound_ports(layer: type[Packet]) -> Ports:
 
 
 class StockDissector:
-    """A dissector in Lua for the layer ``root``, the layers in its fields, and payloads from its module or package.
+    """A Lua dissector for ``root``, the layers in its fields, and any payloads from the same module or package.
 
-    ``name``: the first word of every filter. Raises UnreadableError if nothing of the layer can be read.
+    Call ``write_layers`` and then ``text``. ``name`` is the prefix of all filter names. The constructor raises
+    UnreadableError if no part of the layer can be translated.
     """
 
     def __init__(self, root: type[Packet], name: str) -> None:
@@ -72,17 +85,17 @@ class StockDissector:
         self.names.layer(root)
         self.notes: list[Note] = []
         self.used_by_inner: set[str] = set()
-        """The names of fields whose values a contained layer needs."""
+        """The names of the fields that some layer reads from its enclosing packet. Every layer stores these."""
         self.layers: list[type[Packet]] = []
         """The layers of the dissector, in the order in which they are written."""
         self.untranslatable: dict[type[Packet], None] = {}
-        """Layers that are shown as bytes, because they cannot be translated."""
+        """The layers that are shown as bytes because we can't translate them, as an ordered set."""
         self.external: dict[type[Packet], None] = {}
-        """Payloads that are shown as bytes, because they belong to other dissectors."""
+        """The payloads that are shown as bytes because they are from another module or package."""
         self.out = LuaSource()
         """The functions that read layers."""
         self.choices: dict[str, int] = {}
-        """Lua for each choice of layers by their first bytes, with its number."""
+        """The Lua for each DispatchTable, with its index in CHOICES."""
         self.start = self.target(root)
         if why_untranslatable(root) and not self.layers:
             raise UnreadableError(why_untranslatable(root))
@@ -128,7 +141,7 @@ class StockDissector:
         return self.target(found)
 
     def _layer_target(self, layer: type[Packet]) -> str:
-        """Return the Lua expression for a layer, and note that the dissector needs a function for it."""
+        """Return the Lua expression for a layer, and queue the layer if it needs a function."""
         if is_bytes(layer):
             return "BYTES"
         if why_untranslatable(layer):

@@ -1,8 +1,11 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Finds out how Wireshark can show a field of fixed size, and how its value is computed.
+"""Works out how Wireshark should show a fixed-size field, and how Lua can read its value.
 
-A field is recognized by the functions that read it, not by its class: ``getfield`` says where its bytes end, and
-``m2i`` makes the value. A subclass that only prints the value in another way is therefore known.
+Scapy has hundreds of field classes, but most of them only change how a value is printed. So we don't go by the class,
+but by the two methods that matter: ``getfield``, which consumes the bytes, and ``m2i``, which turns them into a value.
+If a field inherits both from a class that we know, we can translate it.
+
+The answer is a Shape. For an XLEShortField, say, it is a little-endian ``uint16`` of 2 bytes, read by ``unsigned_le``.
 """
 
 from __future__ import annotations
@@ -38,13 +41,13 @@ from scapy_chitchat.wire.conditions import BareField
 from scapy_chitchat.wireshark.translator.tracing import UnreadableError
 
 MAX_EXACT_BYTES = 6
-"""The most bytes of a number that Lua can compute with exactly: Lua 5.2 has doubles."""
+"""The size of the largest integers that we compute with. Lua 5.2 uses doubles, which are only exact up to 53 bits."""
 
 MAX_NAME_LENGTH = 100
-"""The most characters of a value's name."""
+"""Longer value names are truncated."""
 
 MAX_NAMES = 2000
-"""The most values of a field whose names are written."""
+"""The limit on value names per field. Any further values are shown as plain numbers."""
 
 HEX_FIELDS = (XByteField, XShortField, XIntField, XLongField, XBitField)
 """The classes of fields that are shown in hexadecimal digits."""
@@ -55,17 +58,17 @@ class Shape:
     """The way in which Wireshark shows a field of fixed size, and Lua reads its value."""
 
     form: str
-    """The type of the field, as Wireshark's Lua calls it."""
+    """The name of the ProtoField constructor, such as ``uint16``."""
     size: int
     little_endian: bool = False
     value: str = ""
-    """The Lua function that reads the number; empty if the field is none, or too large to compute with."""
+    """The Lua function that reads its value. Empty if it isn't an integer, or is too large to compute with."""
     base: str = ""
-    """The base in which a number is shown, as Wireshark's Lua calls it."""
+    """``base.DEC`` or ``base.HEX`` for an integer, and empty otherwise."""
     note: str = ""
-    """What is not shown as Scapy does."""
+    """Why it isn't shown the way Scapy shows it, or empty."""
     converted: tuple[str, ...] = ()
-    """If the value differs from what the bytes say: the Lua function that shows it, and its further arguments."""
+    """If Wireshark can't decode the value by itself, the Lua function that does, followed by its extra arguments."""
 
 
 def getfield_of(field: AnyField) -> object:
@@ -74,7 +77,7 @@ def getfield_of(field: AnyField) -> object:
 
 
 def unwrapped(field: AnyField) -> Any:
-    """Return the field inside wrappers that only change how Scapy prints or sets it."""
+    """Return the field inside any wrappers that don't affect dissection, such as Emph."""
     while isinstance(field, _FieldContainer) and getfield_of(field) is None:
         field = field.fld
     return field
@@ -135,13 +138,13 @@ _ADDRESSES: Mapping[tuple[object, int], str] = {
     (IPField.m2i, 4): "ipv4",
     (IP6Field.m2i, 16): "ipv6",
 }
-"""The types of addresses, by the function that makes their value from bytes, and their size."""
+"""Wireshark's type for each kind of address, by the field's ``m2i`` and size."""
 
 REVERSED_MACS = {"LEMACField.m2i", "BDAddrField.m2i"}
-"""The functions that make a MAC address of reversed bytes, in Scapy itself and for Bluetooth."""
+"""The names of the ``m2i`` methods that read a MAC address backwards."""
 
 TRANSPARENT_M2I = {Field.m2i, FlagsField.m2i, NBytesField.m2i, MACField.m2i, IPField.m2i, IP6Field.m2i, UUIDField.m2i}
-"""The functions that make the same value as Wireshark shows."""
+"""The ``m2i`` methods that give the same value as Wireshark's own decoding."""
 
 
 def shape_of(field: BareField) -> Shape:
@@ -168,10 +171,7 @@ def shape_of_bits(field: BareField, part: Bits) -> Shape:
 
 
 def _apply_conversion(field: BareField, shape: Shape) -> Shape:
-    """Return how Wireshark shows a field, given the ``shape`` that follows from its bytes alone.
-
-    If Lua cannot compute the value, the field is shown as bytes.
-    """
+    """Adjust the ``shape`` of a field's raw bytes for its ``m2i``. If we don't know that method, we show the bytes."""
     m2i = m2i_of(field)
     if m2i is _ScalingField.m2i and shape.value and not isinstance(field, _BitField):
         factor, offset = field.scaling, field.offset  # type: ignore[attr-defined]
@@ -206,15 +206,15 @@ def name_of(function: object) -> str:
     return str(getattr(function, "__qualname__", function))
 
 
-# --- fields of bits ---
+# --- bit fields ---
 
 
 @dataclass(frozen=True)
 class Bits:
-    """The place of a field of ``width`` bits within a number of ``size`` bytes, above ``shift`` lower bits."""
+    """Where a bit field is: read ``size`` bytes as an integer, drop the lowest ``shift`` bits, and keep ``width``."""
 
     at: int
-    """The position of the bytes, counted from the first field."""
+    """The offset of the first byte from the start of the group."""
     size: int
     little_endian: bool
     shift: int

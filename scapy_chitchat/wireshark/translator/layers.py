@@ -1,8 +1,13 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 """Writes the Lua that reads the fields of one layer.
 
-What cannot be translated is noted. If only the value of a field is unknown, the field is shown as bytes. If its size is
-unknown as well, the rest of the layer is shown as bytes.
+FieldsWriter goes through ``fields_desc`` in order. It writes a Lua statement for each field, and remembers in ``known``
+which Lua variable has the value, so that the functions of later fields can refer to it. Conditional fields and bit
+fields are written in groups. For example, two consecutive fields that both depend on ``pkt.kind == 1`` share an
+``if v.kind == 1 then`` block.
+
+A field that can't be translated gets a Note. If we know its size but not its value, only that field is shown as bytes.
+If we don't know its size either, we can't find the next field, so the rest of the layer is shown as bytes.
 """
 
 from __future__ import annotations
@@ -54,7 +59,7 @@ from scapy_chitchat.wireshark.translator.variable_fields import writer_for
 
 @dataclass(frozen=True)
 class Note:
-    """Something that the dissector does not show as Scapy does."""
+    """Explains why the dissector doesn't show a field the way Scapy does."""
 
     layer: type[Packet]
     field: str
@@ -65,11 +70,11 @@ class Note:
 
 
 class FieldsWriter:
-    """Writes the Lua that reads the fields of one layer.
+    """Writes the Lua that reads the fields of one layer to ``out``.
 
-    Functions of the layer, such as a ``length_from``, need the values of other fields. The writer collects the names of
-    these fields: in ``used`` for this layer, in ``used_by_inner`` for the layer that contains it. ``target``: returns the Lua
-    expression for a layer.
+    The Lua only stores the values of the fields in ``used``. Tracing adds to that set, but by then the field in question
+    has already been written, so callers write each layer twice with the same set. ``used_by_inner`` similarly collects
+    the fields that this layer reads from its enclosing packet. ``target`` returns the Lua expression for a layer.
     """
 
     def __init__(
@@ -88,11 +93,11 @@ class FieldsWriter:
         self.out = LuaSource()
         self.notes: list[Note] = []
         self.known: dict[str, FieldValue] = {}
-        """The fields that come before, by name."""
+        """The fields that have been written so far, by name."""
         self._defaults_used: set[str] = set()
-        """The fields that a condition asked for before they were read: Scapy then takes their defaults."""
+        """The fields that a function used before they were read. Like Scapy, we give it their default values."""
 
-    # --- functions of the layer ---
+    # --- tracing the layer's functions ---
 
     def _stand_in_for(self, trace: Trace, name: str, or_default: bool) -> Any:
         """Return a stand-in for the value of the field ``name``, with which a function of the layer can compute.
@@ -141,12 +146,12 @@ class FieldsWriter:
         return f"v.{name}" if re.fullmatch(r"[A-Za-z_]\w*", name) and name not in RESERVED else f"v[{quoted(name)}]"
 
     def note(self, field: str, reason: str, *, ends: bool = False) -> None:
-        """Note why a field is not shown as in Scapy. ``ends``: whether the rest of the layer is shown as bytes."""
+        """Add a Note, unless the same one is there already."""
         note = Note(self.layer, field, reason, ends)
         if note not in self.notes:
             self.notes.append(note)
 
-    # --- fields ---
+    # --- writing fields ---
 
     def write_fields(self, fields: Sequence[AnyField]) -> None:
         """Write the Lua that reads consecutive fields. After an untranslatable one, the rest is shown as bytes."""
@@ -168,10 +173,7 @@ class FieldsWriter:
                 self.out.add("if r.at >= r.stop then", "  return", "end")
 
     def _write_next(self, fields: Sequence[Any]) -> int:
-        """Write the Lua that reads the first of ``fields``, or the first few. Return how many fields these are.
-
-        Fields are read together if they exist under the same condition, or if they are bits of the same bytes.
-        """
+        """Write the Lua for the first field, or for the group that it starts. Return the number of fields written."""
         field = unwrapped(fields[0])
         if isinstance(field, ConditionalField):
             return self._write_conditional(fields)

@@ -2,7 +2,7 @@
 --
 -- Reads a whole message, and registers the dissector with Wireshark.
 
--- Reads the first layer of a message, which needs no branch of its own.
+-- Reads the outermost layer straight into the protocol's own subtree.
 local function read_first(r, of)
   local layer = layer_at(r, of)
   if layer.read then

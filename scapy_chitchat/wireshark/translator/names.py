@@ -25,9 +25,9 @@ def plain(name: str) -> str:
 
 
 class DissectorNames:
-    """The names that a generated dissector has for layers, fields and values.
+    """Assigns unique Lua names to a dissector's layers, fields and value tables, and collects their declarations.
 
-    ``abbreviation``: the first word of filters. ``root``: the first layer of a message.
+    ``abbreviation`` is the prefix of all filter names, and ``root`` is the first layer of a message.
     """
 
     def __init__(self, abbreviation: str, root: type[Packet]) -> None:

@@ -1,5 +1,16 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes the Lua that reads the payload of a layer: which of the bytes after its fields, and as which layer."""
+"""Writes the Lua that reads a layer's payload.
+
+Scapy takes three steps after a layer's fields, and we trace each of them. ``post_dissect`` may change the remaining
+bytes, ``extract_padding`` splits them into payload and padding, and ``guess_payload_class`` picks the payload's layer.
+For example, with ``bind_layers(Header, Ping, kind=1)`` and an ``extract_padding`` that cuts at ``self.size``::
+
+    if v.kind == 1 then
+      payload(r, v.size, LAYERS.ping)
+    else
+      payload(r, v.size, nil)
+    end
+"""
 
 from __future__ import annotations
 
@@ -14,10 +25,10 @@ from scapy_chitchat.wireshark.translator.tracing import Conditional, Outcome, Re
 
 
 class PayloadWriter:
-    """Writes the Lua that reads the payload of a layer.
+    """Writes the Lua for a layer's payload, after ``fields`` has written the Lua for its fields.
 
-    ``fields``: the writer for the layer's fields. ``target``: returns the Lua expression for a layer. In the methods,
-    ``size`` is Lua for the number of bytes in the payload; ``nil`` for all bytes that follow.
+    ``target`` returns the Lua expression for a layer. In the methods, ``size`` is the Lua expression for the payload's
+    length, or ``nil`` for all remaining bytes.
     """
 
     def __init__(self, fields: FieldsWriter, target: Callable[[Any], str]) -> None:
@@ -40,7 +51,7 @@ class PayloadWriter:
         self._write_branches(split, self._write_split)
 
     def _write_branches(self, outcome: Outcome, write: Callable[[Outcome], None]) -> None:
-        """Write a Lua ``if`` with a branch for each result in ``outcome``. ``write(result)`` fills the branch."""
+        """Write an ``if``/``elseif`` chain for an outcome, and call ``write(result)`` to fill in each branch."""
         cases = []
         while isinstance(outcome, Conditional):
             cases.append((outcome.condition, outcome.then))
@@ -85,7 +96,7 @@ class PayloadWriter:
             self.out.add(f"payload(r, {size})")
 
     def _chosen_layer(self, method: Callable[..., Any]) -> Outcome:
-        """Return the layer that a method chooses for the payload, by fields or by the first bytes of the payload."""
+        """Translate a method that picks the payload's layer. If tracing it fails, it may be looking at the bytes."""
         try:
             return self.fields.result_of(method, Rest(filled=True))
         except UnreadableError:

@@ -1,26 +1,35 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
--- Reads and shows fields, lists and payloads, for the dissectors that are generated from layers of Scapy.
+-- The runtime for dissectors that are generated from Scapy layers. The generated code is mostly calls to these functions.
 --
--- `r` is the position in a message: bytes, tvb, at, stop, tree, pinfo, root, depth; and start and values of the layer.
--- Each function reads one thing, shows it, and moves to its end. It checks the bounds before it makes a range: an
--- exception of Wireshark that passes through Lua leaks call depth, and after a hundred of them Lua refuses to work.
+-- Nearly all of them take a reader, `r`. They read one thing, add it to the tree, and advance the reader past it:
 --
--- Reading ends early in two ways. SHORT: there are fewer bytes than a field needs. LOST: the file does not say how to read on.
--- Both end the surrounding payload, or the list whose length is known; SHORT ends every list, as it does in Scapy.
+--   r.bytes, r.tvb     the message, as a Lua string and as Wireshark's buffer
+--   r.at, r.stop       the current offset (from 0), and the offset at which the current payload or list ends
+--   r.start, r.values  where the current layer starts, and its stored field values (`v` in the generated code)
+--   r.tree, r.root     the subtree to add to, and the frame's top-level tree
+--   r.depth            how deeply the current layer is nested
+--   r.cut              whether the capture has only the first part of the message
+--
+-- Always check the bounds before calling r.tvb(). Each Wireshark exception that passes through Lua leaks call depth, and
+-- after about a hundred of them, Lua stops working.
+--
+-- To stop reading early, we throw one of two values. SHORT means that a field needs more bytes than are left. LOST means
+-- that we have reached something that wasn't translated. within() catches both, so reading resumes after the nearest
+-- payload or list whose size is known. As in Scapy, SHORT also ends any other list.
 
 local byte, find, floor = string.byte, string.find, math.floor
 local add, add_le, add_packet_field = TreeItem.add, TreeItem.add_le, TreeItem.add_packet_field
 
-local MAX_DEPTH = 30 -- of layers within layers: Lua 5.2 has room for 200 calls through pcall
+local MAX_DEPTH = 30 -- limits nested layers, because Lua 5.2 only allows 200 nested calls through pcall
 local SHORT, LOST = {}, {}
-local BELOW, PARENT = {}, {} -- keys of a layer's values: under them are those of the layer that carries it, or holds it
+local BELOW, PARENT = {}, {} -- keys in a layer's values, for those of Scapy's pkt.underlayer and pkt.parent
 
 ---------------------------------------------------------------------------------------------------------------------------
 -- Numbers
 ---------------------------------------------------------------------------------------------------------------------------
 
--- Returns the number in `size` bytes, at most six, from offset `at`.
+-- Returns the big-endian integer of `size` bytes (at most six) at offset `at`, without advancing the reader.
 local function unsigned(r, at, size)
   local number = 0
   for index = at + 1, at + size do
@@ -49,7 +58,7 @@ local function signed_le(r, at, size)
   return with_sign(unsigned_le(r, at, size), size)
 end
 
--- Returns `width` bits of a number, without the last `shift` bits.
+-- Drops the lowest `shift` bits of a number, and returns the next `width` bits.
 local function part(number, shift, width)
   return floor(number / 2 ^ shift) % 2 ^ width
 end
@@ -92,7 +101,7 @@ local function report_too_short(r)
   r.tree:add_proto_expert_info(r.cut and CUT or TOO_SHORT)
 end
 
--- Shows the remaining bytes, because this file does not know how to read `name`.
+-- Gives up at `name`, which we don't know how to read. Shows the remaining bytes, and throws LOST.
 local function unread(r, name)
   if r.at < r.stop then
     add(r.tree, F.unread, r.tvb(r.at, r.stop - r.at)):append_text(" (from " .. name .. " on)")
@@ -101,7 +110,7 @@ local function unread(r, name)
   error(LOST, 0)
 end
 
--- Returns the value of a field that may be absent.
+-- Returns the value of an optional field, or gives up if the field is absent.
 local function require_value(r, value, name)
   if value == nil then
     unread(r, name)
@@ -109,7 +118,7 @@ local function require_value(r, value, name)
   return value
 end
 
--- Checks that `size` bytes follow.
+-- Throws SHORT unless at least `size` bytes are left.
 local function require_bytes(r, size)
   if r.at + size > r.stop then
     report_too_short(r)
@@ -118,7 +127,7 @@ local function require_bytes(r, size)
   end
 end
 
--- Returns a function that reads a field of fixed size and returns where the field starts. `show` is `add`, or `add_le` for little-endian numbers.
+-- Makes a function that reads a fixed-size field and returns its offset. `show` is `add` or `add_le`.
 local function fixed_reader(show)
   return function(r, field, size)
     require_bytes(r, size)
@@ -189,14 +198,14 @@ local function show_text(r, field, range, encoding)
   end
 end
 
--- Shows each of the `bits` of a field of flags below its `item`.
+-- Adds the individual `bits` of a flags field under its `item`.
 local function show_flags(item, show, range, bits)
   for _, bit in ipairs(bits) do
     show(item, bit, range)
   end
 end
 
--- Reads `size` bytes. `encoding`: of text.
+-- Reads `size` bytes, as text if there is an `encoding`.
 local function span(r, field, size, encoding)
   size = available(r, size)
   if size > 0 then
@@ -210,8 +219,8 @@ local function span(r, field, size, encoding)
   end
 end
 
--- Reads text up to `mark`, then skips the mark and `more` bytes. Without a mark, the text has all remaining bytes. Each
--- character has `wide` bytes.
+-- Reads a string up to and including the terminator `mark`, and `more` bytes after that. The terminator only counts at a
+-- multiple of `char_size` bytes. If there is none, the string takes all remaining bytes.
 local function until_mark(r, field, mark, char_size, more, encoding)
   local at = r.at
   local first, last = find(r.bytes, mark, at + 1, true)
@@ -225,10 +234,10 @@ local function until_mark(r, field, mark, char_size, more, encoding)
 end
 
 ---------------------------------------------------------------------------------------------------------------------------
--- Layers within layers
+-- Nested layers and lists
 ---------------------------------------------------------------------------------------------------------------------------
 
--- Calls read(r, …) and shows what it reads in a branch of its own.
+-- Calls read(r, …) inside a new subtree. The subtree gets the right length even if `read` throws.
 local function branch(r, field, label, read, ...)
   local tree, start = r.tree, r.at
   local item = add(tree, field, r.tvb(start, r.stop - start))
@@ -273,14 +282,15 @@ local function read_layer(r, target, relation)
   end
 end
 
--- Calls read(r, …) for the next `size` bytes. Returns whether it reached its end; an error does not go beyond them.
+-- Calls read(r, …) with the reader limited to the next `size` bytes. If it throws SHORT or LOST, skips the rest of those
+-- bytes and returns false.
 local function within(r, size, read, ...)
   local stop = r.stop
   r.stop = r.at + size
   local ok, problem = pcall(read, r, ...)
   if not ok then
     if problem ~= SHORT and problem ~= LOST then
-      error(problem, 0) -- a mistake of this file
+      error(problem, 0) -- a real Lua error, which we mustn't hide
     end
     r.at = r.stop
   end
@@ -299,7 +309,7 @@ local function read_each_item(r, count, read, ...)
   end
 end
 
--- Reads items: those in `size` bytes, or `count` items, or all that follow.
+-- Calls read(r, …) once per item, until `size` bytes or `count` items are used up. If both are nil, it reads to the end.
 local function items(r, count, size, read, ...)
   if size then
     return within(r, available(r, size), read_each_item, nil, read, ...)
@@ -316,7 +326,7 @@ local function list(r, field, label, count, size, target)
   end
 end
 
--- Reads a layer in `size` bytes, and shows those that it leaves as padding.
+-- Reads a layer from the next `size` bytes, and shows any that it doesn't use as padding.
 local function read_sized_layer(r, size, target)
   size = available(r, size)
   if size > 0 then
@@ -326,7 +336,7 @@ local function read_sized_layer(r, size, target)
   end
 end
 
--- Gives the remaining bytes to a dissector of Wireshark's own.
+-- Hands the remaining bytes to one of Wireshark's own dissectors.
 local function call_dissector(r, name)
   local bytes = r.tvb(r.at, r.stop - r.at):tvb()
   r.at = r.stop

@@ -1,9 +1,19 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Translates functions of layers to Lua, by calling them with a packet that records what they do with it.
+"""Translates a Python function to a Lua expression, by running it on symbolic numbers.
 
-Scapy's layers have functions that return how long a field is, or whether it exists. Such a function is called with a
-RecordedPacket: its fields are Numbers, and what the function computes with them becomes Lua. If the function asks
-whether something is true, it is called once for each answer. What cannot be followed raises UnreadableError.
+A Number holds a Lua expression instead of a value, and its operators build longer expressions. So if ``pkt.size`` is
+``Number("v.size")``, then ``pkt.size * 4`` is ``Number("(v.size * 4)")``.
+
+Branches are harder, because Python needs a real True or False to carry on. A Trace makes one up, and we run the
+function again for each answer that we haven't tried. For ``lambda pkt: 4 if pkt.kind == 1 else pkt.size``:
+
+    run 1:  Python tests "v.kind == 1", the Trace says True, and the function returns 4
+    run 2:  the Trace says False, and the function returns Number("v.size")
+
+``outcomes`` combines these into ``Conditional("v.kind == 1", 4, Number("v.size"))``, and ``as_number`` writes that as
+``(v.kind == 1 and 4 or v.size)``. In Lua, 0 counts as true, so this idiom is safe for all numbers.
+
+Anything that needs the real value, such as ``int(pkt.size)`` or a dict lookup, raises UnreadableError.
 """
 
 from __future__ import annotations
@@ -20,10 +30,10 @@ from scapy.fields import FlagValue
 from scapy.packet import Packet
 
 MAX_CALLS = 300
-"""The most calls of one function. It is called once for each path through it."""
+"""The limit on paths through one function. It stops a loop over a Number, which would otherwise add paths forever."""
 
 TRACEABLE_METHODS = {"guess_payload_class", "default_payload_class", "extract_padding", "post_dissect", "pre_dissect"}
-"""The methods of Scapy's Packet that use nothing but fields and payload."""
+"""The methods of Scapy's Packet that only use fields and payload bytes, and so also work on a stand-in."""
 
 
 class UnreadableError(BaseException):
@@ -33,7 +43,7 @@ class UnreadableError(BaseException):
 
 
 Outcome: TypeAlias = Any
-"""What a function returned: an int, a Number, a layer, …, or a Conditional if that depends on the message."""
+"""What a traced function returned (an int, a Number, a layer and so on), or a Conditional if it branched."""
 
 
 @dataclass(frozen=True)
@@ -66,11 +76,13 @@ class Trace:
 
 
 class Number:
-    """A stand-in for a number that is only known when a message is dissected.
+    """A symbolic number, whose value won't be known until Wireshark dissects a message.
 
-    ``lua``: the expression for it. ``trace``: decides whether it is true, where a function tests it. ``flags``: the
-    names of its bits. ``variable``: for a field that can be absent, its Lua variable, which is then nil.
-    ``condition``: Lua that is true if the number is not 0.
+    - ``lua`` is the expression for its value.
+    - ``condition`` is the expression for its truth, which ``trace`` decides when Python tests it.
+    - ``flags`` has the names of its bits if it comes from a FlagsField.
+    - ``variable`` is only set for an optional field, and is nil if the field is absent. In that case, evaluating ``lua``
+      ends the dissection. But Python can test None and compare it for equality, so those operations use ``variable``.
     """
 
     __slots__ = ("condition", "flags", "lua", "trace", "variable")
@@ -143,7 +155,7 @@ class Number:
 
 
 def _boolean(condition: str, trace: Trace) -> Number:
-    """Return a Number that is 1 if the Lua condition is true, else 0. ``trace``: as for Number."""
+    """Return a Number that is 1 if a Lua condition is true and 0 otherwise, like a Python bool."""
     return Number(f"({condition} and 1 or 0)", trace, condition=condition)
 
 
@@ -168,14 +180,14 @@ for _name, _expression in {
 
 @dataclass(frozen=True)
 class Rest:
-    """The bytes after the fields of a packet, as the functions of a layer see them while their code becomes Lua."""
+    """Stands in for the bytes after a layer's fields, or for a slice of them, in methods such as ``extract_padding``."""
 
     start: str | None = None
-    """Lua for the position where the part starts; None if it starts with the first of these bytes."""
+    """Lua for the start of the slice, or None for the first byte."""
     stop: str | None = None
-    """Lua for the position where the part stops; None if it has the last of these bytes."""
+    """Lua for the end of the slice, or None if it runs to the last byte."""
     filled: bool = False
-    """Whether there is certainly at least one byte."""
+    """Whether we know that it isn't empty."""
 
     def __getitem__(self, part: object) -> Rest:
         if self.start or self.stop or not isinstance(part, slice) or part.step is not None:
@@ -219,14 +231,11 @@ class EnclosingPacket:
 
 
 ENCLOSING_VALUES = {"underlayer": "v[BELOW]", "parent": "v[PARENT]"}
-"""Lua for the values of the packet that contains the current one, by Scapy's attribute for that packet."""
+"""The Lua table with the enclosing packet's values, for each Scapy attribute that refers to such a packet."""
 
 
 class EnclosingNumber(Number):
-    """A Number from another packet: the one that contains the current packet.
-
-    The layer of that packet is not known here, so the names of the number's bits are unknown.
-    """
+    """A field of the enclosing packet. We don't know that packet's layer, so we can't resolve flag names."""
 
     __slots__ = ()
 
@@ -238,7 +247,7 @@ class EnclosingNumber(Number):
 
 @dataclass(frozen=True)
 class FieldValue:
-    """A field that was already read: Lua for its value, or the reason why functions cannot use the value."""
+    """How traced functions can use a field that has been read: the Lua variable with its value, or why they can't."""
 
     lua: str = ""
     flags: Any = None
@@ -250,9 +259,10 @@ class FieldValue:
 
 
 class RecordedPacket:
-    """A stand-in for a packet of ``layer``. Functions of the layer are called with it, to translate them to Lua.
+    """Stands in for the ``pkt`` argument of a traced function, and passes for an instance of ``layer``.
 
-    ``value_of``: returns a stand-in for a field's value, given the name and whether an absent field has its default.
+    ``value_of(name, or_default)`` returns the stand-in for a field. If ``or_default`` is true, an absent field should
+    have its default value, as it does with Scapy's ``getfieldval``.
     """
 
     def __init__(self, layer: type[Packet], value_of: Callable[[str, bool], Any]) -> None:
@@ -260,7 +270,7 @@ class RecordedPacket:
         object.__setattr__(self, "_value_of", value_of)
 
     @property  # type: ignore[misc]
-    def __class__(self) -> type[Packet]:  # type: ignore[override]  # what isinstance and super ask
+    def __class__(self) -> type[Packet]:  # type: ignore[override]  # fools isinstance() and super()
         return self._layer  # type: ignore[no-any-return]
 
     def __setattr__(self, name: str, value: object) -> None:
@@ -319,7 +329,7 @@ def outcomes(call: Callable[[Trace], Outcome]) -> Outcome:
 
 
 def as_number(outcome: Outcome) -> str:
-    """Return the Lua expression for the result of a function. Raises UnreadableError if the result is no number."""
+    """Return an outcome as a numeric Lua expression. Raises UnreadableError if it isn't a number."""
     if isinstance(outcome, Conditional):
         return f"({outcome.condition} and {as_number(outcome.then)} or {as_number(outcome.otherwise)})"
     if isinstance(outcome, Number):

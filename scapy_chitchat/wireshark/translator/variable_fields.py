@@ -1,5 +1,10 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
-"""Writes the Lua for fields without a fixed size, one function for each kind of field."""
+"""Writes the Lua for variable-size fields: strings, nested packets, lists and padding.
+
+There is one function per ``getfield`` implementation in Scapy, and WRITERS maps one to the other. To support another
+kind of field, add a function that declares it in ``writer.names``, records it in ``writer.known``, and adds a call to
+one of the functions in reading.lua to ``writer.out``.
+"""
 
 from __future__ import annotations
 
@@ -198,14 +203,14 @@ WRITERS: dict[object, Callable[[FieldsWriter, Any], None]] = {
     ReversePadField.getfield: _padded_before,
     BitExtendedField.getfield: _varint,
 }
-"""The functions that write the Lua for a field, by the function that reads its bytes in Scapy."""
+"""The writer for each of Scapy's ``getfield`` implementations."""
 
 WRITERS_BY_NAME: dict[tuple[str, str], Callable[[FieldsWriter, Any], None]] = {
     ("scapy.contrib.mqtt", "VariableFieldLenField.getfield"): _varint,
     ("scapy.contrib.pfcp", "ExtraDataField.getfield"): _rest_of_element,
     ("scapy.layers.inet6", "IP6ListField.getfield"): _ipv6_list,
 }
-"""The same by module and name of the function, for modules that only some protocols need: they are not imported."""
+"""More writers, by module and qualified name, so that we don't have to import protocols that the user doesn't need."""
 
 
 def writer_for(field: BareField) -> Callable[[FieldsWriter, Any], None] | None:
