@@ -20,7 +20,7 @@ import sys
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cache
-from typing import Any
+from typing import Any, NamedTuple
 
 from scapy.packet import Packet
 
@@ -30,7 +30,10 @@ PROBE_SIZE = 64
 """The length of the test messages. A function that looks further into a message can't be translated."""
 
 RANDOM_PROBES = 200
-"""The number of random messages for which the resulting table is compared with the function."""
+"""The number of random test messages. More take longer, but are likelier to reveal a byte that is rarely read."""
+
+MAX_KEY_SIZE = 2
+"""How many adjacent bytes the choice may depend on. Each additional byte takes 256 times as many calls."""
 
 
 class _ConstructedError(BaseException):
@@ -45,21 +48,35 @@ class _ConstructedError(BaseException):
 
 
 class _WatchedBytes(bytes):
-    """Bytes that remember the positions at which a function has read them."""
+    """Bytes that record which of their offsets have been read."""
 
     def __init__(self, _: bytes | int) -> None:
-        self.seen: set[int] = set()
+        self.offsets_read: set[int] = set()
 
-    def __getitem__(self, part: Any) -> Any:
-        at = range(len(self))[part]
-        self.seen.update([at] if isinstance(at, int) else at)
-        return super().__getitem__(part)
+    def __getitem__(self, index: Any) -> Any:
+        selected = range(len(self))[index]  # resolves negative indexes and slices
+        if isinstance(selected, int):
+            self.offsets_read.add(selected)
+        else:
+            self.offsets_read.update(selected)
+        return super().__getitem__(index)
 
     def __bool__(self) -> bool:
-        frame = sys._getframe(1)
-        if frame.f_code is Packet.__init__.__code__:
-            raise _ConstructedError(type(frame.f_locals["self"]))
+        # Many functions return a packet rather than a class, as in `return Ping(data)`. We have to stop them before
+        # Scapy dissects the bytes, or Ping's own reads and errors would look like part of the choice. Scapy has no hook
+        # there, but Packet.__init__ runs `if _pkt:` just before dissecting. So if that is our caller, its `self` is the
+        # new packet. tests/test_scapy_internals.py checks that Scapy still works this way.
+        caller = sys._getframe(1)
+        if caller.f_code is Packet.__init__.__code__:
+            raise _ConstructedError(type(caller.f_locals["self"]))
         return len(self) > 0
+
+
+class _Probe(NamedTuple):
+    """What a function did with one test message."""
+
+    layer: type[Packet]
+    offsets_read: set[int]
 
 
 @dataclass(frozen=True)
@@ -82,20 +99,18 @@ class OpaquePacket:
         raise UnreadableError("depends on the enclosing packet")
 
 
-def returns_unchanged(change: Callable[..., Any]) -> bool:
-    """Return whether ``change``, a method such as ``pre_dissect``, returns the bytes of a message unchanged.
-
-    The method is called with messages of many lengths. Those for which it raises an exception are ignored.
-    """
+def returns_unchanged(method: Callable[..., Any]) -> bool:
+    """Return whether a method such as ``pre_dissect`` always returns its bytes without reading or changing them."""
     for length in range(1, 4 * PROBE_SIZE):
-        watched = _WatchedBytes(length)
+        data = _WatchedBytes(length)
         try:
-            if change(OpaquePacket(), watched) is not watched or watched.seen:
-                return False
+            result = method(OpaquePacket(), data)
         except UnreadableError:
             return False
         except Exception:
-            continue
+            continue  # it may reject some lengths, which doesn't change any bytes
+        if result is not data or data.offsets_read:
+            return False
     return True
 
 
@@ -122,58 +137,77 @@ def layers_guessed_by(method: Callable[..., Any]) -> DispatchTable | type[Packet
 
 
 def _build_table(choose: Callable[[bytes], Any]) -> DispatchTable | type[Packet]:
-    """Return the layers that the function ``choose`` selects, or the layer if it always selects the same.
+    """Return a table that makes the same choices as ``choose``, or just the layer if it doesn't read the bytes.
 
-    Raises UnreadableError if the choice depends on anything but one byte or two neighbouring bytes.
+    Raises UnreadableError if the choice depends on anything other than one byte or two adjacent bytes.
     """
-    generator = random.Random(0)
-    samples = [bytes(PROBE_SIZE), *(generator.randbytes(PROBE_SIZE) for _ in range(RANDOM_PROBES))]
-    seen = set().union(*(_probe(choose, data)[1] for data in samples))
-    if not seen:
-        return _probe(choose, samples[0])[0]
-    at, size = min(seen), max(seen) - min(seen) + 1
-    if size > 2:
-        raise UnreadableError(f"chooses a layer based on {len(seen)} of the first bytes")
-    found = {value: _probe(choose, _bytes_with(value, at, size))[0] for value in range(256**size)}
-    default = max(set(found.values()), key=list(found.values()).count)
-    table = {value: layer for value, layer in found.items() if layer is not default}
-    for data in samples:
-        if _probe(choose, data)[0] is not found[int.from_bytes(data[at : at + size], "big")]:
+    samples = _sample_messages()
+    offsets: set[int] = set()
+    for sample in samples:
+        offsets |= _probe(choose, sample).offsets_read
+    if not offsets:
+        return _probe(choose, samples[0]).layer
+
+    at = min(offsets)
+    size = max(offsets) - at + 1
+    if size > MAX_KEY_SIZE:
+        raise UnreadableError(f"chooses a layer based on {len(offsets)} of the first bytes")
+    layer_by_key = {key: _probe(choose, _message_with(key, at, size)).layer for key in range(256**size)}
+
+    # The function may have read other bytes in ways that we can't see, such as struct.unpack.
+    for sample in samples:
+        key = int.from_bytes(sample[at : at + size], "big")
+        if _probe(choose, sample).layer is not layer_by_key[key]:
             raise UnreadableError("chooses a layer in a way that the generator cannot trace")
-    return DispatchTable(at, size, table, default, _bytes_needed(choose, found, at, size))
+
+    choices = list(layer_by_key.values())
+    most_common = max(set(choices), key=choices.count)
+    exceptions = {key: layer for key, layer in layer_by_key.items() if layer is not most_common}
+    return DispatchTable(at, size, exceptions, most_common, _bytes_needed(choose, layer_by_key, at, size))
 
 
-def _probe(choose: Callable[[bytes], Any], data: bytes) -> tuple[type[Packet], set[int]]:
-    """Return the layer that a function chooses for some bytes, and the positions of the bytes that it read."""
+def _sample_messages() -> list[bytes]:
+    """Return a message of zeros and some random ones. The seed is fixed so that the output is reproducible."""
+    generator = random.Random(0)
+    random_messages = [generator.randbytes(PROBE_SIZE) for _ in range(RANDOM_PROBES)]
+    return [bytes(PROBE_SIZE), *random_messages]
+
+
+def _probe(choose: Callable[[bytes], Any], data: bytes) -> _Probe:
+    """Call ``choose`` with one test message. Raises UnreadableError if it doesn't come up with a layer."""
     watched = _WatchedBytes(data)
     try:
-        found = choose(watched)
-    except _ConstructedError as made:
-        found = made.layer
-    except Exception as error:  # whatever a layer's own function raises
+        layer = choose(watched)
+    except _ConstructedError as constructed:
+        layer = constructed.layer
+    except Exception as error:  # it is someone else's code, so it can raise anything
         raise UnreadableError(f"chooses a layer with a function that raises {type(error).__name__}") from None
-    if not (isinstance(found, type) and issubclass(found, Packet)):
+    if not (isinstance(layer, type) and issubclass(layer, Packet)):
         raise UnreadableError("chooses a layer with a function that does not return one")
-    return found, watched.seen
+    return _Probe(layer, watched.offsets_read)
 
 
-def _bytes_with(value: int, at: int, size: int) -> bytes:
-    """Return bytes that are all zero except for ``value`` in the ``size`` bytes from offset ``at``."""
-    return (bytes(at) + value.to_bytes(size, "big") + bytes(PROBE_SIZE))[:PROBE_SIZE]
+def _message_with(key: int, at: int, size: int) -> bytes:
+    """Return a test message that is all zeros, except for ``key`` in the ``size`` bytes at offset ``at``."""
+    return (bytes(at) + key.to_bytes(size, "big") + bytes(PROBE_SIZE))[:PROBE_SIZE]
 
 
-def _bytes_needed(choose: Callable[[bytes], Any], found: dict[int, type[Packet]], at: int, size: int) -> int:
-    """Return how many bytes of a message the function ``choose`` needs to select the right layer.
+def _bytes_needed(choose: Callable[[bytes], Any], layer_by_key: dict[int, type[Packet]], at: int, size: int) -> int:
+    """Return the shortest length from which ``choose`` agrees with the table.
 
-    ``found``: the layer for each value of the ``size`` bytes from offset ``at``.
+    That can be longer than the key, because functions often start with a check such as ``if len(data) < 4``.
     """
+    examples = {layer: _message_with(key, at, size) for key, layer in layer_by_key.items()}
     needed = at + size
-    examples = {layer: _bytes_with(value, at, size) for value, layer in found.items()}
-    for length in range(needed, PROBE_SIZE):
-        for layer, data in examples.items():
-            try:
-                if _probe(choose, data[:length])[0] is not layer:
-                    needed = length + 1
-            except UnreadableError:
+    for length in range(at + size, PROBE_SIZE):
+        for layer, message in examples.items():
+            if not _chooses(choose, message[:length], layer):
                 needed = length + 1
     return needed
+
+
+def _chooses(choose: Callable[[bytes], Any], data: bytes, layer: type[Packet]) -> bool:
+    try:
+        return _probe(choose, data).layer is layer
+    except UnreadableError:
+        return False

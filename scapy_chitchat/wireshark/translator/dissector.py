@@ -64,12 +64,15 @@ class Ports:
 
 def bound_ports(layer: type[Packet]) -> Ports:
     """Return the ports that a layer is bound to in Scapy."""
+    return Ports(udp=_ports_on(UDP, layer), tcp=_ports_on(TCP, layer))
 
-    def of(below: type[Packet]) -> list[int]:
-        ports = {port for when, bound in below.payload_guess if bound is layer for port in when.values()}
-        return sorted(port for port in ports if isinstance(port, int))
 
-    return Ports(of(UDP), of(TCP))
+def _ports_on(transport: type[Packet], layer: type[Packet]) -> list[int]:
+    ports = set()
+    for values, payload in transport.payload_guess:
+        if payload is layer:
+            ports.update(values.values())
+    return sorted(port for port in ports if isinstance(port, int))
 
 
 class StockDissector:
@@ -97,48 +100,62 @@ class StockDissector:
         self.choices: dict[str, int] = {}
         """The Lua for each DispatchTable, with its index in CHOICES."""
         self.start = self.target(root)
-        if why_untranslatable(root) and not self.layers:
+        if why_untranslatable(root) and not self.layers:  # a dispatch_hook may still have led to other layers
             raise UnreadableError(why_untranslatable(root))
 
     def write_layers(self) -> None:
-        """Write the Lua function that reads each layer."""
-        used_by_inner = None
-        while (
-            used_by_inner != self.used_by_inner
-        ):  # a layer needs a field of the layer around, whose function must keep the value
-            used_by_inner = set(self.used_by_inner)
-            self.out, self.notes = LuaSource(), []
-            for layer in self.layers:  # the list grows meanwhile
+        """Write the Lua function for each layer."""
+        # An inner layer may turn out to need a value from an outer layer that we have already written without storing
+        # it. So we start over until no more such fields turn up.
+        while True:
+            used_before = set(self.used_by_inner)
+            self.out = LuaSource()
+            self.notes = []
+            for layer in self.layers:  # writing a layer can append to this list
                 self.write_layer(layer)
+            if self.used_by_inner == used_before:
+                return
 
     # --- layers ---
 
     def owns(self, layer: type[Packet]) -> bool:
-        """Return whether this dissector also reads ``layer``: it is in the same module or package as ``root``."""
-        own, other = self.root.__module__, layer.__module__
-        return own == other or (not own.startswith("scapy.") and own.partition(".")[0] == other.partition(".")[0])
+        """Return whether a payload layer belongs in this dissector."""
+        root_module = self.root.__module__
+        if root_module.startswith("scapy."):  # the whole package would pull in unrelated protocols
+            return layer.__module__ == root_module
+        return layer.__module__.partition(".")[0] == root_module.partition(".")[0]
 
-    def target(self, found: Any) -> str:
-        """Return the Lua expression for a layer. ``found``: a layer, a DispatchTable, or a function that creates a packet."""
-        if not isinstance(found, (type, DispatchTable)) or "dispatch_hook" in getattr(found, "__dict__", {}):
-            found = layers_made_by(found)
-        if not isinstance(found, DispatchTable):
-            return self._layer_target(found)
-        cases = ", ".join(f"[{value}] = {self._layer_target(layer)}" for value, layer in found.layers.items())
-        place = f"from = {found.at}, size = {found.size}, min_size = {found.min_size}"
-        lua = f"{{ {place}, otherwise = {self._layer_target(found.otherwise)}, by_bytes = {{ {cases} }} }}"
-        return f"CHOICES[{self.choices.setdefault(lua, len(self.choices) + 1)}]"
+    def target(self, choice: Any) -> str:
+        """Return the Lua expression for a layer, a DispatchTable, or a function that creates a packet."""
+        is_function = not isinstance(choice, (type, DispatchTable))
+        has_dispatch_hook = "dispatch_hook" in getattr(choice, "__dict__", {})  # Scapy ignores an inherited one
+        if is_function or has_dispatch_hook:
+            choice = layers_made_by(choice)
+        if isinstance(choice, DispatchTable):
+            return self._table_target(choice)
+        return self._layer_target(choice)
 
-    def payload_target(self, found: Any) -> str:
-        """Return Lua for the layer of a payload, or ``nil`` to show it as bytes. ``found``: as for ``target``."""
-        if isinstance(found, type) and found in BUILTIN_DISSECTORS and found is not self.root:
-            return f"{{ dissector = {quoted(BUILTIN_DISSECTORS[found])} }}"
-        if isinstance(found, type) and is_bytes(found):
+    def _table_target(self, table: DispatchTable) -> str:
+        """Return the Lua expression for a DispatchTable, and add it to CHOICES unless an equal one is there."""
+        cases = ", ".join(f"[{key}] = {self._layer_target(layer)}" for key, layer in table.layers.items())
+        otherwise = self._layer_target(table.otherwise)
+        location = f"from = {table.at}, size = {table.size}, min_size = {table.min_size}"
+        lua = f"{{ {location}, otherwise = {otherwise}, by_bytes = {{ {cases} }} }}"
+        number = self.choices.setdefault(lua, len(self.choices) + 1)
+        return f"CHOICES[{number}]"
+
+    def payload_target(self, choice: Any) -> str:
+        """Like ``target``, but for a payload, which we can also leave to Wireshark or show as bytes (``nil``)."""
+        if not isinstance(choice, type):
+            return self.target(choice)
+        if choice in BUILTIN_DISSECTORS and choice is not self.root:
+            return f"{{ dissector = {quoted(BUILTIN_DISSECTORS[choice])} }}"
+        if is_bytes(choice):
             return "nil"
-        if isinstance(found, type) and not self.owns(found):
-            self.external[found] = None
+        if not self.owns(choice):
+            self.external[choice] = None
             return "nil"
-        return self.target(found)
+        return self.target(choice)
 
     def _layer_target(self, layer: type[Packet]) -> str:
         """Return the Lua expression for a layer, and queue the layer if it needs a function."""
@@ -154,75 +171,96 @@ class StockDissector:
     def write_layer(self, layer: type[Packet]) -> None:
         """Write the Lua function that reads a layer."""
         used = set(self.used_by_inner)
-        for _ in range(2):  # the first only shows which values of fields the function must store for other fields
-            fields = FieldsWriter(self.names, layer, used, self.used_by_inner, self.target)
-            fields.write_fields(layer.fields_desc)
-            PayloadWriter(fields, self.payload_target).write()
+        self._translate(layer, used)  # a dry run, to find out which values later fields need
+        fields = self._translate(layer, used)
         self.notes += fields.notes
         key = self.names.layer(layer)
         self.out.add("")
         with self.out.block(f"LAYERS.{key}.read = function(r, v)"):
             self.out.add(*fields.out.lines)
 
+    def _translate(self, layer: type[Packet], used: set[str]) -> FieldsWriter:
+        """Return a writer with the Lua for a layer's fields and payload. The fields that it needs are added to ``used``."""
+        fields = FieldsWriter(self.names, layer, used, self.used_by_inner, self.target)
+        fields.write_fields(layer.fields_desc)
+        PayloadWriter(fields, self.payload_target).write()
+        return fields
+
     # --- the file ---
 
     def text(self, written_by: str, ports: Ports) -> str:
-        """Return the text of the dissector for these ``ports``. ``written_by``: the command that writes it."""
-        out, title = LuaSource(), protocol_title(self.root, self.names.abbreviation)
-        add, missing = out.add, self.not_expressed()
-        add("-- SPDX-License-Identifier: GPL-2.0-or-later", "--")
-        add(f"-- {title}: a dissector for Wireshark and tshark, 4.0 and newer.", "--", f"-- Written by {written_by}.")
-        if missing:
-            add("--", "-- Not translated:", *(f"-- * {line}" for line in missing))
+        """Return the whole Lua file. ``written_by`` is the command to credit in its header."""
+        title = protocol_title(self.root, self.names.abbreviation)
+        out = LuaSource()
+        out.add("-- SPDX-License-Identifier: GPL-2.0-or-later", "--")
+        out.add(f"-- {title}: a dissector for Wireshark and tshark, 4.0 and newer.", "--")
+        out.add(f"-- Written by {written_by}.")
+        limitations = self.not_expressed()
+        if limitations:
+            out.add("--", "-- Not translated:")
+            out.add(*(f"-- * {line}" for line in limitations))
+
         out.section("Names and fields")
-        add(f"local PROTOCOL = Proto({quoted(self.names.abbreviation)}, {quoted(title)})")
-        self._tables(out, ports)
+        out.add(f"local PROTOCOL = Proto({quoted(self.names.abbreviation)}, {quoted(title)})")
+        self._declare_fields(out)
+        self._declare_experts(out)
+        out.add(f'local PORTS = {{ ["udp.port"] = {literal(ports.udp)}, ["tcp.port"] = {literal(ports.tcp)} }}')
+        self._declare_layers(out)
+
         out.section("Reading (hand-written)")
-        add(*_hand_written("reading"))
+        out.add(*_hand_written("reading"))
         out.section("Layers")
-        add(*self.out.lines[1:])
+        out.add(*self.out.lines[1:])  # the first line is blank
         out.section("A whole message (hand-written)")
-        add(f"local NAME, FIRST = {quoted(layer_name(self.root))}, {self.start}", *_hand_written("message"))
+        out.add(f"local NAME, FIRST = {quoted(layer_name(self.root))}, {self.start}")
+        out.add(*_hand_written("message"))
         return "\n".join(out.lines) + "\n"
 
     def not_expressed(self) -> list[str]:
-        """Return lines of text that say what the dissector does not show as Scapy does."""
-        lines = [
-            f"{note.layer.__name__}.{note.field or 'payload'} {note.reason}"
-            + ("; the rest of the layer is shown as bytes" if note.ends else "")
-            for note in self.notes
-        ]
-        lines += [
-            f"{layer.__name__} {why_untranslatable(layer)}; it is shown as bytes" for layer in self.untranslatable
-        ]
+        """Return one line for each thing that the dissector doesn't show the way Scapy does."""
+        lines = [_describe(note) for note in self.notes]
+        for layer in self.untranslatable:
+            lines.append(f"{layer.__name__} {why_untranslatable(layer)}; it is shown as bytes")
         if self.external:
             names = sorted({layer.__name__ for layer in self.external})
-            more = f" and {len(names) - MAX_LISTED_LAYERS} more" if len(names) > MAX_LISTED_LAYERS else ""
-            lines.append(f"layers from other modules are shown as bytes: {', '.join(names[:MAX_LISTED_LAYERS])}{more}")
+            listed = ", ".join(names[:MAX_LISTED_LAYERS])
+            if len(names) > MAX_LISTED_LAYERS:
+                listed += f" and {len(names) - MAX_LISTED_LAYERS} more"
+            lines.append(f"layers from other modules are shown as bytes: {listed}")
         return lines
 
-    def _tables(self, out: LuaSource, ports: Ports) -> None:
-        """Write to ``out`` the Lua tables of fields, names of values, ports, layers, and choices between layers."""
-        names, add = self.names, out.add
+    def _declare_fields(self, out: LuaSource) -> None:
         for key, label in OWN_FIELDS.items():
-            names.fields[key] = names.declaration(key, label, "bytes")
-        for title, table in (("NAMES", names.values), ("F", names.fields)):
-            with out.block(f"local {title} = {{", "}"):
-                add(*(f"{key} = {value}," for key, value in table.items()))
-        add("PROTOCOL.fields = F")
+            self.names.fields[key] = self.names.declaration(key, label, "bytes")
+        with out.block("local NAMES = {", "}"):
+            out.add(*(f"{key} = {table}," for key, table in self.names.values.items()))
+        with out.block("local F = {", "}"):
+            out.add(*(f"{key} = {declaration}," for key, declaration in self.names.fields.items()))
+        out.add("PROTOCOL.fields = F")
+
+    def _declare_experts(self, out: LuaSource) -> None:
         for name, (text, group, severity) in FINDINGS.items():
-            code = quoted(f"{names.abbreviation}.{name.lower()}")
-            kind = f"expert.group.{group}, expert.severity.{severity}"
-            add(f"local {name} = ProtoExpert.new({code}, {quoted(text)}, {kind})")
-        add(f"PROTOCOL.experts = {{ {', '.join(FINDINGS)} }}")
-        add(f'local PORTS = {{ ["udp.port"] = {literal(ports.udp)}, ["tcp.port"] = {literal(ports.tcp)} }}')
+            filter_name = quoted(f"{self.names.abbreviation}.{name.lower()}")
+            category = f"expert.group.{group}, expert.severity.{severity}"
+            out.add(f"local {name} = ProtoExpert.new({filter_name}, {quoted(text)}, {category})")
+        out.add(f"PROTOCOL.experts = {{ {', '.join(FINDINGS)} }}")
+
+    def _declare_layers(self, out: LuaSource) -> None:
         with out.block("local LAYERS = {", "}"):
             for layer in self.layers:
-                key = names.layer(layer)
-                add(f"{key} = {{ name = {quoted(layer_name(layer))}, field = F.{key} }},")
-        add("local BYTES = {}")
+                key = self.names.layer(layer)
+                out.add(f"{key} = {{ name = {quoted(layer_name(layer))}, field = F.{key} }},")
+        out.add("local BYTES = {}")
         with out.block("local CHOICES = {", "}"):
-            add(*(f"{choice}," for choice in self.choices))
+            out.add(*(f"{choice}," for choice in self.choices))
+
+
+def _describe(note: Note) -> str:
+    field = note.field or "payload"
+    line = f"{note.layer.__name__}.{field} {note.reason}"
+    if note.ends:
+        line += "; the rest of the layer is shown as bytes"
+    return line
 
 
 def _hand_written(name: str) -> list[str]:
@@ -242,6 +280,8 @@ def why_untranslatable(layer: type[Packet]) -> str | None:
 
 
 def default_name(layer: type[Packet]) -> str:
-    """Return the first word of every filter, made from the name of the layer."""
-    # Wireshark has its own dissectors for most of Scapy's layers
-    return f"scapy_{plain(layer.__name__)}" if layer.__module__.startswith("scapy.") else plain(layer.__name__)
+    """Return the default prefix for a layer's filter names."""
+    name = plain(layer.__name__)
+    if layer.__module__.startswith("scapy."):
+        return f"scapy_{name}"  # Wireshark already uses the plain names of most of Scapy's layers
+    return name

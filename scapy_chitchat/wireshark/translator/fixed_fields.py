@@ -88,14 +88,19 @@ def m2i_of(field: BareField) -> object:
     return getattr(type(field), "m2i", None)
 
 
-def integer_shape(size: int, little_endian: bool, *, signed: bool = False) -> Shape:
-    """Return how Wireshark shows a whole number of ``size`` bytes."""
-    bits = next((bits for bits in (8, 16, 24, 32, 64) if size * 8 <= bits), 0)
-    if not bits:
+def integer_shape(size: int, *, little_endian: bool, signed: bool = False) -> Shape:
+    """Return the shape of an integer of ``size`` bytes."""
+    if size > 8:
         return Shape("bytes", size, note="is shown as bytes: it is wider than 64 bits")
+    width = min(width for width in (8, 16, 24, 32, 64) if width >= size * 8)  # Wireshark's integer types
+    form = f"int{width}" if signed else f"uint{width}"
     little_endian = little_endian and size > 1
-    value = f"{'signed' if signed else 'unsigned'}{'_le' if little_endian else ''}" if size <= MAX_EXACT_BYTES else ""
-    return Shape(f"{'int' if signed else 'uint'}{bits}", size, little_endian, value)
+    if size > MAX_EXACT_BYTES:
+        return Shape(form, size, little_endian)
+    function = "signed" if signed else "unsigned"
+    if little_endian:
+        function += "_le"
+    return Shape(form, size, little_endian, value=function)
 
 
 def _struct_shape(field: BareField) -> Shape:
@@ -117,20 +122,21 @@ def _struct_shape(field: BareField) -> Shape:
     if count not in ("", "1"):
         raise UnreadableError(f"is unpacked as {field.fmt}")
     if code in "bhilqBHILQ":
-        return integer_shape(size, little_endian, signed=code.islower())
+        return integer_shape(size, little_endian=little_endian, signed=code.islower())
     if code in "fd":
         return Shape("float" if code == "f" else "double", size, little_endian)
     return Shape("bytes", size, note=f"is shown as bytes: the struct format {code!r} is not supported")
 
 
 def _bytes_shape(field: BareField, size: int) -> Shape:
-    """Return how Wireshark shows an address or a UUID; as bytes if the field is neither."""
+    """Return the shape of a field that ``struct`` reads as a string: a UUID, an address, or just bytes."""
     if m2i_of(field) is UUIDField.m2i:
         order = field.uuid_fmt  # type: ignore[attr-defined]  # a UUIDField has it
         if order == UUIDField.FORMAT_REV:
             return Shape("bytes", size, note="is shown as bytes: it is a UUID in reverse byte order")
-        return Shape("guid", size, order == UUIDField.FORMAT_LE)
-    return Shape(_ADDRESSES.get((m2i_of(field), size), "bytes"), size)
+        return Shape("guid", size, little_endian=order == UUIDField.FORMAT_LE)
+    form = _ADDRESSES.get((m2i_of(field), size), "bytes")
+    return Shape(form, size)
 
 
 _ADDRESSES: Mapping[tuple[object, int], str] = {
@@ -153,21 +159,22 @@ def shape_of(field: BareField) -> Shape:
     if read is Field.getfield:
         shape = _struct_shape(field)
     elif read is NBytesField.getfield:
-        shape = integer_shape(field.sz, False)
+        shape = integer_shape(field.sz, little_endian=False)
     elif read is ThreeBytesField.getfield:
-        shape = integer_shape(3, False)
+        shape = integer_shape(3, little_endian=False)
     elif name_of(read) == "LEThreeBytesField.getfield" and getattr(read, "__module__", "").startswith("scapy."):
-        shape = integer_shape(3, True)
+        shape = integer_shape(3, little_endian=True)
     else:
         raise UnreadableError(f"is read by {name_of(read)}, which the generator does not support")
     return _apply_conversion(field, shape)
 
 
-def shape_of_bits(field: BareField, part: Bits) -> Shape:
-    """Return how Wireshark shows a field of bits. ``part``: the place of the field in its bytes."""
-    if part.size > 8 or (not part.is_whole() and part.size > MAX_EXACT_BYTES):
-        return Shape("bytes", part.size, note="is shown as the bytes that contain it: the number is too large")
-    return _apply_conversion(field, integer_shape(part.size, part.little_endian))
+def shape_of_bits(field: BareField, bits: Bits) -> Shape:
+    """Return how Wireshark shows a bit field that is located at ``bits``."""
+    max_size = 8 if bits.is_whole() else MAX_EXACT_BYTES  # Lua must be able to represent the mask
+    if bits.size > max_size:
+        return Shape("bytes", bits.size, note="is shown as the bytes that contain it: the number is too large")
+    return _apply_conversion(field, integer_shape(bits.size, little_endian=bits.little_endian))
 
 
 def _apply_conversion(field: BareField, shape: Shape) -> Shape:
@@ -189,16 +196,17 @@ def _apply_conversion(field: BareField, shape: Shape) -> Shape:
     return replace(shape, base="base.HEX" if in_hexadecimal else "base.DEC")
 
 
-def value_names(field: BareField, bits: int) -> dict[int, str]:
-    """Return the names of a field's values from its dict ``i2s``; {} without one, or for more than 32 ``bits``."""
-    names: Any = getattr(field, "i2s", None)
-    if not isinstance(names, Mapping) or bits > 32:
+def value_names(field: BareField, width: int) -> dict[int, str]:
+    """Return the names of an enum field's values. Other fields have none, nor do those of more than 32 bits."""
+    i2s: Any = getattr(field, "i2s", None)
+    if not isinstance(i2s, Mapping) or width > 32:
         return {}
-    return {
-        int(value): str(name)[:MAX_NAME_LENGTH]
-        for value, name in list(names.items())[:MAX_NAMES]
-        if isinstance(value, int) and 0 <= value < 2**bits and isinstance(name, (str, int))
-    }
+    names = {}
+    for value, name in list(i2s.items())[:MAX_NAMES]:
+        fits_field = isinstance(value, int) and 0 <= value < 2**width
+        if fits_field and isinstance(name, (str, int)):
+            names[int(value)] = str(name)[:MAX_NAME_LENGTH]
+    return names
 
 
 def name_of(function: object) -> str:
@@ -224,32 +232,45 @@ class Bits:
         """Return whether the field takes up all bits of its bytes."""
         return self.width == self.size * 8
 
+    def mask(self) -> int:
+        """Return the mask that selects the field from its bytes."""
+        return ((1 << self.width) - 1) << self.shift
+
 
 def locate_bit_fields(fields: Sequence[_BitField[int]]) -> tuple[int, list[Bits]]:
-    """Return how many bytes the first fields of bits fill together, and the place of each of these fields.
+    """Locate the leading bit fields, up to the first byte boundary. Return their total size in bytes, and their Bits.
 
-    Raises UnreadableError if the fields never fill whole bytes. Places are counted in the message as received: Scapy
-    reverses the bytes of little-endian fields when it reads them.
+    Scapy reads bit fields from the highest bit down. For a little-endian group, it first reverses ``tot_size`` bytes.
+    We replay that on byte offsets instead of bytes, to see where each field ends up. Take a little-endian group of two
+    bytes, with fields of 4 and 12 bits. The offsets are reversed to [1, 0], so the first field is the top of byte 1, and
+    the second is the low 12 bits of both bytes.
+
+    Raises UnreadableError if a field's bytes aren't adjacent, or if the fields never reach a byte boundary.
     """
-    ahead: list[int] = []  # the positions of bytes that Scapy has reversed, or read in part
-    fetched = bit = 0
-    parts: list[Bits] = []
+    pending: list[int] = []  # the offsets of the bytes that are fetched but not used up, in Scapy's reading order
+    fetched = 0
+    bits_used = 0  # of the first pending byte
+    locations: list[Bits] = []
     for field in fields:
-        turned = field.tot_size if bit == 0 and field.rev and field.tot_size > 1 else 0
-        size = (field.size + bit - 1) // 8 + 1
-        missing = max(turned, size) - len(ahead)
-        ahead += range(fetched, fetched + missing)
-        fetched += max(missing, 0)
-        ahead[:turned] = reversed(ahead[:turned])
-        places = ahead[:size]
-        first, last = min(places), max(places)
-        if field.size < 1 or places not in (list(range(first, last + 1)), list(range(last, first - 1, -1))):
+        starts_reversed_group = bits_used == 0 and field.rev and field.tot_size > 1
+        reversed_size = field.tot_size if starts_reversed_group else 0
+        size = (bits_used + field.size + 7) // 8
+        while len(pending) < max(size, reversed_size):
+            pending.append(fetched)
+            fetched += 1
+        pending[:reversed_size] = reversed(pending[:reversed_size])
+
+        offsets = pending[:size]
+        first = min(offsets)
+        adjacent = list(range(first, first + size))
+        if field.size < 1 or offsets not in (adjacent, adjacent[::-1]):
             raise UnreadableError("is spread over bytes that are not adjacent")
-        shift = size * 8 - field.size - bit
-        parts.append(Bits(first, size, places[0] > places[-1], shift, field.size))
-        bit += field.size
-        del ahead[: bit // 8]
-        bit %= 8
-        if not (bit or ahead):
-            return fetched, parts
+        shift = size * 8 - bits_used - field.size
+        little_endian = offsets[0] > offsets[-1]
+        locations.append(Bits(first, size, little_endian, shift, field.size))
+
+        bytes_used, bits_used = divmod(bits_used + field.size, 8)
+        del pending[:bytes_used]
+        if bits_used == 0 and not pending:
+            return fetched, locations
     raise UnreadableError("is in a group of bit fields that does not end on a byte boundary")

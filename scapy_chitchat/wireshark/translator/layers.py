@@ -16,6 +16,7 @@ import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from itertools import takewhile
 from typing import Any
 
 from scapy.fields import (
@@ -100,39 +101,54 @@ class FieldsWriter:
     # --- tracing the layer's functions ---
 
     def _stand_in_for(self, trace: Trace, name: str, or_default: bool) -> Any:
-        """Return a stand-in for the value of the field ``name``, with which a function of the layer can compute.
-
-        ``trace``: decides the function's conditions. ``or_default``: use the default of an absent field, not None.
-        """
+        """Return what a traced function gets for ``pkt.<name>``, or for ``pkt.getfieldval(name)`` if ``or_default``."""
         known = self.known.get(name)
         if known is None and name in ENCLOSING_VALUES:
-            needed = f"require_value(r, {ENCLOSING_VALUES[name]}, {quoted(name)})"
-            if caller_uses_is() and self.out.lines[-1:] != ["  " * self.out.depth + needed]:
-                self.out.add(needed)  # the function was told that there is a packet around
-            return EnclosingPacket(ENCLOSING_VALUES[name], trace, self.used_by_inner)
-        default = next((field.default for field in self.layer.fields_desc if field.name == name), None)
+            return self._enclosing_packet(trace, name)
+        default = self._integer_default(name)
         if known is None:
-            if isinstance(default, int):
-                self._defaults_used.add(name)
-                return int(default)
-            raise UnreadableError(f"depends on {name}, which has not been read yet")
+            if default is None:
+                raise UnreadableError(f"depends on {name}, which has not been read yet")
+            self._defaults_used.add(name)
+            return default
         if known.reason:
             raise UnreadableError(f"depends on {name}, which {known.reason}")
         if known.is_optional and caller_uses_is():
             raise UnreadableError(f"checks whether {name} is present")
+
         self.used.add(name)
-        if known.is_optional and or_default and isinstance(default, int):
-            return Number(f"({known.lua} or {int(default)})", trace, known.flags)
-        if known.is_optional:
-            return Number(f"require_value(r, {known.lua}, {quoted(name)})", trace, known.flags, known.lua)
-        return Number(known.lua, trace, known.flags)
+        if not known.is_optional:
+            return Number(known.lua, trace, known.flags)
+        if or_default and default is not None:
+            return Number(f"({known.lua} or {default})", trace, known.flags)
+        return Number(f"require_value(r, {known.lua}, {quoted(name)})", trace, known.flags, variable=known.lua)
 
-    def result_of(self, function: Callable[..., Any], *more: object) -> Outcome:
-        """Translate a function of the layer, such as a ``length_from``, by calling it with a stand-in for a packet.
+    def _integer_default(self, name: str) -> int | None:
+        """Return a field's default value, or None if that isn't an integer."""
+        for field in self.layer.fields_desc:
+            if field.name == name:
+                return int(field.default) if isinstance(field.default, int) else None
+        return None
 
-        Return its result, with Lua for what depends on the message. ``more``: arguments after the packet.
-        """
-        return outcomes(lambda trace: function(RecordedPacket(self.layer, partial(self._stand_in_for, trace)), *more))
+    def _enclosing_packet(self, trace: Trace, name: str) -> EnclosingPacket:
+        """Return the stand-in for ``pkt.underlayer`` or ``pkt.parent``."""
+        values = ENCLOSING_VALUES[name]
+        if caller_uses_is():
+            # We only see the path on which `pkt.parent is None` is false, so the Lua has to give up on the other one.
+            guard = f"require_value(r, {values}, {quoted(name)})"
+            is_guarded_already = self.out.lines[-1:] == ["  " * self.out.depth + guard]
+            if not is_guarded_already:
+                self.out.add(guard)
+        return EnclosingPacket(values, trace, self.used_by_inner)
+
+    def result_of(self, function: Callable[..., Any], *arguments: object) -> Outcome:
+        """Trace ``function(pkt, *arguments)`` for a packet that has the fields that were written so far."""
+
+        def call(trace: Trace) -> Outcome:
+            packet = RecordedPacket(self.layer, partial(self._stand_in_for, trace))
+            return function(packet, *arguments)
+
+        return outcomes(call)
 
     def condition(self, field: AnyField) -> str:
         """Return the Lua condition under which a ConditionalField is in the message."""
@@ -142,8 +158,10 @@ class FieldsWriter:
         return as_condition(self.result_of(exists))
 
     def variable(self, name: str) -> str:
-        """Return the name of the Lua variable for the value of the field ``name``."""
-        return f"v.{name}" if re.fullmatch(r"[A-Za-z_]\w*", name) and name not in RESERVED else f"v[{quoted(name)}]"
+        """Return the Lua variable that stores a field's value."""
+        if re.fullmatch(r"[A-Za-z_]\w*", name) and name not in RESERVED:
+            return f"v.{name}"
+        return f"v[{quoted(name)}]"
 
     def note(self, field: str, reason: str, *, ends: bool = False) -> None:
         """Add a Note, unless the same one is there already."""
@@ -154,51 +172,47 @@ class FieldsWriter:
     # --- writing fields ---
 
     def write_fields(self, fields: Sequence[AnyField]) -> None:
-        """Write the Lua that reads consecutive fields. After an untranslatable one, the rest is shown as bytes."""
-        rest = list(fields)
-        while rest:
-            field = rest[0]
-            before = len(self.out.lines), self.out.depth
+        """Write the Lua for consecutive fields. From the first untranslatable one on, the layer is shown as bytes."""
+        remaining = list(fields)
+        while remaining:
+            line_count, depth = len(self.out.lines), self.out.depth
             try:
-                count = self._write_next(rest)
+                count = self._write_next(remaining)
             except UnreadableError as error:
-                self.out.forget(*before)
-                self.note(field.name, str(error), ends=True)
-                self.out.add(f"unread(r, {quoted(field.name)})")
-                self.known[field.name] = FieldValue(reason="is not decoded")
+                self.out.forget(line_count, depth)
+                self._give_up_at(remaining[0].name, str(error))
                 return
-            ends = any(map(_may_end, rest[:count]))
-            del rest[:count]
-            if ends and rest:
+            written, remaining = remaining[:count], remaining[count:]
+            if remaining and any(_may_end(field) for field in written):
                 self.out.add("if r.at >= r.stop then", "  return", "end")
+
+    def _give_up_at(self, name: str, reason: str) -> None:
+        """Write Lua that shows everything from the field ``name`` on as bytes."""
+        self.note(name, reason, ends=True)
+        self.out.add(f"unread(r, {quoted(name)})")
+        self.known[name] = FieldValue(reason="is not decoded")
 
     def _write_next(self, fields: Sequence[Any]) -> int:
         """Write the Lua for the first field, or for the group that it starts. Return the number of fields written."""
         field = unwrapped(fields[0])
         if isinstance(field, ConditionalField):
             return self._write_conditional(fields)
-        if getfield_of(field) is _BitField.getfield:
+        if _is_bit_field(field):
             return self._write_bits(fields)
         self.write_field(field)
         return 1
 
     def _write_conditional(self, fields: Sequence[AnyField]) -> int:
-        """Write the Lua that reads the first fields, which exist under the same condition. Return their number."""
+        """Write one ``if`` for the leading fields that have the same condition. Return the number of those fields."""
         condition = self.condition(fields[0])
         group = [unwrapped(fields[0])]
         for field in map(unwrapped, fields[1:]):
-            if not isinstance(field, ConditionalField) or _may_end(group[-1]):
-                break
-            self._defaults_used.clear()
-            try:
-                is_same = self.condition(field) == condition
-            except UnreadableError:
-                is_same = False
-            if not is_same or self._defaults_used & {other.name for other in group}:
+            if not self._can_join(group, field, condition):
                 break
             group.append(field)
         if condition == "false":
             return len(group)
+
         with self.out.block(f"if {condition} then"):
             self.write_fields([field.fld for field in group])
         for field in group:
@@ -207,85 +221,130 @@ class FieldsWriter:
                 self.known[field.name] = replace(known, is_optional=True)
         return len(group)
 
+    def _can_join(self, group: Sequence[AnyField], field: AnyField, condition: str) -> bool:
+        """Return whether ``field`` can go in the same ``if`` as a group of fields that have this ``condition``."""
+        if not isinstance(field, ConditionalField) or _may_end(group[-1]):
+            return False
+        self._defaults_used.clear()
+        try:
+            if self.condition(field) != condition:
+                return False
+        except UnreadableError:
+            return False
+        # The group hasn't been written yet, so tracing saw its defaults. If it used one, the match is a coincidence.
+        return self._defaults_used.isdisjoint(member.name for member in group)
+
     def _write_bits(self, fields: Sequence[AnyField]) -> int:
-        """Write the Lua that reads the first fields of bits, which fill whole bytes together. Return their number."""
-        group = []
-        for field in map(unwrapped, fields):
-            if isinstance(field, ConditionalField) or getfield_of(field) is not _BitField.getfield:
-                break
-            group.append(field)
-        size, parts = locate_bit_fields(group)
+        """Write the Lua for the leading bit fields, up to a byte boundary. Return the number of those fields."""
+        bit_fields = list(takewhile(_is_bit_field, map(unwrapped, fields)))
+        size, locations = locate_bit_fields(bit_fields)
         self.out.add(f"require_bytes(r, {size})")
-        for field, part in zip(group, parts, strict=False):
-            shape = shape_of_bits(field, part)
-            options = self._display_options(field, shape, part.width)
-            if shape.base and not part.is_whole():
-                options = [shape.base, *(options[1:] or ["nil"]), hex((2**part.width - 1) << part.shift)]
-            key = self.names.field(self.layer, field.name, shape.form, *options)
-            add = "add_le" if shape.little_endian else "add"
-            span = f"r.tvb(r.at + {part.at}, {part.size})"
-            leaf, flags = f"{add}(r.tree, F.{key}, {span})", self._declare_flags(field, key, part)
-            self.out.add(f"show_flags({leaf}, {add}, {span}, {{ {', '.join(flags)} }})" if flags else leaf)
-            value = f"part({shape.value}(r, r.at + {part.at}, {part.size}), {part.shift}, {part.width})"
-            self._register_value(field, shape, value)
+        for field, bits in zip(bit_fields, locations, strict=False):  # any further fields start the next group
+            self._write_bit_field(field, bits)
         self.out.add(f"r.at = r.at + {size}")
-        return len(parts)
+        return len(locations)
 
-    def _declare_flags(self, field: BareField, key: str, part: Bits) -> list[str]:
-        """Declare a field for each named bit of a FlagsField, the highest first, and return Lua for each.
+    def _write_bit_field(self, field: BareField, bits: Bits) -> None:
+        """Write the Lua that shows one bit field, without advancing the reader."""
+        shape = shape_of_bits(field, bits)
+        options = self._display_options(field, shape, bits.width)
+        if shape.base and not bits.is_whole():
+            if len(options) == 1:
+                options.append("nil")  # the mask is the third argument, after the base and the value names
+            options.append(hex(bits.mask()))
+        key = self.names.field(self.layer, field.name, shape.form, *options)
 
-        ``key``: the name of the whole field in the table F. Lua in Wireshark 4.0 has masks of at most four bytes.
-        """
-        if not isinstance(field, FlagsField) or part.size > 4:
+        add = "add_le" if shape.little_endian else "add"
+        byte_range = f"r.tvb(r.at + {bits.at}, {bits.size})"
+        statement = f"{add}(r.tree, F.{key}, {byte_range})"
+        flags = ", ".join(self._declare_flags(field, key, bits))
+        if flags:
+            statement = f"show_flags({statement}, {add}, {byte_range}, {{ {flags} }})"
+        self.out.add(statement)
+
+        variable = self._register_value(field, shape)
+        if variable:
+            number = f"{shape.value}(r, r.at + {bits.at}, {bits.size})"
+            self.out.add(f"{variable} = part({number}, {bits.shift}, {bits.width})")
+
+    def _declare_flags(self, field: BareField, key: str, bits: Bits) -> list[str]:
+        """Declare a subfield of ``F.<key>`` for each named bit of a FlagsField. Return their Lua, highest bit first."""
+        if not isinstance(field, FlagsField):
             return []
-        named = [(bit, str(name)) for bit, name in enumerate(field.names) if name and bit < part.width]
-        return [f"F.{self.names.flag(key, name, part.size * 8, part.shift + bit)}" for bit, name in reversed(named)]
+        if bits.size > 4:
+            return []  # in Wireshark 4.0, Lua masks only have 32 bits
+        flags = []
+        for bit, name in reversed(list(enumerate(field.names))):
+            if name and bit < bits.width:
+                flag_key = self.names.flag(key, str(name), bits.size * 8, bits.shift + bit)
+                flags.append(f"F.{flag_key}")
+        return flags
 
-    def _display_options(self, field: BareField, shape: Shape, bits: int) -> list[str]:
-        """Return Lua for a field's base, such as ``base.DEC``, and for its table of value names. Either can be missing.
+    def _display_options(self, field: BareField, shape: Shape, width: int) -> list[str]:
+        """Return the optional ProtoField arguments: an integer's base, followed by its value names if it has any.
 
-        ``shape``: how Wireshark shows the field. ``bits``: the size of the field.
+        This also records the shape's note, and declares the table of value names.
         """
         if shape.note:
             self.note(field.name, shape.note)
-        value_texts = value_names(field, bits) if shape.base else {}
         key = f"{self.names.layer(self.layer)}_{plain(field.name)}"
-        options = (shape.base, self.names.value_table(key, value_texts) if value_texts else "")
-        return [option for option in options if option]
+        if not shape.base:
+            return []
+        names = value_names(field, width)
+        if not names:
+            return [shape.base]
+        return [shape.base, self.names.value_table(key, names)]
 
-    def _register_value(self, field: BareField, shape: Shape, value: str) -> bool:
-        """Write Lua that stores the value of a field, if functions of the layer need it. Return whether it is stored.
-
-        ``value``: Lua for the value. ``shape``: says whether it is a number. Only numbers are stored.
-        """
-        if not shape.value or type(field).i2h not in (Field.i2h, FlagsField.i2h):
+    def _register_value(self, field: BareField, shape: Shape) -> str | None:
+        """Add a field to ``known``. Return the Lua variable to store its value in, or None if nothing needs it."""
+        # Functions see a value after i2h, which we can't translate if the field overrides it.
+        has_plain_value = type(field).i2h in (Field.i2h, FlagsField.i2h)
+        if not shape.value or not has_plain_value:
             self.known[field.name] = FieldValue(reason=shape.note or "cannot be used as a number")
-            return False
+            return None
         variable = self.variable(field.name)
-        self.known[field.name] = FieldValue(variable, getattr(field, "names", None))
-        if field.name in self.used:
-            self.out.add(f"{variable} = {value}")
-        return field.name in self.used
+        self.known[field.name] = FieldValue(variable, flags=getattr(field, "names", None))
+        return variable if field.name in self.used else None
 
     def write_field(self, field: BareField) -> None:
-        """Write the Lua that reads a field of whole bytes. Raises UnreadableError if it cannot be translated."""
-        write = writer_for(field)
-        if write is not None:
-            write(self, field)
+        """Write the Lua for a field that consists of whole bytes. Raises UnreadableError if it can't be translated."""
+        write_variable_field = writer_for(field)
+        if write_variable_field is not None:
+            write_variable_field(self, field)
             return
         shape = shape_of(field)
         if shape.converted:
-            key = self.names.field(self.layer, field.name, shape.form)
-            self.known[field.name] = FieldValue(reason="is not an integer")
-            function, *arguments = shape.converted
-            self.out.add(f"{function}({', '.join(['r', f'F.{key}', str(shape.size), *arguments])})")
-            return
-        key = self.names.field(self.layer, field.name, shape.form, *self._display_options(field, shape, shape.size * 8))
-        read = f"{'fixed_le' if shape.little_endian else 'fixed'}(r, F.{key}, {shape.size})"
-        if not self._register_value(field, shape, f"{shape.value}(r, {read}, {shape.size})"):
+            self._write_converted(field, shape)
+        else:
+            self._write_fixed(field, shape)
+
+    def _write_converted(self, field: BareField, shape: Shape) -> None:
+        """Write the Lua for a fixed-size field whose value has to be computed from its bytes."""
+        key = self.names.field(self.layer, field.name, shape.form)
+        self.known[field.name] = FieldValue(reason="is not an integer")
+        function, *extra_arguments = shape.converted
+        arguments = ", ".join(["r", f"F.{key}", str(shape.size), *extra_arguments])
+        self.out.add(f"{function}({arguments})")
+
+    def _write_fixed(self, field: BareField, shape: Shape) -> None:
+        """Write the Lua for a fixed-size field that Wireshark can decode by itself."""
+        options = self._display_options(field, shape, shape.size * 8)
+        key = self.names.field(self.layer, field.name, shape.form, *options)
+        function = "fixed_le" if shape.little_endian else "fixed"
+        read = f"{function}(r, F.{key}, {shape.size})"  # shows the field, and returns its offset
+        variable = self._register_value(field, shape)
+        if variable:
+            self.out.add(f"{variable} = {shape.value}(r, {read}, {shape.size})")
+        else:
             self.out.add(read)
+
+
+def _is_bit_field(field: AnyField) -> bool:
+    return not isinstance(field, ConditionalField) and getfield_of(field) is _BitField.getfield
 
 
 def _may_end(field: Any) -> bool:
     """Return whether Scapy accepts a message that ends after this field."""
-    return isinstance(field.fld if isinstance(field, ConditionalField) else field, MayEnd)
+    if isinstance(field, ConditionalField):
+        field = field.fld
+    return isinstance(field, MayEnd)

@@ -3,8 +3,8 @@
 -- Reads a whole message, and registers the dissector with Wireshark.
 
 -- Reads the outermost layer straight into the protocol's own subtree.
-local function read_first(r, of)
-  local layer = layer_at(r, of)
+local function read_first(r, target)
+  local layer = layer_at(r, target)
   if layer.read then
     layer.read(r, r.values)
   else

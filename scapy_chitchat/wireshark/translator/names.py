@@ -40,44 +40,57 @@ class DissectorNames:
         self._layers: dict[type[Packet], str] = {}
 
     def layer(self, layer: type[Packet]) -> str:
-        """Return the name of a layer in the dissector. It ends with a number if another layer already has the name."""
-        if layer not in self._layers:
-            name = plain(layer.__name__)
-            numbered = (f"{name}_{number}" for number in count(2))
-            unique = next(candidate for candidate in chain([name], numbered) if candidate not in self._layers.values())
-            self._layers[layer] = unique
-            self.fields[unique] = self.declaration(unique, layer_name(layer), "none")
-        return self._layers[layer]
+        """Return a layer's key in the Lua tables, declaring it on first use. Duplicate names get a number."""
+        if layer in self._layers:
+            return self._layers[layer]
+        name = plain(layer.__name__)
+        key = name
+        number = 1
+        while key in self._layers.values():
+            number += 1
+            key = f"{name}_{number}"
+        self._layers[layer] = key
+        self.fields[key] = self.declaration(key, layer_name(layer), "none")
+        return key
 
     def field(self, layer: type[Packet], name: str, kind: str, *options: str) -> str:
-        """Declare a field of a layer, and return its name in the Lua table F.
+        """Declare a field as ``ProtoField.<kind>(…, *options)``, and return its key in the Lua table F.
 
-        ``kind`` and ``options``: its type as Wireshark's Lua calls it, and Lua for further arguments. The name gets a
-        suffix if another field of the layer has the same name, but another type or other options.
+        A layer can have several fields with the same name, such as the alternatives of a MultipleTypeField. If their
+        declarations differ, the later ones get a suffix: first their kind, and then a number.
         """
-        key, prefix = self.layer(layer), "" if layer is self.root else f"{self.layer(layer)}."
-        plain_name = plain(name)
-        for suffix in chain(("", f"_{kind}"), (f"_{number}" for number in count(2))):
-            declaration = self.declaration(f"{prefix}{plain_name}{suffix}", name, kind, *options)
-            if self.fields.setdefault(f"{key}_{plain_name}{suffix}", declaration) == declaration:
+        layer_key = self.layer(layer)
+        filter_prefix = "" if layer is self.root else f"{layer_key}."
+        numbers = (f"_{number}" for number in count(2))
+        for suffix in chain(["", f"_{kind}"], numbers):
+            unique_name = plain(name) + suffix
+            key = f"{layer_key}_{unique_name}"
+            declaration = self.declaration(filter_prefix + unique_name, name, kind, *options)
+            existing = self.fields.setdefault(key, declaration)
+            if existing == declaration:
                 break
-        return f"{key}_{plain_name}{suffix}"
+        return key
 
-    def flag(self, key: str, name: str, bits: int, bit: int) -> str:
-        """Declare the flag ``name``, which is one ``bit`` of the ``bits`` around the field ``key``. Return its key."""
-        whole = self.fields[key].split('"')[1].removeprefix(f"{self.abbreviation}.")
-        self.fields[f"{key}__{bit}"] = self.declaration(
-            f"{whole}.{plain(name)}", name, "bool", str(bits), "nil", hex(1 << bit)
-        )
-        return f"{key}__{bit}"
+    def flag(self, parent_key: str, name: str, width: int, bit: int) -> str:
+        """Declare a flag under the field ``parent_key``, as one ``bit`` of ``width`` bits. Return the flag's key."""
+        parent_filter = self.fields[parent_key].split('"')[1]  # the first string in its declaration
+        parent_name = parent_filter.removeprefix(f"{self.abbreviation}.")
+        key = f"{parent_key}__{bit}"
+        mask = hex(1 << bit)
+        self.fields[key] = self.declaration(f"{parent_name}.{plain(name)}", name, "bool", str(width), "nil", mask)
+        return key
 
     def declaration(self, name: str, label: str, kind: str, *options: str) -> str:
-        """Return the Lua expression that declares a field. ``name``: its name in filters, without the first word."""
-        return f"ProtoField.{kind}({', '.join([quoted(f'{self.abbreviation}.{name}'), quoted(label), *options])})"
+        """Return the Lua expression that declares a field. ``name`` is its filter name, without the prefix."""
+        filter_name = f"{self.abbreviation}.{name}"
+        arguments = ", ".join([quoted(filter_name), quoted(label), *options])
+        return f"ProtoField.{kind}({arguments})"
 
     def value_table(self, key: str, values: Mapping[int, str]) -> str:
-        """Return Lua for the names of a field's values. If the table NAMES lacks them, add them as ``key``."""
+        """Return the Lua expression for a table of value names. It is declared as ``key`` unless an equal one exists."""
         table = literal(values)
-        name = next((name for name, known in self.values.items() if known == table), key)
-        self.values[name] = table
-        return f"NAMES.{name}"
+        for existing_key, existing_table in self.values.items():
+            if existing_table == table:
+                return f"NAMES.{existing_key}"
+        self.values[key] = table
+        return f"NAMES.{key}"

@@ -63,37 +63,50 @@ class PayloadWriter:
                 write(branch)
 
     def _write_split(self, split: Outcome) -> None:
-        """Write the Lua that reads the payload. ``split``: payload and padding, as ``extract_padding`` returns them."""
-        payload, padding = split if isinstance(split, tuple) and len(split) == 2 else (None, None)
-        if not isinstance(payload, Rest) and not payload:
+        """Write the Lua for one result of ``extract_padding``, which should be a (payload, padding) pair."""
+        payload = padding = None
+        if isinstance(split, tuple) and len(split) == 2:
+            payload, padding = split
+
+        if not isinstance(payload, Rest) and not payload:  # return b"", ...
             if padding is not self.whole:
-                self.out.add("show_rest(r, F.padding)")  # Scapy drops it
-        elif payload is self.whole and (padding is None or padding == b""):
+                self.out.add("show_rest(r, F.padding)")  # Scapy drops these bytes, so the next layer mustn't get them
+        elif payload is self.whole and (padding is None or padding == b""):  # return data, None
             self._write_payload("nil")
-        elif isinstance(payload, Rest) and payload.stop and split == (Rest(None, payload.stop), Rest(payload.stop)):
+        elif (
+            isinstance(payload, Rest) and payload.stop and split == _split_at(payload.stop)
+        ):  # return data[:n], data[n:]
             self._write_payload(payload.stop)
         else:
             self.fields.note("", "has a size that the generator cannot work out from extract_padding", ends=True)
             self.out.add('unread(r, "payload")')
 
     def _write_payload(self, size: str) -> None:
-        """Write the Lua that chooses the layer of a payload, and reads ``size`` bytes."""
-        before = len(self.out.lines), self.out.depth
+        """Write the Lua that chooses the payload's layer and reads it. If we can't tell which, it is shown as bytes."""
+        line_count, depth = len(self.out.lines), self.out.depth
         try:
             if self.layer.guess_payload_class is Packet.guess_payload_class:
                 cases, default = self._bindings()
-                while (
-                    cases and not isinstance(default, Conditional) and self.target(cases[-1][1]) == self.target(default)
-                ):
-                    cases.pop()
+                self._drop_redundant_cases(cases, default)
             else:
-                cases, default = [], self._chosen_layer(self.layer.guess_payload_class)
+                cases = []
+                default = self._chosen_layer(self.layer.guess_payload_class)
             for choice in self.out.branches(cases, default):
                 self._write_branches(choice, lambda layer: self._write_layer(size, layer))
         except UnreadableError as error:
-            self.out.forget(*before)
+            self.out.forget(line_count, depth)
             self.fields.note("", f"is shown as bytes: {error}")
             self.out.add(f"payload(r, {size})")
+
+    def _drop_redundant_cases(self, cases: list[tuple[str, Outcome]], default: Outcome) -> None:
+        """Remove the cases at the end of the list that would do the same as the ``else`` branch."""
+        if isinstance(default, Conditional):
+            return
+        while cases:
+            _, layer = cases[-1]
+            if self.target(layer) != self.target(default):
+                return
+            cases.pop()
 
     def _chosen_layer(self, method: Callable[..., Any]) -> Outcome:
         """Translate a method that picks the payload's layer. If tracing it fails, it may be looking at the bytes."""
@@ -103,13 +116,13 @@ class PayloadWriter:
             return layers_guessed_by(method)
 
     def _bindings(self) -> tuple[list[tuple[str, Outcome]], Outcome]:
-        """Return a list of Lua conditions, each with the layer that is bound for it, and the layer for other cases."""
+        """Translate the ``bind_layers`` rules. Return (Lua condition, layer) pairs, and the layer if none matches."""
         cases: list[tuple[str, Outcome]] = []
-        for bindings in (alias.payload_guess for alias in self.layer.aliastypes):
-            for when, layer in bindings:
-                if any(name not in self.fields.known for name in when):
+        for alias in self.layer.aliastypes:
+            for values, layer in alias.payload_guess:
+                if any(name not in self.fields.known for name in values):
                     continue
-                condition = as_condition(self.fields.result_of(lambda packet, when=when: _has_values(packet, when)))
+                condition = as_condition(self.fields.result_of(_has_values, values))
                 if condition == "true":
                     return cases, layer
                 if condition != "false":
@@ -117,14 +130,19 @@ class PayloadWriter:
         return cases, self._chosen_layer(self.layer.default_payload_class)
 
     def _write_layer(self, size: str, layer: Outcome) -> None:
-        """Write the Lua that reads a payload as ``layer``. Padding needs none: unread bytes are shown as padding."""
-        if layer is not Padding or size != "nil":
-            self.out.add(f"payload(r, {size}, {self.target(layer)})")
+        if layer is Padding and size == "nil":
+            return  # leftover bytes are shown as padding anyway
+        self.out.add(f"payload(r, {size}, {self.target(layer)})")
 
 
 def is_bytes(layer: object) -> bool:
     """Return whether a layer is Raw or Padding, which Scapy uses for plain bytes."""
     return layer in (Raw, Padding)
+
+
+def _split_at(size: str) -> tuple[Rest, Rest]:
+    """Return what ``data[:size], data[size:]`` looks like when it is traced."""
+    return Rest(stop=size), Rest(start=size)
 
 
 def _has_values(packet: Packet, values: dict[str, Any]) -> bool:

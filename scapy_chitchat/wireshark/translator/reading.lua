@@ -47,7 +47,11 @@ local function unsigned_le(r, at, size)
 end
 
 local function with_sign(number, size)
-  return number < 2 ^ (size * 8 - 1) and number or number - 2 ^ (size * 8)
+  local range = 2 ^ (size * 8)
+  if number < range / 2 then
+    return number
+  end
+  return number - range
 end
 
 local function signed(r, at, size)
@@ -63,14 +67,20 @@ local function part(number, shift, width)
   return floor(number / 2 ^ shift) % 2 ^ width
 end
 
--- Lua 5.2 has no bit operators, and Lua 5.4 has no bit32. Negative numbers have ones in all higher bits.
-local function bitwise(a, b, set)
+-- Lua 5.2 has no bit operators and Lua 5.4 has no bit32, so we go bit by bit. `is_set[n]` says whether a result bit is set
+-- when n of the two input bits are. As in Python, a negative number has infinitely many leading ones.
+local function bitwise(a, b, is_set)
   local result, bit = 0, 1
-  while a ~= 0 and a ~= -1 or b ~= 0 and b ~= -1 do
-    result = result + (set[a % 2 + b % 2] and bit or 0)
+  while (a ~= 0 and a ~= -1) or (b ~= 0 and b ~= -1) do -- until only sign bits are left
+    if is_set[a % 2 + b % 2] then
+      result = result + bit
+    end
     a, b, bit = floor(a / 2), floor(b / 2), bit * 2
   end
-  return set[a % 2 + b % 2] and result - bit or result
+  if is_set[a % 2 + b % 2] then
+    return result - bit -- sets all higher bits
+  end
+  return result
 end
 
 local function band(a, b)
@@ -78,11 +88,11 @@ local function band(a, b)
 end
 
 local function bor(a, b)
-  return bitwise(a, b, { true, true })
+  return bitwise(a, b, { [1] = true, [2] = true })
 end
 
 local function bxor(a, b)
-  return bitwise(a, b, { true })
+  return bitwise(a, b, { [1] = true })
 end
 
 ---------------------------------------------------------------------------------------------------------------------------
@@ -140,19 +150,21 @@ end
 
 local fixed, fixed_le = fixed_reader(add), fixed_reader(add_le)
 
--- Reads a number with seven bits in each byte, the lowest first. The highest bit tells that another byte follows.
+-- Reads an integer with seven bits per byte, lowest first. The top bit of each byte means that another one follows.
 local function read_varint(r, field)
-  local at, number, factor, last = r.at, 0, 1, false
-  while not last do
+  local start = r.at
+  local number, factor = 0, 1
+  repeat
     require_bytes(r, 1)
     local value = byte(r.bytes, r.at + 1)
-    number, factor, last = number + value % 128 * factor, factor * 128, value < 128
+    number = number + value % 128 * factor
+    factor = factor * 128
     r.at = r.at + 1
-    if r.at - at > 4 then
+    if r.at - start > 4 then
       unread(r, "a number of more than four bytes")
     end
-  end
-  add(r.tree, field, r.tvb(at, r.at - at), number)
+  until value < 128
+  add(r.tree, field, r.tvb(start, r.at - start), number)
   return number
 end
 
@@ -172,29 +184,43 @@ local function scaled(r, field, size, value, factor, offset)
   r.at = r.at + size
 end
 
--- Returns `size`, or the number of bytes that follow if there are fewer. Scapy counts a negative length from the end.
+-- Limits `size` to the bytes that are left, and reports it if there are too few. As in a Python slice, a negative size
+-- counts from the end.
 local function available(r, size)
   local left = r.stop - r.at
   if size > left then
     report_too_short(r)
     return left
   end
-  return size >= 0 and size or math.max(0, left + size)
+  if size >= 0 then
+    return size
+  end
+  return math.max(0, left + size)
 end
 
 local function escaped(character)
   return string.format("\\x%02x", byte(character))
 end
 
--- Shows a text that zeros may follow. Other bytes, of which Wireshark would lose some, are written as \x00\xff.
+-- Whether Wireshark can show `raw`, the bytes at the reader, without losing any. It stops at the first NUL and replaces
+-- invalid characters, so they must be valid text followed by nothing but NULs.
+local function is_clean_text(r, raw, encoding)
+  local text = string.match(raw, "^[^%z]*")
+  if #text == 0 then
+    return #raw == 1 -- an empty string with its terminator
+  end
+  local is_valid = r.tvb(r.at, #text):string(encoding) == text
+  return is_valid and not find(raw, "[^%z]", #text + 1)
+end
+
+-- Shows a string, with escapes such as \x00\xff if it isn't clean text.
 local function show_text(r, field, range, encoding)
   local raw = string.sub(r.bytes, r.at + 1, r.at + range:len())
-  local text = string.match(raw, "^[^%z]*")
-  local is_text = #text == 0 and #raw == 1 or #text > 0 and r.tvb(r.at, #text):string(encoding) == text
-  if is_text and not find(raw, "[^%z]", #text + 1) then
+  if is_clean_text(r, raw, encoding) then
     add_packet_field(r.tree, field, range, encoding)
   else
-    add(r.tree, field, range, (string.gsub(raw, "[^ -~]", escaped)))
+    local text = string.gsub(raw, "[^ -~]", escaped)
+    add(r.tree, field, range, text)
   end
 end
 
@@ -251,17 +277,18 @@ local function branch(r, field, label, read, ...)
   end
 end
 
--- Returns the layer that starts here. `of` is this layer, or a choice by the first bytes.
+-- Returns the layer that starts here. `target` is either that layer or an entry of CHOICES, which picks one by a key in the
+-- next bytes.
 local function layer_at(r, target)
   if not target.by_bytes then
     return target
   end
-  if r.stop - r.at < target.min_size then
-    require_bytes(r, target.min_size)
-  end
-  return target.by_bytes[unsigned(r, r.at + target.from, target.size)] or target.otherwise
+  require_bytes(r, target.min_size)
+  local key = unsigned(r, r.at + target.from, target.size)
+  return target.by_bytes[key] or target.otherwise
 end
 
+-- Reads a nested layer. It can reach the current layer's values under the key `relation`: BELOW, or by default PARENT.
 local function read_layer(r, target, relation)
   local layer = layer_at(r, target)
   if layer == BYTES then
@@ -273,10 +300,13 @@ local function read_layer(r, target, relation)
   if r.depth >= MAX_DEPTH then
     return unread(r, layer.name)
   end
-  local start, outer_values = r.start, r.values
-  r.start, r.depth, r.values = r.at, r.depth + 1, { [relation or PARENT] = outer_values }
+  local outer_start, outer_values = r.start, r.values
+  r.start = r.at
+  r.values = { [relation or PARENT] = outer_values }
+  r.depth = r.depth + 1
   local ok, problem = pcall(branch, r, layer.field, layer.name, layer.read, r.values)
-  r.start, r.depth, r.values = start, r.depth - 1, outer_values
+  r.start, r.values = outer_start, outer_values
+  r.depth = r.depth - 1
   if not ok then
     error(problem, 0)
   end
@@ -305,7 +335,9 @@ local function read_each_item(r, count, read, ...)
     if r.at == before then
       unread(r, "an item without bytes")
     end
-    count = count and count - 1
+    if count then
+      count = count - 1
+    end
   end
 end
 
@@ -356,7 +388,11 @@ end
 -- Reads the payload of a layer: `size` bytes, or all that remain.
 local function payload(r, size, target)
   local left = r.stop - r.at
-  size = size and available(r, size) or left
+  if size then
+    size = available(r, size)
+  else
+    size = left
+  end
   if size > 0 then
     local stop = r.at + size
     within(r, size, read_payload, target)

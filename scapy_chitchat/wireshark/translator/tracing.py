@@ -37,7 +37,10 @@ TRACEABLE_METHODS = {"guess_payload_class", "default_payload_class", "extract_pa
 
 
 class UnreadableError(BaseException):
-    """A part of a layer cannot be translated to Lua. The message says why, but does not name the part."""
+    """Part of a layer can't be translated. The message completes a sentence that starts with that part's name.
+
+    It isn't an Exception, because the functions that we trace often catch those and carry on with a fallback.
+    """
 
     # no Exception: functions of layers catch those, and would then continue with a guess
 
@@ -56,23 +59,24 @@ class Conditional:
 
 
 class Trace:
-    """Decides each condition in a function, such as an ``if``, and so leads the function along one path in its code.
+    """Steers one run of a function, by answering each condition that it tests.
 
-    ``answers``: the planned decisions, in the order in which the function reaches the conditions.
+    The first conditions get the ``planned`` answers, in order. Any further ones are answered with True.
     """
 
-    def __init__(self, answers: list[bool]) -> None:
-        self.answers = answers
-        self.used_by_inner: list[str] = []
+    def __init__(self, planned: list[bool]) -> None:
+        self.answers = list(planned)
+        self.conditions: list[str] = []
+        """The distinct conditions that have been tested so far, in the same order as ``answers``."""
 
     def decide(self, condition: str) -> bool:
-        """Return whether the Lua ``condition`` counts as true on this path. Without a planned decision, it does."""
-        if condition in self.used_by_inner:
-            return self.answers[self.used_by_inner.index(condition)]
-        self.used_by_inner.append(condition)
-        if len(self.used_by_inner) > len(self.answers):
+        """Return whether a Lua condition is true in this run. Asking again gives the same answer."""
+        if condition not in self.conditions:
+            self.conditions.append(condition)
+        index = self.conditions.index(condition)
+        if index == len(self.answers):
             self.answers.append(True)
-        return self.answers[len(self.used_by_inner) - 1]
+        return self.answers[index]
 
 
 class Number:
@@ -92,39 +96,46 @@ class Number:
         self.trace = trace
         self.flags = flags
         self.variable = variable
-        self.condition = condition or (f"({variable} or 0) ~= 0" if variable else f"{lua} ~= 0")
+        if condition:
+            self.condition = condition
+        elif variable:
+            self.condition = f"({variable} or 0) ~= 0"
+        else:
+            self.condition = f"{lua} ~= 0"
 
     def _operand(self, other: object) -> str | None:
-        """Return the operand ``other`` as Lua: a number, or names of flags. Return None for None and other texts."""
+        """Return the other operand of an operator as Lua, or None if it is None or an ordinary string."""
         if isinstance(other, Number):
             return other.lua
-        if self.flags is not None and isinstance(other, (str, list)):
+        if self.flags is not None and isinstance(other, (str, list)):  # flag names, as in pkt.flags & "SA"
             return str(FlagValue(0, self.flags)._fixvalue(other))
         if isinstance(other, (int, FlagValue)):
-            return str(int(other)) if int(other) >= 0 else f"({int(other)})"
+            value = int(other)
+            return str(value) if value >= 0 else f"({value})"
         if other is None or isinstance(other, (str, bytes)):
             return None
         raise UnreadableError(f"does arithmetic on a {type(other).__name__}")
 
-    def _apply(self, expression: str, other: object = 0, *, swapped: bool = False) -> Number:
-        """Return the result of an operator as a Number.
-
-        ``expression``: Lua with {0} for this Number and {1} for ``other``. ``swapped``: {0} and {1} change places.
-        """
-        operands = [self._operand(operand) for operand in ((other, self) if swapped else (self, other))]
-        if None in operands:
+    def _apply(self, template: str, other: object = 0, *, reflected: bool = False) -> Number:
+        """Apply an arithmetic operator. In ``template``, {0} is the left operand and {1} is the right one."""
+        operand = self._operand(other)
+        if operand is None:
             raise UnreadableError("does arithmetic on something that is not a number")
-        return Number(expression.format(*operands), self.trace)
+        if reflected:
+            return Number(template.format(operand, self.lua), self.trace)
+        return Number(template.format(self.lua, operand), self.trace)
 
     def _compare(self, operator: str, other: object) -> Any:
-        """Return the result of a comparison: a Number that is 1 or 0, or NotImplemented if the two are never equal."""
-        operand = self._operand(other)
-        if other is None and self.variable:
-            operand = "nil"
-        if operand is None:
-            return NotImplemented
-        own = self.variable if self.variable and operator in ("==", "~=") else self.lua
-        return _boolean(f"{own} {operator} {operand}", self.trace)
+        """Apply a comparison operator, which gives a Number that is 1 or 0."""
+        left = self.lua
+        right = self._operand(other)
+        if self.variable and operator in ("==", "~="):
+            left = self.variable
+        if self.variable and other is None:
+            right = "nil"
+        if right is None:
+            return NotImplemented  # Python then treats the two as unequal
+        return _boolean(f"{left} {operator} {right}", self.trace)
 
     def __bool__(self) -> bool:
         return self.trace.decide(self.condition)
@@ -144,14 +155,18 @@ class Number:
         return self._apply("(-1 - {0})")
 
     def __getattr__(self, name: str) -> Any:
-        """Return whether the flag ``name`` is set. One-letter flags can be joined: ``SA`` is true if both are set."""
-        names = self.flags
-        if names is None or name.startswith("__"):
+        """Test a flag, as in ``pkt.flags.S``. One-letter flags can be combined: ``SA`` is true if both are set."""
+        if self.flags is None or name.startswith("__"):
             raise UnreadableError(f"uses the {name} attribute of a field's value")
-        flags = [name] if isinstance(names, list) else list(name)
-        if any(flag not in names for flag in flags):
-            raise UnreadableError(f"uses the {name} attribute of a flags field")
-        return _boolean(" and ".join(f"band({self.lua}, {2 ** names.index(flag)}) ~= 0" for flag in flags), self.trace)
+        # Scapy keeps long flag names in a list, and one-letter names in a string.
+        wanted = [name] if isinstance(self.flags, list) else list(name)
+        tests = []
+        for flag in wanted:
+            if flag not in self.flags:
+                raise UnreadableError(f"uses the {name} attribute of a flags field")
+            mask = 2 ** self.flags.index(flag)
+            tests.append(f"band({self.lua}, {mask}) ~= 0")
+        return _boolean(" and ".join(tests), self.trace)
 
 
 def _boolean(condition: str, trace: Trace) -> Number:
@@ -159,10 +174,10 @@ def _boolean(condition: str, trace: Trace) -> Number:
     return Number(f"({condition} and 1 or 0)", trace, condition=condition)
 
 
-for _name, _sign in {"eq": "==", "ne": "~=", "lt": "<", "le": "<=", "gt": ">", "ge": ">="}.items():
-    setattr(Number, f"__{_name}__", partialmethod(Number._compare, _sign))
+_COMPARISONS = {"eq": "==", "ne": "~=", "lt": "<", "le": "<=", "gt": ">", "ge": ">="}
 
-for _name, _expression in {
+# Wireshark may use Lua 5.2, which has no integer division or bit operators. reading.lua defines these functions.
+_ARITHMETIC = {
     "add": "({0} + {1})",
     "sub": "({0} - {1})",
     "mul": "({0} * {1})",
@@ -173,9 +188,14 @@ for _name, _expression in {
     "xor": "bxor({0}, {1})",
     "lshift": "({0} * 2 ^ {1})",
     "rshift": "floor({0} / 2 ^ {1})",
-}.items():
-    setattr(Number, f"__{_name}__", partialmethod(Number._apply, _expression))
-    setattr(Number, f"__r{_name}__", partialmethod(Number._apply, _expression, swapped=True))
+}
+
+# Give Number its binary operators: __eq__, __add__, __radd__ and so on.
+for _name, _operator in _COMPARISONS.items():
+    setattr(Number, f"__{_name}__", partialmethod(Number._compare, _operator))
+for _name, _template in _ARITHMETIC.items():
+    setattr(Number, f"__{_name}__", partialmethod(Number._apply, _template))
+    setattr(Number, f"__r{_name}__", partialmethod(Number._apply, _template, reflected=True))
 
 
 @dataclass(frozen=True)
@@ -189,10 +209,12 @@ class Rest:
     filled: bool = False
     """Whether we know that it isn't empty."""
 
-    def __getitem__(self, part: object) -> Rest:
-        if self.start or self.stop or not isinstance(part, slice) or part.step is not None:
+    def __getitem__(self, index: object) -> Rest:
+        is_sliced_already = self.start or self.stop
+        if is_sliced_already or not isinstance(index, slice) or index.step is not None:
             raise UnreadableError("inspects the bytes that follow the fields")
-        start, stop = (None if end is None else as_number(end) for end in (part.start, part.stop))
+        start = None if index.start is None else as_number(index.start)
+        stop = None if index.stop is None else as_number(index.stop)
         return Rest(start, stop)
 
     def __bool__(self) -> bool:
@@ -205,29 +227,32 @@ class Rest:
 
 
 class EnclosingPacket:
-    """A stand-in for the packet that contains the current one: its underlayer, or its parent if it is in a list.
+    """Stands in for ``pkt.underlayer`` or ``pkt.parent``, whose layer we don't know.
 
-    ``lua``: the Lua table of its values. ``trace``: decides whether the packet exists, where a function tests that.
-    ``used_by_inner``: gets the names of the fields that functions read in the packet.
+    ``lua`` is the Lua table of its values. The name of each field that is read from it is added to ``used_by_inner``,
+    so that the enclosing layer's code will store that value.
     """
 
     def __init__(self, lua: str, trace: Trace, used_by_inner: set[str]) -> None:
-        self.__dict__.update(_lua=lua, _trace=trace, _asked=used_by_inner)
+        self._lua = lua
+        self._trace = trace
+        self._used_by_inner = used_by_inner
 
     @property  # type: ignore[misc]
-    def __class__(self) -> type:
+    def __class__(self) -> type:  # isinstance() falls back on this
         raise UnreadableError("checks which layer encloses it")
 
     def __bool__(self) -> bool:
-        return bool(self._trace.decide(self._lua))
+        return self._trace.decide(self._lua)
 
     def __getattr__(self, name: str) -> Any:
         if name == "getfieldval":
             return self.__getattr__
         if name in ENCLOSING_VALUES or name.startswith("__") or not name.isidentifier():
             raise UnreadableError(f"uses the {name} attribute of the enclosing packet")
-        self._asked.add(name)
-        return EnclosingNumber(f'require_value(r, {self._lua} and {self._lua}["{name}"], "{name}")', self._trace)
+        self._used_by_inner.add(name)
+        value = f'{self._lua} and {self._lua}["{name}"]'
+        return EnclosingNumber(f'require_value(r, {value}, "{name}")', self._trace)
 
 
 ENCLOSING_VALUES = {"underlayer": "v[BELOW]", "parent": "v[PARENT]"}
@@ -283,16 +308,17 @@ class RecordedPacket:
             return value_of(name, False)
         if name == "getfieldval":
             return lambda field: value_of(field, True)
-        owner = next((owner for owner in layer.__mro__ if name in owner.__dict__), object)
-        found = owner.__dict__.get(name) if name in TRACEABLE_METHODS or owner not in Packet.__mro__ else None
-        if isinstance(found, FunctionType):
-            return MethodType(found, self)
-        if isinstance(found, property) and found.fget:
-            return found.fget(self)
-        if isinstance(found, (staticmethod, classmethod)):
-            return found.__get__(None, layer)
-        if isinstance(found, (int, str, bytes, dict, list, tuple, type)):
-            return found
+
+        # Bind the layer's own methods and properties to this stand-in, so that they are traced too.
+        attribute = _traceable_attribute(layer, name)
+        if isinstance(attribute, FunctionType):
+            return MethodType(attribute, self)
+        if isinstance(attribute, property) and attribute.fget:
+            return attribute.fget(self)
+        if isinstance(attribute, (staticmethod, classmethod)):
+            return attribute.__get__(None, layer)
+        if isinstance(attribute, (int, str, bytes, dict, list, tuple, type)):
+            return attribute
         raise UnreadableError(f"uses the packet's {name} attribute")
 
     def __len__(self) -> int:
@@ -304,25 +330,40 @@ class RecordedPacket:
     __contains__ = __getitem__
 
 
-def outcomes(call: Callable[[Trace], Outcome]) -> Outcome:
-    """Call a function once for each path through its code. Return its result, or a Conditional with all results.
+def _traceable_attribute(layer: type[Packet], name: str) -> object:
+    """Return a layer's class attribute without binding it, or None if it is missing or needs a real packet."""
+    for owner in layer.__mro__:
+        if name not in owner.__dict__:
+            continue
+        if owner in Packet.__mro__ and name not in TRACEABLE_METHODS:
+            return None
+        return owner.__dict__[name]
+    return None
 
-    ``call``: calls the function with stand-ins that use the given Trace.
+
+def outcomes(call: Callable[[Trace], Outcome]) -> Outcome:
+    """Run a function once per path through its code, and return its result, or a Conditional of all its results.
+
+    ``call`` must call the function with stand-ins that use the given Trace.
     """
     calls = 0
 
-    def explore(answers: list[bool]) -> Outcome:
+    def explore(planned: list[bool]) -> Outcome:  # caller_uses_is() looks for this name on the stack
+        """Return the combined outcome of all paths that start with the ``planned`` answers."""
         nonlocal calls
         calls += 1
         if calls > MAX_CALLS:
             raise UnreadableError("has too many branches")
-        trace, planned = Trace(list(answers)), len(answers)
+        trace = Trace(planned)
         try:
             result = call(trace)
-        except Exception as error:  # whatever a layer's own function raises, it was not made for this
+        except Exception as error:  # it wasn't written with stand-ins in mind, so it can raise anything
             raise UnreadableError(f"raises {type(error).__name__} when it is read") from None
-        for index in reversed(range(planned, len(trace.used_by_inner))):
-            result = Conditional(trace.used_by_inner[index], result, explore([*trace.answers[:index], False]))
+
+        # Every unplanned condition was answered with True. Try False for each, from the innermost outwards.
+        for index in reversed(range(len(planned), len(trace.conditions))):
+            otherwise = explore([*trace.answers[:index], False])
+            result = Conditional(trace.conditions[index], result, otherwise)
         return result
 
     return explore([])
@@ -340,17 +381,21 @@ def as_number(outcome: Outcome) -> str:
 
 
 def as_condition(outcome: Outcome) -> str:
-    """Return the Lua condition under which the result of a function counts as true."""
+    """Return a Lua condition that is true whenever Python would consider the outcome true."""
     if isinstance(outcome, Number):
         return outcome.condition
-    if not isinstance(outcome, Conditional):
-        return "true" if outcome else "false"
-    condition, then, otherwise = outcome.condition, as_condition(outcome.then), as_condition(outcome.otherwise)
+    if isinstance(outcome, Conditional):
+        return _if_else(outcome.condition, as_condition(outcome.then), as_condition(outcome.otherwise))
+    return "true" if outcome else "false"
+
+
+def _if_else(condition: str, then: str, otherwise: str) -> str:
+    """Combine three Lua conditions. The last form always works, and the others just keep the output readable."""
     if (then, otherwise) == ("true", "false"):
         return condition
     if (then, otherwise) == ("false", "true"):
         return f"not ({condition})"
-    if then == "true" or then == condition:
+    if then in ("true", condition):
         return f"({condition} or {otherwise})"
     if otherwise == "false":
         return f"({condition} and {then})"
@@ -361,16 +406,21 @@ def as_condition(outcome: Outcome) -> str:
 
 @cache
 def _uses_is(code: CodeType) -> bool:
-    """Return whether the code of a function compares with ``is``."""
-    return any(step.opname == "IS_OP" or step.opname.endswith("NONE") for step in dis.get_instructions(code))
+    """Return whether a function contains ``is``. In a branch, ``is None`` compiles to a jump such as ``…_IF_NONE``."""
+    opnames = [instruction.opname for instruction in dis.get_instructions(code)]
+    return any(opname == "IS_OP" or opname.endswith("NONE") for opname in opnames)
 
 
 def caller_uses_is() -> bool:
-    """Return whether the function that is being translated compares with ``is``. A stand-in would mislead it."""
-    # a Number cannot answer such a question: for Python it is never None
+    """Return whether the function that is being traced, or a helper that it is now in, uses ``is`` anywhere.
+
+    Python doesn't let us overload ``is``, so ``pkt.option is None`` would silently be False for a stand-in, and we would
+    miss a branch. The best we can do is to look for the operator in the bytecode of the functions on the stack.
+    """
     frame: FrameType | None = sys._getframe(1)
-    while frame is not None and frame.f_code.co_name != "explore":
-        if not frame.f_globals.get("__name__", "").startswith(__package__) and _uses_is(frame.f_code):
+    while frame is not None and frame.f_code.co_name != "explore":  # where tracing.outcomes() made the call
+        is_ours = frame.f_globals.get("__name__", "").startswith(__package__)
+        if not is_ours and _uses_is(frame.f_code):
             return True
         frame = frame.f_back
     return False

@@ -42,13 +42,13 @@ if TYPE_CHECKING:
 
 
 def _declare_text(writer: FieldsWriter, field: BareField) -> tuple[str, str]:
-    """Declare a field of text or bytes in ``writer``. Return its name in the Lua table F, and Lua for its encoding."""
+    """Declare a string field. Return its key in the Lua table F, and its encoding (``nil`` for binary data)."""
     writer.known[field.name] = FieldValue(reason="is not a number")
-    if m2i_of(field) is not _StrField.m2i:
-        writer.note(
-            field.name, f"is shown as it appears on the wire: its value is computed by {name_of(m2i_of(field))}"
-        )
-    elif not isinstance(field, (_XStrField, StrFixedLenField)):
+    m2i = m2i_of(field)
+    if m2i is not _StrField.m2i:
+        writer.note(field.name, f"is shown as it appears on the wire: its value is computed by {name_of(m2i)}")
+    is_text = m2i is _StrField.m2i and not isinstance(field, (_XStrField, StrFixedLenField))
+    if is_text:
         return writer.names.field(writer.layer, field.name, "string"), "ENC_UTF_8"
     return writer.names.field(writer.layer, field.name, "bytes"), "nil"
 
@@ -63,7 +63,9 @@ def _string(writer: FieldsWriter, field: StrLenField | StrFixedLenField) -> None
 
 def _rest_of_packet(writer: FieldsWriter, field: _StrField[Any]) -> None:
     key, encoding = _declare_text(writer, field)
-    size = "r.stop - r.at" + (f" - {field.remain}" if field.remain else "")
+    size = "r.stop - r.at"
+    if field.remain:
+        size += f" - {field.remain}"
     writer.out.add(f"span(r, F.{key}, {size}, {encoding})")
 
 
@@ -96,11 +98,18 @@ def _sized_packet(writer: FieldsWriter, field: PacketLenField) -> None:
 
 
 def _extent(writer: FieldsWriter, field: PacketListField | FieldListField) -> str:
-    """Return a list's length as two Lua arguments, items and bytes. One is ``nil``, or both if there is no limit."""
-    function = field.length_from or field.count_from
-    result = writer.result_of(function) if function else None
-    number = "nil" if result is None else as_number(result)
-    return f"nil, {number}" if field.length_from else f"{number}, nil"
+    """Return the Lua arguments ``count, size`` for a list. At least one of them is ``nil``."""
+    if field.length_from:
+        return f"nil, {_limit(writer, field.length_from)}"
+    if field.count_from:
+        return f"{_limit(writer, field.count_from)}, nil"
+    return "nil, nil"
+
+
+def _limit(writer: FieldsWriter, function: Callable[..., Any]) -> str:
+    """Translate a list's ``length_from`` or ``count_from``, which may return None for no limit."""
+    result = writer.result_of(function)
+    return "nil" if result is None else as_number(result)
 
 
 def _packet_list(writer: FieldsWriter, field: PacketListField) -> None:
@@ -125,22 +134,28 @@ def _field_list(writer: FieldsWriter, field: FieldListField) -> None:
 
 
 def _multiple_type(writer: FieldsWriter, field: MultipleTypeField) -> None:
-    """Write the Lua that reads one of several fields, chosen by conditions."""
-    several = FieldValue(reason="is one of several fields")
+    """Write an ``if`` that reads the first alternative whose condition holds."""
     cases: list[tuple[str, AnyField]] = []
     default: AnyField = field.dflt
-    for alternative, exists in field.flds:
-        condition = as_condition(writer.result_of(exists[0] if isinstance(exists, tuple) else exists))
+    for alternative, test in field.flds:
+        if isinstance(test, tuple):
+            test = test[0]  # the second function is for when a value is assigned
+        condition = as_condition(writer.result_of(test))
         if condition == "true":
             default = alternative
             break
         cases.append((condition, alternative))
-    known = []
-    for chosen in writer.out.branches(cases, default):
+
+    ambiguous = FieldValue(reason="is one of several fields")
+    values = []
+    for alternative in writer.out.branches(cases, default):
         writer.known.pop(field.name, None)
-        writer.write_fields([chosen])
-        known.append(writer.known.get(field.name, several))
-    writer.known[field.name] = known[0] if len(set(map(repr, known))) == 1 else several
+        writer.write_fields([alternative])
+        values.append(writer.known.get(field.name, ambiguous))
+
+    # Later fields can only use the value if it means the same in every branch.
+    all_agree = all(repr(value) == repr(values[0]) for value in values)
+    writer.known[field.name] = values[0] if all_agree else ambiguous
 
 
 def _padded(writer: FieldsWriter, field: PadField) -> None:
