@@ -180,7 +180,7 @@ class StockDissector:
             self.out.add(*fields.out.lines)
 
     def _translate(self, layer: type[Packet], used: set[str]) -> FieldsWriter:
-        """Return a writer with the Lua for a layer's fields and payload. The fields that it needs are added to ``used``."""
+        """Return a writer with the Lua for a layer's fields and payload, and add the fields it needs to ``used``."""
         fields = FieldsWriter(self.names, layer, used, self.used_by_inner, self.target)
         fields.write_fields(layer.fields_desc)
         PayloadWriter(fields, self.payload_target).write()

@@ -188,7 +188,7 @@ def _apply_conversion(field: BareField, shape: Shape) -> Shape:
     if name_of(m2i) in REVERSED_MACS and shape.size == 6:
         return Shape("ether", 6, converted=("mac_backwards",))
     if m2i not in TRANSPARENT_M2I:
-        note = f"is shown as bytes: its value is computed by {name_of(maker)}"
+        note = f"is shown as bytes: its value is computed by {name_of(m2i)}"
         return Shape("bytes", shape.size, note=shape.note or note)
     if "int" not in shape.form:
         return shape
@@ -242,8 +242,8 @@ def locate_bit_fields(fields: Sequence[_BitField[int]]) -> tuple[int, list[Bits]
 
     Scapy reads bit fields from the highest bit down. For a little-endian group, it first reverses ``tot_size`` bytes.
     We replay that on byte offsets instead of bytes, to see where each field ends up. Take a little-endian group of two
-    bytes, with fields of 4 and 12 bits. The offsets are reversed to [1, 0], so the first field is the top of byte 1, and
-    the second is the low 12 bits of both bytes.
+    bytes, with fields of 4 and 12 bits. The offsets are reversed to [1, 0], so the first field is the top of byte 1,
+    and the second is the low 12 bits of both bytes.
 
     Raises UnreadableError if a field's bytes aren't adjacent, or if the fields never reach a byte boundary.
     """

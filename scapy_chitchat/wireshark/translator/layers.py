@@ -42,19 +42,14 @@ from scapy_chitchat.wireshark.translator.fixed_fields import (
     value_names,
 )
 from scapy_chitchat.wireshark.translator.names import RESERVED, DissectorNames, plain
-from scapy_chitchat.wireshark.translator.tracing import (
+from scapy_chitchat.wireshark.translator.stand_ins import (
     ENCLOSING_VALUES,
     EnclosingPacket,
     FieldValue,
-    Number,
-    Outcome,
     RecordedPacket,
-    Trace,
-    UnreadableError,
-    as_condition,
     caller_uses_is,
-    outcomes,
 )
+from scapy_chitchat.wireshark.translator.tracing import Number, Outcome, Trace, UnreadableError, as_condition, outcomes
 from scapy_chitchat.wireshark.translator.variable_fields import writer_for
 
 
@@ -73,9 +68,9 @@ class Note:
 class FieldsWriter:
     """Writes the Lua that reads the fields of one layer to ``out``.
 
-    The Lua only stores the values of the fields in ``used``. Tracing adds to that set, but by then the field in question
-    has already been written, so callers write each layer twice with the same set. ``used_by_inner`` similarly collects
-    the fields that this layer reads from its enclosing packet. ``target`` returns the Lua expression for a layer.
+    The Lua only stores the values of the fields in ``used``. Tracing adds to that set, but by then that field
+    has already been written, so callers write each layer twice with the same set. ``used_by_inner`` collects the
+    fields that this layer reads from its enclosing packet. ``target`` returns the Lua expression for a layer.
     """
 
     def __init__(

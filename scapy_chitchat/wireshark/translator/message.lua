@@ -21,8 +21,10 @@ function PROTOCOL.dissector(tvb, pinfo, tree)
   local root = tree:add(PROTOCOL, tvb:range(0, size))
   root:set_text(NAME)
   local r = {
-    bytes = tvb:raw(0, size), tvb = tvb, at = 0, start = 0, stop = size, tree = root, pinfo = pinfo, root = tree, depth = 0,
-    values = {},
+    bytes = tvb:raw(0, size), tvb = tvb, pinfo = pinfo,
+    at = 0, start = 0, stop = size,
+    tree = root, root = tree,
+    values = {}, depth = 0,
     cut = tvb:reported_len() > size or pinfo.fragmented or pinfo.in_error_pkt,
   }
   within(r, size, read_first, FIRST)

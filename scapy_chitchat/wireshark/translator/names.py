@@ -87,7 +87,7 @@ class DissectorNames:
         return f"ProtoField.{kind}({arguments})"
 
     def value_table(self, key: str, values: Mapping[int, str]) -> str:
-        """Return the Lua expression for a table of value names. It is declared as ``key`` unless an equal one exists."""
+        """Return the Lua expression for a table of value names, declaring it as ``key`` unless an equal one exists."""
         table = literal(values)
         for existing_key, existing_table in self.values.items():
             if existing_table == table:

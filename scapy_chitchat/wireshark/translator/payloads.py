@@ -21,7 +21,8 @@ from scapy.packet import Packet, Padding, Raw
 
 from scapy_chitchat.wireshark.translator.dispatch import layers_guessed_by
 from scapy_chitchat.wireshark.translator.layers import FieldsWriter
-from scapy_chitchat.wireshark.translator.tracing import Conditional, Outcome, Rest, UnreadableError, as_condition
+from scapy_chitchat.wireshark.translator.stand_ins import Rest
+from scapy_chitchat.wireshark.translator.tracing import Conditional, Outcome, UnreadableError, as_condition
 
 
 class PayloadWriter:

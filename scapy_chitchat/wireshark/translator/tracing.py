@@ -18,22 +18,15 @@ Anything that needs the real value, such as ``int(pkt.size)`` or a dict lookup, 
 
 from __future__ import annotations
 
-import dis
-import sys
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import cache, partialmethod
-from types import CodeType, FrameType, FunctionType, MethodType
+from functools import partialmethod
 from typing import Any, TypeAlias
 
 from scapy.fields import FlagValue
-from scapy.packet import Packet
 
 MAX_CALLS = 300
 """The limit on paths through one function. It stops a loop over a Number, which would otherwise add paths forever."""
-
-TRACEABLE_METHODS = {"guess_payload_class", "default_payload_class", "extract_padding", "post_dissect", "pre_dissect"}
-"""The methods of Scapy's Packet that only use fields and payload bytes, and so also work on a stand-in."""
 
 
 class UnreadableError(BaseException):
@@ -85,7 +78,7 @@ class Number:
     - ``lua`` is the expression for its value.
     - ``condition`` is the expression for its truth, which ``trace`` decides when Python tests it.
     - ``flags`` has the names of its bits if it comes from a FlagsField.
-    - ``variable`` is only set for an optional field, and is nil if the field is absent. In that case, evaluating ``lua``
+    - ``variable`` is only set for an optional field, and is nil if that is absent. In that case, evaluating ``lua``
       ends the dissection. But Python can test None and compare it for equality, so those operations use ``variable``.
     """
 
@@ -198,149 +191,6 @@ for _name, _template in _ARITHMETIC.items():
     setattr(Number, f"__r{_name}__", partialmethod(Number._apply, _template, reflected=True))
 
 
-@dataclass(frozen=True)
-class Rest:
-    """Stands in for the bytes after a layer's fields, or for a slice of them, in methods such as ``extract_padding``."""
-
-    start: str | None = None
-    """Lua for the start of the slice, or None for the first byte."""
-    stop: str | None = None
-    """Lua for the end of the slice, or None if it runs to the last byte."""
-    filled: bool = False
-    """Whether we know that it isn't empty."""
-
-    def __getitem__(self, index: object) -> Rest:
-        is_sliced_already = self.start or self.stop
-        if is_sliced_already or not isinstance(index, slice) or index.step is not None:
-            raise UnreadableError("inspects the bytes that follow the fields")
-        start = None if index.start is None else as_number(index.start)
-        stop = None if index.stop is None else as_number(index.stop)
-        return Rest(start, stop)
-
-    def __bool__(self) -> bool:
-        if self.filled:
-            return True
-        raise UnreadableError("checks whether more bytes follow")
-
-    def __len__(self) -> int:
-        raise UnreadableError("counts the bytes that follow")
-
-
-class EnclosingPacket:
-    """Stands in for ``pkt.underlayer`` or ``pkt.parent``, whose layer we don't know.
-
-    ``lua`` is the Lua table of its values. The name of each field that is read from it is added to ``used_by_inner``,
-    so that the enclosing layer's code will store that value.
-    """
-
-    def __init__(self, lua: str, trace: Trace, used_by_inner: set[str]) -> None:
-        self._lua = lua
-        self._trace = trace
-        self._used_by_inner = used_by_inner
-
-    @property  # type: ignore[misc]
-    def __class__(self) -> type:  # isinstance() falls back on this
-        raise UnreadableError("checks which layer encloses it")
-
-    def __bool__(self) -> bool:
-        return self._trace.decide(self._lua)
-
-    def __getattr__(self, name: str) -> Any:
-        if name == "getfieldval":
-            return self.__getattr__
-        if name in ENCLOSING_VALUES or name.startswith("__") or not name.isidentifier():
-            raise UnreadableError(f"uses the {name} attribute of the enclosing packet")
-        self._used_by_inner.add(name)
-        value = f'{self._lua} and {self._lua}["{name}"]'
-        return EnclosingNumber(f'require_value(r, {value}, "{name}")', self._trace)
-
-
-ENCLOSING_VALUES = {"underlayer": "v[BELOW]", "parent": "v[PARENT]"}
-"""The Lua table with the enclosing packet's values, for each Scapy attribute that refers to such a packet."""
-
-
-class EnclosingNumber(Number):
-    """A field of the enclosing packet. We don't know that packet's layer, so we can't resolve flag names."""
-
-    __slots__ = ()
-
-    def _operand(self, other: object) -> str | None:
-        if isinstance(other, (str, list)):
-            raise UnreadableError("compares a field of the enclosing packet with a name")
-        return super()._operand(other)
-
-
-@dataclass(frozen=True)
-class FieldValue:
-    """How traced functions can use a field that has been read: the Lua variable with its value, or why they can't."""
-
-    lua: str = ""
-    flags: Any = None
-    """The names of its bits."""
-    is_optional: bool = False
-    """Whether the field can be absent."""
-    reason: str = ""
-    """Why its value cannot be used; empty if it can."""
-
-
-class RecordedPacket:
-    """Stands in for the ``pkt`` argument of a traced function, and passes for an instance of ``layer``.
-
-    ``value_of(name, or_default)`` returns the stand-in for a field. If ``or_default`` is true, an absent field should
-    have its default value, as it does with Scapy's ``getfieldval``.
-    """
-
-    def __init__(self, layer: type[Packet], value_of: Callable[[str, bool], Any]) -> None:
-        object.__setattr__(self, "_layer", layer)
-        object.__setattr__(self, "_value_of", value_of)
-
-    @property  # type: ignore[misc]
-    def __class__(self) -> type[Packet]:  # type: ignore[override]  # fools isinstance() and super()
-        return self._layer  # type: ignore[no-any-return]
-
-    def __setattr__(self, name: str, value: object) -> None:
-        raise UnreadableError(f"changes {name}")
-
-    def __getattr__(self, name: str) -> Any:
-        layer = object.__getattribute__(self, "_layer")
-        value_of = object.__getattribute__(self, "_value_of")
-        if name in ENCLOSING_VALUES or any(field.name == name for field in layer.fields_desc):
-            return value_of(name, False)
-        if name == "getfieldval":
-            return lambda field: value_of(field, True)
-
-        # Bind the layer's own methods and properties to this stand-in, so that they are traced too.
-        attribute = _traceable_attribute(layer, name)
-        if isinstance(attribute, FunctionType):
-            return MethodType(attribute, self)
-        if isinstance(attribute, property) and attribute.fget:
-            return attribute.fget(self)
-        if isinstance(attribute, (staticmethod, classmethod)):
-            return attribute.__get__(None, layer)
-        if isinstance(attribute, (int, str, bytes, dict, list, tuple, type)):
-            return attribute
-        raise UnreadableError(f"uses the packet's {name} attribute")
-
-    def __len__(self) -> int:
-        raise UnreadableError("needs the length of the packet")
-
-    def __getitem__(self, name: object) -> Any:
-        raise UnreadableError("looks for another layer")
-
-    __contains__ = __getitem__
-
-
-def _traceable_attribute(layer: type[Packet], name: str) -> object:
-    """Return a layer's class attribute without binding it, or None if it is missing or needs a real packet."""
-    for owner in layer.__mro__:
-        if name not in owner.__dict__:
-            continue
-        if owner in Packet.__mro__ and name not in TRACEABLE_METHODS:
-            return None
-        return owner.__dict__[name]
-    return None
-
-
 def outcomes(call: Callable[[Trace], Outcome]) -> Outcome:
     """Run a function once per path through its code, and return its result, or a Conditional of all its results.
 
@@ -402,25 +252,3 @@ def _if_else(condition: str, then: str, otherwise: str) -> str:
     if then == "false":
         return f"(not ({condition}) and {otherwise})"
     return f"(({condition}) and ({then}) or not ({condition}) and ({otherwise}))"
-
-
-@cache
-def _uses_is(code: CodeType) -> bool:
-    """Return whether a function contains ``is``. In a branch, ``is None`` compiles to a jump such as ``…_IF_NONE``."""
-    opnames = [instruction.opname for instruction in dis.get_instructions(code)]
-    return any(opname == "IS_OP" or opname.endswith("NONE") for opname in opnames)
-
-
-def caller_uses_is() -> bool:
-    """Return whether the function that is being traced, or a helper that it is now in, uses ``is`` anywhere.
-
-    Python doesn't let us overload ``is``, so ``pkt.option is None`` would silently be False for a stand-in, and we would
-    miss a branch. The best we can do is to look for the operator in the bytecode of the functions on the stack.
-    """
-    frame: FrameType | None = sys._getframe(1)
-    while frame is not None and frame.f_code.co_name != "explore":  # where tracing.outcomes() made the call
-        is_ours = frame.f_globals.get("__name__", "").startswith(__package__)
-        if not is_ours and _uses_is(frame.f_code):
-            return True
-        frame = frame.f_back
-    return False

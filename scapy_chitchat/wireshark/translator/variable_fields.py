@@ -35,7 +35,8 @@ from scapy.fields import (
 from scapy_chitchat.wire.conditions import BareField
 from scapy_chitchat.wireshark.lua.source import quoted, quoted_bytes
 from scapy_chitchat.wireshark.translator.fixed_fields import getfield_of, m2i_of, name_of, unwrapped
-from scapy_chitchat.wireshark.translator.tracing import FieldValue, UnreadableError, as_condition, as_number
+from scapy_chitchat.wireshark.translator.stand_ins import FieldValue
+from scapy_chitchat.wireshark.translator.tracing import UnreadableError, as_condition, as_number
 
 if TYPE_CHECKING:
     from scapy_chitchat.wireshark.translator.layers import FieldsWriter
