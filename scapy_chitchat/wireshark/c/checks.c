@@ -3,8 +3,8 @@
  * Checks the items of a digest or delta against each other, and collects what the Info column says about them.
  *
  * layers.c calls check_item() for each well-formed item, with `reader->tree` set to the item's branch. check_message()
- * runs at the end. A digest should be sorted and free of duplicates. A delta must be a series of sections, one per node,
- * each with a Node operation followed by key-values in increasing version order.
+ * runs at the end. A digest should be sorted and free of duplicates. A delta must be a series of sections, one per
+ * node, each with a Node operation followed by key-values in increasing version order.
  */
 
 #define MAX_CHANGES @MAX_CHANGES@ /* the number of key-values that the Info column spells out */
@@ -188,8 +188,8 @@ static void check_node_digest(reader_t *reader, unsigned start, const node_diges
     checks->previous_item = reader->tree;
 }
 
-/* Saves an error in the order of a delta's operations for check_message(). A node parses all operations before it looks at
- * their order, so a parse error further on takes precedence. */
+/* Saves an error in the order of a delta's operations for check_message(). A node parses all operations before it looks
+ * at their order, so a parse error further on takes precedence. */
 static void defer_error(struct checks *checks, code_t code, proto_item *item, const char *detail)
 {
     if (checks->error == NO_FINDING) {
@@ -201,8 +201,8 @@ static void defer_error(struct checks *checks, code_t code, proto_item *item, co
 
 #define IDLE_RESETS 1 /* the p_add_proto_data() key for a frame's set of idle resets; its sighting uses key 0 */
 
-/* Returns true if the current section's reset is *idle*, meaning that the receiver has nothing to discard. That depends on
- * earlier frames, so the first pass decides, and stores the result with the frame. */
+/* Returns true if the current section's reset is *idle*, meaning that the receiver has nothing to discard. That depends
+ * on earlier frames, so the first pass decides, and stores the result with the frame. */
 static bool classify_reset(const message_t *message, const identity_t *identity, uint64_t gc_version)
 {
     packet_info *pinfo = message->pinfo;
@@ -266,8 +266,9 @@ static const text_t *require_section(reader_t *reader, struct checks *checks, un
     if (checks->sections)
         return (text_t *)wmem_array_index(checks->sections, wmem_array_get_count(checks->sections) - 1);
     if (checks->error == NO_FINDING) {
-        const char *detail = wmem_strdup_printf(
-            reader->message->pinfo->pool, "there is no Node operation before this one%s", stream_position(reader, start));
+        const char *detail = wmem_strdup_printf(reader->message->pinfo->pool,
+                                                "there is no Node operation before this one%s",
+                                                stream_position(reader, start));
         defer_error(checks, CODE_NO_NODE, reader->tree, detail);
     }
     return NULL;
@@ -325,8 +326,8 @@ static void check_set_max_version_op(reader_t *reader, unsigned start, const set
     struct checks *checks = checks_of(reader->message);
     const text_t *node_id = require_section(reader, checks, start);
     if (node_id && op->max_version < checks->version)
-        remark(reader->message, CODE_LOWERED_MAX_VERSION, reader->tree, "max version set to %" PRIu64 "%s", op->max_version,
-               stream_position(reader, start));
+        remark(reader->message, CODE_LOWERED_MAX_VERSION, reader->tree, "max version set to %" PRIu64 "%s",
+               op->max_version, stream_position(reader, start));
     checks->version = op->max_version;
 }
 

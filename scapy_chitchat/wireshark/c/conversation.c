@@ -2,8 +2,9 @@
  *
  * Finishes a message after its bytes have been read, by relating it to the rest of the capture.
  *
- * In the first pass, we feed the message to names.c and pairing.c. In every pass, we then show what they know so far: the
- * Exchange subtree, findings such as late or missing responses, and the Info column. finish_message() is the entry point.
+ * In the first pass, we feed the message to names.c and pairing.c. In every pass, we then show what they know so far:
+ * the Exchange subtree, findings such as late or missing responses, and the Info column. finish_message() is the entry
+ * point.
  */
 
 /* Clears all state when a new first pass begins. */
@@ -36,7 +37,8 @@ static void note_repeated_heartbeat(sighting_t *answer, const digest_t *digest)
 }
 
 /* `own` is the sender's entry in the digest, or NULL. */
-static void learn_from_digest(const message_t *message, sighting_t *sighting, const digest_t *digest, const entry_t *own)
+static void learn_from_digest(
+    const message_t *message, sighting_t *sighting, const digest_t *digest, const entry_t *own)
 {
     sighting->has_digest = true;
     if (is_answer(sighting)) {
@@ -107,8 +109,10 @@ static bool has_frame(const sighting_t *sighting)
 
 static void show_frame(const message_t *message, int field, const sighting_t *other)
 {
-    if (has_frame(other))
-        show_generated(message->exchange, proto_tree_add_uint(message->exchange, field, message->tvb, 0, 0, other->frame));
+    if (!has_frame(other))
+        return;
+    proto_item *item = proto_tree_add_uint(message->exchange, field, message->tvb, 0, 0, other->frame);
+    show_generated(message->exchange, item);
 }
 
 static const char *address_and_port(const message_t *message, const speaker_t *speaker)
@@ -172,7 +176,8 @@ static const sighting_t *handshake_start(const sighting_t *sighting, const sight
 }
 
 /* Completes the subtree's label, as in "Exchange: alice → bob, request in 7, response in 9". */
-static void label_exchange(const message_t *message, const sighting_t *sighting, const sighting_t *original, links_t links)
+static void label_exchange(
+    const message_t *message, const sighting_t *sighting, const sighting_t *original, links_t links)
 {
     proto_tree *tree = message->exchange;
     const char *from = speaker_label(message, sighting->from);
@@ -280,28 +285,39 @@ static void report_rejection(message_t *message, const sighting_t *sighting)
     report_about(message, CODE_BAD_CLUSTER, message->exchange, NULL, node, wmem_strbuf_get_str(more));
 }
 
-static void report_events(message_t *message, const sighting_t *sighting, const sighting_t *original)
+static void report_restarts(message_t *message, const sighting_t *sighting)
 {
-    packet_info *pinfo = message->pinfo;
+    wmem_allocator_t *pool = message->pinfo->pool;
     for (unsigned index = 0; index < length_of(sighting->restarts); index++) {
         const identity_t *node = (identity_t *)wmem_array_index(sighting->restarts, index);
         const char *name = printable(message, node->node_id);
-        const char *detail = wmem_strdup_printf(pinfo->pool, "node '%s', generation %" PRIu64, name, node->generation_id);
+        const char *detail = wmem_strdup_printf(pool, "node '%s', generation %" PRIu64, name, node->generation_id);
         report_about(message, CODE_RESTART, message->exchange, detail, name, NULL);
     }
-    if (sighting->namesake && name_at(sighting->from, sighting->frame)) {
-        const char *more = wmem_strdup_printf(pinfo->pool, "also at %s", address_and_port(message, sighting->namesake->speaker));
-        report_about(message, CODE_SHARED_NODE_ID, message->exchange, NULL, speaker_label(message, sighting->from), more);
-    }
-    const double late = lateness(sighting->request, sighting);
-    if (late > 0)
-        report_late_response(message, sighting->from, late);
+}
+
+static void report_shared_node_id(message_t *message, const sighting_t *sighting)
+{
+    const char *other_address = address_and_port(message, sighting->namesake->speaker);
+    const char *more = wmem_strdup_printf(message->pinfo->pool, "also at %s", other_address);
+    report_about(message, CODE_SHARED_NODE_ID, message->exchange, NULL, speaker_label(message, sighting->from), more);
+}
+
+/* Reports the findings that depend on other messages. `original` is NULL unless the message is a copy. */
+static void report_events(message_t *message, const sighting_t *sighting, const sighting_t *original)
+{
+    report_restarts(message, sighting);
+    if (sighting->namesake && name_at(sighting->from, sighting->frame))
+        report_shared_node_id(message, sighting);
+    const double seconds_late = lateness(sighting->request, sighting);
+    if (seconds_late > 0)
+        report_late_response(message, sighting->from, seconds_late);
     if (sighting->type == TYPE_BAD_CLUSTER)
         report_rejection(message, sighting);
     if (is_request(sighting))
         report_verdict(message, sighting);
     if (original)
-        message->flags = wmem_strdup_printf(pinfo->pool, "%s[Copy of %u] ", message->flags, original->frame);
+        message->flags = wmem_strdup_printf(message->pinfo->pool, "%s[Copy of %u] ", message->flags, original->frame);
 }
 
 /* --- the Info column --- */

@@ -118,13 +118,15 @@ static void register_preferences(void)
     range_convert_str(wmem_epan_scope(), &ports, DEFAULT_PORTS, 65535);
     prefs_register_range_preference(preferences, "ports", "UDP ports", "@PORTS_MEANING@", &ports, 65535);
     prefs_register_uint_preference(preferences, "skip_bytes", "Bytes to skip", "@SKIP_BYTES_MEANING@", 10, &skip_bytes);
-    prefs_register_uint_preference(preferences, "tree_items", "Maximum items per message", "@TREE_ITEMS_MEANING@", 10, &tree_items);
+    prefs_register_uint_preference(preferences, "tree_items", "Maximum items per message", "@TREE_ITEMS_MEANING@", 10,
+                                   &tree_items);
     prefs_register_bool_preference(preferences, "decompress", "Decompress streams",
                                    "Show the contents of compressed blocks", &decompress_streams);
     prefs_register_uint_preference(preferences, "stream_limit", "Decompressed size limit (KiB)",
                                    "The maximum amount to decompress from one digest or delta. The rest is skipped", 10,
                                    &stream_limit);
-    prefs_register_uint_preference(preferences, "late_after", "Late after (ms)", "@LATE_AFTER_MEANING@", 10, &late_after_ms);
+    prefs_register_uint_preference(preferences, "late_after", "Late after (ms)", "@LATE_AFTER_MEANING@", 10,
+                                   &late_after_ms);
 }
 
 /* Runs before each first pass. It registers the ports again because Wireshark doesn't notify us when switching profiles
@@ -144,7 +146,8 @@ static void register_protocol(void)
     handle = register_dissector(PROTOCOL_FILTER, dissect, protocol);
     register_preferences();
     register_init_routine(start_capture);
-    const int fragments = proto_register_protocol("@FRAGMENTS_TITLE@", PROTOCOL_NAME "_FRAGMENTS", PROTOCOL_FILTER "_fragments");
+    const int fragments
+        = proto_register_protocol("@FRAGMENTS_TITLE@", PROTOCOL_NAME "_FRAGMENTS", PROTOCOL_FILTER "_fragments");
     register_postdissector(create_dissector_handle(dissect_fragment, fragments));
 }
 

@@ -2,8 +2,8 @@
  *
  * Finds the first IP fragment of a message, which shows that it was sent even if the other fragments are missing.
  *
- * IP doesn't pass such a fragment on to UDP, so we need a postdissector, which Wireshark calls at the end of every frame.
- * It adds nothing to the tree.
+ * IP doesn't pass such a fragment on to UDP, so we need a postdissector, which Wireshark calls at the end of every
+ * frame. It adds nothing to the tree.
  */
 
 #define MAX_HEADERS @MAX_HEADERS@ /* how far into a frame we search, allowing for tunnel headers */

@@ -33,8 +33,8 @@ static inline bool read_field(reader_t *reader, const field_t *field, void *valu
         return take_known_byte(reader, *field->field, field->name, field->names, field->refused_as, field->short_as,
                                field->breaks, number);
     case MAGIC:
-        return take_magic(reader, *field->field, field->name, field->size, field->expected, field->room, field->short_as,
-                          field->refused_as, number);
+        return take_magic(reader, *field->field, field->name, field->size, field->expected, field->room,
+                          field->short_as, field->refused_as, number);
     case TEXT:
         return take_text(reader, *field->field, field->name, size, CODE_STRING_SHORT, true, text);
     case PACKED:

@@ -48,7 +48,8 @@ static void open_section(reader_t *reader, unsigned start, kind_id_t kind)
     reader->message->section = (section_t){ .tree = reader->tree, .start = start, .is_repeating = is_repeating };
 }
 
-/* Returns a list's item counts, such as "10 nodes, 57 keys". To count just one section, pass the counts from `before` it. */
+/* Returns a list's item counts, such as "10 nodes, 57 keys". To count just one section, pass the counts from `before`
+ * it. */
 static const char *describe_counts(const message_t *message, list_id_t id, const unsigned *before)
 {
     const list_t *list = &LISTS[id];
@@ -90,7 +91,8 @@ static void show_rest(reader_t *reader)
     reader->at = reader->stop;
 }
 
-/* Reads one item into its own branch. If that fails, the fields so far stay in the branch and the rest is shown after it. */
+/* Reads one item into its own branch. If that fails, the fields so far stay in the branch and the rest is shown after
+ * it. */
 static bool read_item(reader_t *reader, kind_id_t id, item_t *item)
 {
     const kind_t *kind = &KINDS[id];

@@ -2,32 +2,35 @@
  *
  * Works out which node is at each address, and notices when nodes restart.
  *
- * A message doesn't say who sent it. But each Syn and SynAck has a digest, which lists every node that the sender knows,
- * including itself, with an address and a heartbeat. So the job is to pick out the sender's own entry.
+ * A message doesn't say who sent it. But each Syn and SynAck has a digest, which lists every node that the sender
+ * knows, including itself, with an address and a heartbeat. So the job is to pick out the sender's own entry.
  *
- * A *speaker* is an IP address and port. A *generation* is one run of a node, from start to exit. A speaker's *owner* is
- * the generation that we believe is there. Owners change, so each speaker keeps a *history* of them. The rules:
+ * A *speaker* is an IP address and port. A *generation* is one run of a node, from start to exit. A speaker's *owner*
+ * is the generation that we believe is there. Owners change, so each speaker keeps a *history* of them. The rules:
  *
- * 1. The sender is the entry that advertises the packet's source address. If none does (behind NAT, say), it is the only
+ * 1. The sender is the entry that advertises the packet's source address. If none does (behind NAT, say), it is the
+ *    only
  *    entry whose heartbeat has increased in every digest, since a node increases its own before sending each one.
  * 2. Until an address sends something, its owner is the latest generation that other nodes list there.
  * 3. An address loses its owner whenever another node may have taken it over. No name is better than a wrong one.
  * 4. What an answer reveals about its sender also applies back to the time of the request.
  * 5. An address from which two generations send in turn never has an owner.
  *
- * For example, 10.0.0.1:7280 sends a Syn that lists alice at 10.0.0.1:7280 and bob at 10.0.0.2:7280. The source is alice
- * (rule 1), and 10.0.0.2:7280 is bob (rule 2). If a later digest lists bob with a higher generation ID, he has restarted.
+ * For example, 10.0.0.1:7280 sends a Syn that lists alice at 10.0.0.1:7280 and bob at 10.0.0.2:7280. The source is
+ * alice (rule 1), and 10.0.0.2:7280 is bob (rule 2). If a later digest lists bob with a higher generation ID, he has
+ * restarted.
  *
- * All of this happens in the first pass. checks.c calls intern_generation() for each digest entry, and conversation.c then
- * calls identify_sender(). The Lua dissector follows the same rules, which the top of lua/names.lua states in full.
+ * All of this happens in the first pass. checks.c calls intern_generation() for each digest entry, and conversation.c
+ * then calls identify_sender(). The Lua dissector follows the same rules, which the top of lua/names.lua states in
+ * full.
  */
 
-/* The memory limit for generations, nodes and digests, because hostile digests can invent any number of nodes. Nodes that
- * appear after it is reached get no name. */
+/* The memory limit for generations, nodes and digests, because hostile digests can invent any number of nodes. Nodes
+ * that appear after it is reached get no name. */
 #define MAX_KEPT (256 * 1024 * 1024)
 
-/* An address that is quiet for more seconds than this may have changed hands. Too low, and truncated captures lose names
- * between ordinary gossip rounds. Too high, and a replacement node inherits the old name. */
+/* An address that is quiet for more seconds than this may have changed hands. Too low, and truncated captures lose
+ * names between ordinary gossip rounds. Too high, and a replacement node inherits the old name. */
 #define LONGEST_PAUSE @LONGEST_PAUSE@
 
 /* How many seconds a node may take to start. If it is missing for longer, requests to it count as unanswered. */
@@ -501,7 +504,8 @@ static bool follows_pause(const message_t *message, const speaker_t *speaker)
     return nstime_to_sec(&pause) > LONGEST_PAUSE;
 }
 
-/* Sets or clears a speaker's owner from a digest that it sent. `resumes`: the digest is truncated and follows a pause. */
+/* Sets or clears a speaker's owner from a digest that it sent. `resumes`: the digest is truncated and follows a
+ * pause. */
 static void update_owner(const message_t *message, speaker_t *speaker, const digest_t *digest, bool resumes)
 {
     const uint32_t frame = message->pinfo->num;
@@ -511,8 +515,8 @@ static void update_owner(const message_t *message, speaker_t *speaker, const dig
         speaker->ignores_hearsay = true;
         set_owner(speaker, digest->entries[speaker->own_index].generation, frame);
     } else if (is_truncated && speaker->resumed_in) {
-        /* After a pause, the owner's heartbeat has to increase twice. Once isn't enough, because a new node at the address
-         * repeats the old node's last heartbeat. */
+        /* After a pause, the owner's heartbeat has to increase twice. Once isn't enough, because a new node at the
+         * address repeats the old node's last heartbeat. */
         clear_owner(speaker, speaker->resumed_in);
     } else if (resumes) {
         clear_owner(speaker, frame);
@@ -643,8 +647,8 @@ static wmem_map_t *entries_by_generation(const message_t *message, const digest_
     return entries;
 }
 
-/* Notes that `receiver` was told to discard a generation's keys. `entries` is its last digest, by generation. Returns true
- * if it has nothing to discard, either because it has no such keys or because it has had this reset before. */
+/* Notes that `receiver` was told to discard a generation's keys. `entries` is its last digest, by generation. Returns
+ * true if it has nothing to discard, either because it has no such keys or because it has had this reset before. */
 static bool note_reset(speaker_t *receiver, wmem_map_t *entries, const identity_t *identity, uint64_t gc_version)
 {
     const generation_t *generation = (const generation_t *)wmem_map_lookup(generations, identity);

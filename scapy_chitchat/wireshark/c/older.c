@@ -11,7 +11,8 @@ static bool is_ip_version(text_t head, unsigned at)
 }
 
 /* An old message starts with its type (1 byte), a node count (2), and the first node: the length of its name (2), the
- * name, from 0.6 on a generation ID (8), and an IP version (1). Other protocols share our ports, so all of it must fit. */
+ * name, from 0.6 on a generation ID (8), and an IP version (1). Other protocols share our ports, so all of it must
+ * fit. */
 static bool is_from_older_release(tvbuff_t *tvb)
 {
     const unsigned name_offset = 5;

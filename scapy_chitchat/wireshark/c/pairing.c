@@ -2,10 +2,10 @@
  *
  * Works out which message answers which, and which requests went unanswered.
  *
- * A handshake is a Syn, a SynAck and an Ack. The Syn and the SynAck are *requests*; the SynAck, the Ack and a BadCluster
- * are *answers*. Nothing on the wire ties them together, and captures lose and duplicate packets, so we infer the links
- * from order, timing and heartbeats. A false warning is worse than none: whenever the evidence is ambiguous, we mark the
- * request as *in doubt*, and it gets neither a link nor a warning.
+ * A handshake is a Syn, a SynAck and an Ack. The Syn and the SynAck are *requests*; the SynAck, the Ack and a
+ * BadCluster are *answers*. Nothing on the wire ties them together, and captures lose and duplicate packets, so we
+ * infer the links from order, timing and heartbeats. A false warning is worse than none: whenever the evidence is
+ * ambiguous, we mark the request as *in doubt*, and it gets neither a link nor a warning.
  *
  * In the first pass, note_message() keeps a *sighting* of each message and queues each request in its *flow* (one per
  * sender, receiver and message type). When a frame is displayed, verdict() says what became of its request. The rules:
@@ -438,8 +438,8 @@ static void unlink_all(const flow_t *flow, sighting_t *const *requests, unsigned
         answer->request = NULL;
 }
 
-/* Adds an answer to the current burst, and redoes all of the burst's links. With two Syns, for example, the first SynAck
- * leaves both in doubt, and the second one then links both. */
+/* Adds an answer to the current burst, and redoes all of the burst's links. With two Syns, for example, the first
+ * SynAck leaves both in doubt, and the second one then links both. */
 static void link_answer(flow_t *flow, const candidates_t *candidates, sighting_t *answer, bool may_link)
 {
     sighting_t *const *requests = candidates->requests + candidates->first;
@@ -523,8 +523,8 @@ static bool is_outdated(const sighting_t *syn)
 
 /* --- rule 4: other addresses --- */
 
-/* Returns the flow in which an answer's request should be waiting. If nothing was sent to the answer's source address, we
- * try the address that its sender advertises. */
+/* Returns the flow in which an answer's request should be waiting. If nothing was sent to the answer's source address,
+ * we try the address that its sender advertises. */
 static flow_t *select_request_flow(const sighting_t *answer)
 {
     flow_t *flow = opposite_flow(answer);
@@ -537,8 +537,8 @@ static flow_t *select_request_flow(const sighting_t *answer)
     return flow;
 }
 
-/* An answer came from an address that wasn't asked. It may be for any Syn of the receiver's latest round, unless we know
- * the nodes at both addresses. */
+/* An answer came from an address that wasn't asked. It may be for any Syn of the receiver's latest round, unless we
+ * know the nodes at both addresses. */
 static void mark_round_in_doubt(const sighting_t *answer)
 {
     for (sighting_t *syn = peer_of(answer->to)->round.first; syn; syn = syn->next_in_round) {
@@ -550,7 +550,8 @@ static void mark_round_in_doubt(const sighting_t *answer)
 
 static void start_round(peer_t *sender, sighting_t *syn)
 {
-    /* For rule 7: a round adds only one to the heartbeat, so a bigger jump means that the node has received messages. */
+    /* For rule 7: a round adds only one to the heartbeat, so a bigger jump means that the node has received
+     * messages. */
     const sighting_t *previous = sender->round.first;
     const bool has_jumped = previous && previous->has_heartbeat && syn->heartbeat > previous->heartbeat + 1;
     if (has_jumped && !sender->first_syn_after_reading)
@@ -597,8 +598,8 @@ static void note_evidence(const flow_t *flow, uint32_t ack_frame)
     }
 }
 
-/* Credits an Ack to the unanswered Syns of its sender, if any. Returns true if the capture has no trace of their SynAck,
- * not even a fragment. */
+/* Credits an Ack to the unanswered Syns of its sender, if any. Returns true if the capture has no trace of their
+ * SynAck, not even a fragment. */
 static bool infer_missing_syn_ack(const sighting_t *ack)
 {
     const flow_t *syns = flow_of(ack->from, ack->to, TYPE_SYN);
@@ -608,8 +609,8 @@ static bool infer_missing_syn_ack(const sighting_t *ack)
     return !syns->last->answer_fragment_frame;
 }
 
-/* Notes the first IP fragment of a message. A SynAck's first fragment isn't evidence by itself, because only the Ack shows
- * that the other fragments arrived. */
+/* Notes the first IP fragment of a message. A SynAck's first fragment isn't evidence by itself, because only the Ack
+ * shows that the other fragments arrived. */
 static void note_fragment(const speaker_t *from, const speaker_t *to, uint64_t type, uint32_t frame)
 {
     const uint64_t request_type = answered_type(type);
@@ -826,8 +827,8 @@ static void note_message(sighting_t *sighting, text_t bytes)
         note_request(sighting);
 }
 
-/* Call this after each frame of the first pass. Wireshark doesn't tell us when a read filter drops a frame, but it reuses
- * the number for the next one. */
+/* Call this after each frame of the first pass. Wireshark doesn't tell us when a read filter drops a frame, but it
+ * reuses the number for the next one. */
 static void end_frame(uint32_t frame)
 {
     if (last_of_ended_frames && last_of_ended_frames->frame == frame)
@@ -845,7 +846,8 @@ static const sighting_t *original_of(const sighting_t *sighting, bool is_visited
         return NULL;
     if (is_answer(sighting) || !has_same_ends(original, sighting))
         return original;
-    /* A node can really send the same Syn twice. Then both get an answer, or neither does, whereas a copy ends up in doubt. */
+    /* A node can really send the same Syn twice. Then both get an answer, or neither does, whereas a copy ends up in
+     * doubt. */
     const bool had_to_share_answer = is_visited && sighting->is_in_doubt && !sighting->response;
     return had_to_share_answer ? original : NULL;
 }

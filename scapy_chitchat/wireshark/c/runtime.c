@@ -2,11 +2,12 @@
  *
  * The building blocks for reading a message: reporting findings, and reading single fields.
  *
- * An out-of-bounds read here would crash Wireshark. So every field is read through take(), which checks that enough bytes
- * are left before it advances the reader.
+ * An out-of-bounds read here would crash Wireshark. So every field is read through take(), which checks that enough
+ * bytes are left before it advances the reader.
  *
- * There are two kinds of errors. If only a value is invalid, we report it and keep reading. If we can no longer tell where
- * the next field starts, the function also returns false, and TRY passes that up to a point where reading can resume.
+ * There are two kinds of errors. If only a value is invalid, we report it and keep reading. If we can no longer tell
+ * where the next field starts, the function also returns false, and TRY passes that up to a point where reading can
+ * resume.
  */
 
 static text_t captured_bytes(const message_t *message)
@@ -23,8 +24,8 @@ static unsigned length_of(wmem_array_t *array)
 
 /* --- findings --- */
 
-/* Marks an item as computed rather than read from the packet. If nobody needs a field, Wireshark skips creating the item
- * and returns its parent instead, which we must leave alone. */
+/* Marks an item as computed rather than read from the packet. If nobody needs a field, Wireshark skips creating the
+ * item and returns its parent instead, which we must leave alone. */
 static void show_generated(const proto_tree *tree, proto_item *item)
 {
     if (item != tree)
@@ -43,8 +44,8 @@ static const char *plural(const message_t *message, unsigned count, const char *
     return wmem_strdup_printf(message->pinfo->pool, "%u %s%s", count, noun, count == 1 ? "" : "s");
 }
 
-/* Adds a finding's tag to the Info column, unless it is already there. `node` and `more` may be NULL. With both, the tag
- * "[Late response] " becomes "[Late response: node-0, 2.5 s] ". */
+/* Adds a finding's tag to the Info column, unless it is already there. `node` and `more` may be NULL. With both, the
+ * tag "[Late response] " becomes "[Late response: node-0, 2.5 s] ". */
 static void add_flag(message_t *message, code_t code, const char *node, const char *more)
 {
     wmem_allocator_t *pool = message->pinfo->pool;
@@ -63,8 +64,8 @@ static void add_flag(message_t *message, code_t code, const char *node, const ch
         message->flags = wmem_strdup_printf(pool, "%s%s", message->flags, flag);
 }
 
-/* Attaches a finding to a tree item (the root if `item` is NULL), and tags the Info column as in add_flag(). The `detail`
- * goes in a field of its own, because Wireshark groups expert infos by their text. */
+/* Attaches a finding to a tree item (the root if `item` is NULL), and tags the Info column as in add_flag(). The
+ * `detail` goes in a field of its own, because Wireshark groups expert infos by their text. */
 static void report_about(
     message_t *message, code_t code, proto_item *item, const char *detail, const char *node, const char *more)
 {
@@ -96,7 +97,8 @@ static void report(message_t *message, code_t code, proto_item *item, const char
 }
 
 /* Reports something that makes the message unreadable. Only the first error is shown, because a node stops there. */
-static void report_error(message_t *message, code_t code, proto_item *item, const char *detail, ...) G_GNUC_PRINTF(4, 5);
+static void report_error(message_t *message, code_t code, proto_item *item, const char *detail, ...)
+    G_GNUC_PRINTF(4, 5);
 static void report_error(message_t *message, code_t code, proto_item *item, const char *detail, ...)
 {
     message->error_count++;
@@ -111,7 +113,8 @@ static void report_error(message_t *message, code_t code, proto_item *item, cons
 
 /* Queues a finding that doesn't make the message invalid. It is only reported if no error turns up later. Returns NULL
  * if there are too many. */
-static remark_t *remark(message_t *message, code_t code, proto_item *item, const char *detail, ...) G_GNUC_PRINTF(4, 5);
+static remark_t *remark(message_t *message, code_t code, proto_item *item, const char *detail, ...)
+    G_GNUC_PRINTF(4, 5);
 static remark_t *remark(message_t *message, code_t code, proto_item *item, const char *detail, ...)
 {
     if (message->remark_count == MAX_REMARKS)
@@ -150,12 +153,13 @@ static const char *stream_position(const reader_t *reader, unsigned at)
     return wmem_strdup_printf(reader->message->pinfo->pool, " (at byte %u of the decompressed %s)", at, reader->stream);
 }
 
-/* Reports that a field needs more bytes than are left. If the capture truncated the message, that isn't the sender's fault. */
+/* Reports that a field needs more bytes than are left. */
 static void report_too_short(reader_t *reader, code_t code, const char *name, uint64_t size)
 {
-    const bool is_truncated = reader->message->is_truncated && !reader->stream;
-    report_error(reader->message, is_truncated ? CODE_CUT : code, reader->tree, "%s needs %" PRIu64 " byte%s, found %u%s", name, size,
-           size == 1 ? "" : "s", reader->stop - reader->at, stream_position(reader, reader->at));
+    if (reader->message->is_truncated && !reader->stream)
+        code = CODE_CUT; /* the capture is to blame, not the sender */
+    report_error(reader->message, code, reader->tree, "%s needs %" PRIu64 " byte%s, found %u%s", name, size,
+                 size == 1 ? "" : "s", reader->stop - reader->at, stream_position(reader, reader->at));
 }
 
 /* "0 (V0), 1 (V1)" */
@@ -266,7 +270,8 @@ static inline bool take_text(
         proto_item_append_text(item, "@AFTER_NUL@");
     const unsigned invalid_at = is_checked ? utf8_error(*value) : value->size;
     if (invalid_at < value->size)
-        report_error(reader->message, CODE_BAD_UTF8, item, "%s is not valid UTF-8%s", name, stream_position(reader, at + invalid_at));
+        report_error(reader->message, CODE_BAD_UTF8, item, "%s is not valid UTF-8%s", name,
+                     stream_position(reader, at + invalid_at));
     return true;
 }
 
@@ -292,7 +297,8 @@ static inline bool take_address(
     return take_bytes(reader, is_v4 ? ipv4 : ipv6, name, is_v4 ? 4 : 16, CODE_FIELD_SHORT, value);
 }
 
-/* Returns the bytes for a reader. Under AddressSanitizer, it makes an exact-size copy so that any overread is caught. */
+/* Returns the bytes for a reader. Under AddressSanitizer, it makes an exact-size copy so that any overread is
+ * caught. */
 static const uint8_t *guarded_bytes(const message_t *message, const uint8_t *bytes, unsigned size)
 {
 #ifdef __SANITIZE_ADDRESS__
@@ -303,7 +309,8 @@ static const uint8_t *guarded_bytes(const message_t *message, const uint8_t *byt
 #endif
 }
 
-/* Also shows a number as a date, if it has as many digits as a current Unix time in seconds (10) or nanoseconds (19). */
+/* Also shows a number as a date, if it has as many digits as a current Unix time in seconds (10) or nanoseconds
+ * (19). */
 static void show_time(const reader_t *reader, int field, uint64_t number)
 {
     if (!reader->tree)

@@ -2,8 +2,8 @@
  *
  * Reads lists that are sent as a stream of blocks, each of which may be compressed.
  *
- * An item can straddle two blocks, so this takes two steps. read_blocks() shows the blocks and joins their contents, and
- * read_stream_items() then reads the items from the result, which gets its own tab in Wireshark's bytes pane.
+ * An item can straddle two blocks, so this takes two steps. read_blocks() shows the blocks and joins their contents,
+ * and read_stream_items() then reads the items from the result, which gets its own tab in Wireshark's bytes pane.
  */
 
 #define MAX_BLOCK_OUTPUT 65535 /* a node's limit for the decompressed size of one block */
@@ -53,7 +53,8 @@ static void append_block(reader_t *reader, const field_t *blocks, text_t data, b
     if (stream->size > limit) {
         stream->size = limit;
         stream->is_stopped = true;
-        report_error(message, CODE_STREAM_LIMIT, reader->tree, "%s holds more than %zu bytes, so the rest was not decoded", list, limit);
+        report_error(message, CODE_STREAM_LIMIT, reader->tree,
+                     "%s holds more than %zu bytes, so the rest was not decoded", list, limit);
     }
 }
 
@@ -70,7 +71,8 @@ static tvbuff_t *stream_tvb(const message_t *message, const stream_t *stream, co
     return tvb;
 }
 
-/* Reads the items in a stream. It always returns true, because a broken stream doesn't affect what follows its blocks. */
+/* Reads the items in a stream. It always returns true, because a broken stream doesn't affect what follows its
+ * blocks. */
 static bool read_stream_items(reader_t *reader, list_id_t list)
 {
     message_t *message = reader->message;

@@ -10,7 +10,7 @@ static bool has_header(const message_t *message)
     return is_type_known && is_version_known && message->error != CODE_BAD_MAGIC;
 }
 
-#define LONGEST_VALUE @LONGEST_VALUE@
+#define LONGEST_VALUE @LONGEST_VALUE@ /* longer values would crowd the column, so they are shown as "..." */
 
 /* Whether two different keys read the same when they are shortened. */
 static bool look_alike(const message_t *message, const changes_t *changes)
@@ -18,14 +18,16 @@ static bool look_alike(const message_t *message, const changes_t *changes)
     const change_t *end = changes->items + changes->count;
     for (const change_t *one = changes->items; one < end; one++) {
         for (const change_t *other = one + 1; other < end; other++) {
-            if (!is_same_text(one->key, other->key) && !strcmp(short_key(message, one->key), short_key(message, other->key)))
+            if (is_same_text(one->key, other->key))
+                continue;
+            if (strcmp(short_key(message, one->key), short_key(message, other->key)) == 0)
                 return true;
         }
     }
     return false;
 }
 
-/* ", leader=node-1, lease=9 of node-0, readiness=READY of node-2" */
+/* Appends ", leader=node-1, lease=9 of node-0, readiness=READY of node-2". */
 static void append_changes(const message_t *message, wmem_strbuf_t *line, const changes_t *changes)
 {
     const change_t *end = changes->items + changes->count;
@@ -53,8 +55,8 @@ static void append_key_count(const message_t *message, wmem_strbuf_t *line, cons
     }
 }
 
-/* Spells out the changes if there are only a few, or else ", readiness=READY of node-0, 4 more keys", or else just counts
- * them. Deleted keys are only counted, because they have their own tag. */
+/* Spells out the changes if there are only a few, or else ", readiness=READY of node-0, 4 more keys", or else just
+ * counts them. Deleted keys are only counted, because they have their own tag. */
 static void append_delta(const message_t *message, wmem_strbuf_t *line)
 {
     const struct checks *checks = message->checks;
@@ -86,7 +88,7 @@ static void append_digest(const message_t *message, wmem_strbuf_t *line)
         wmem_strbuf_append_printf(line, ", at least %s", describe_digest(message));
 }
 
-/* "SynAck V1, 5 nodes, readiness=READY of node-0" */
+/* Returns a line such as "SynAck V1, 5 nodes, readiness=READY of node-0". */
 static const char *summary(const message_t *message)
 {
     wmem_strbuf_t *line = wmem_strbuf_new(message->pinfo->pool, "");

@@ -3,8 +3,8 @@
  * Validates untrusted strings, and makes them safe to display.
  */
 
-/* Returns the length of the UTF-8 sequence at `at`, or 0 if it is invalid. Like Rust, we don't allow surrogates or overlong
- * encodings. `left` is the number of bytes available. */
+/* Returns the length of the UTF-8 sequence at `at`, or 0 if it is invalid. Like Rust, we don't allow surrogates or
+ * overlong encodings. `left` is the number of bytes available. */
 static unsigned sequence_length(const uint8_t *at, unsigned left)
 {
     static const struct {
@@ -96,7 +96,8 @@ static bool is_printable_ascii(text_t text)
     return true;
 }
 
-/* Appends a string with its control characters escaped. If it isn't valid UTF-8, all non-ASCII bytes are escaped too. */
+/* Appends a string with its control characters escaped. If it isn't valid UTF-8, all non-ASCII bytes are escaped
+ * too. */
 static void append_escaped(wmem_strbuf_t *line, text_t text)
 {
     const bool is_utf8 = utf8_error(text) == text.size;
@@ -137,6 +138,7 @@ static const char *printable(const message_t *message, text_t text)
     return printable_up_to(message, text, MAX_LABEL_BYTES);
 }
 
+/* How many bytes to keep from the start and the end of a long key. */
 #define KEY_HEAD @KEY_HEAD@
 #define KEY_TAIL @KEY_TAIL@
 
@@ -149,5 +151,6 @@ static const char *short_key(const message_t *message, text_t key)
     while (start < key.size && is_continuation_byte(key.bytes[start]))
         start++;
     const text_t tail = { key.bytes + start, key.size - start };
-    return wmem_strdup_printf(message->pinfo->pool, "%s%s", printable_up_to(message, key, KEY_HEAD), printable(message, tail));
+    const char *head = printable_up_to(message, key, KEY_HEAD);
+    return wmem_strdup_printf(message->pinfo->pool, "%s%s", head, printable(message, tail));
 }

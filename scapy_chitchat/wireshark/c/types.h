@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: GPL-2.0-or-later
  *
- * The types that the readers share. field_t, kind_t and list_t describe the protocol, and generator.py fills them in from
- * the Scapy layers. message_t and reader_t hold the state while one message is read.
+ * The types that the readers share. field_t, kind_t and list_t describe the protocol, and generator.py fills them in
+ * from the Scapy layers. message_t and reader_t hold the state while one message is read.
  */
 
 #define MAX_REMARKS 1000 /* per message, because each one adds several items to the tree */
@@ -24,7 +24,8 @@ typedef struct remark {
     const char *node, *more; /* see report_about() */
 } remark_t;
 
-/* Describes one field of a layer. The size_t members are byte offsets into the struct that receives the layer's values. */
+/* Describes one field of a layer. The size_t members are byte offsets into the struct that receives the layer's
+ * values. */
 typedef struct {
     const char *name; /* NULL marks the end of the array */
     enum { NUMBER, KNOWN, MAGIC, TEXT, PACKED, IP_VERSION, ADDRESS, BLOCKS, ITEMS } kind;

@@ -2,13 +2,14 @@
  *
  * Decompresses a block exactly as a node does: with a single call to libzstd, into at most 65,535 bytes.
  *
- * Wireshark's own function (4.4 and newer) won't do. It accepts unfinished and oversized frames, which a node drops, and
- * it fails on some that a node accepts.
+ * Wireshark's own function (4.4 and newer) won't do. It accepts unfinished and oversized frames, which a node drops,
+ * and it fails on some that a node accepts.
  */
 
 #include <zstd.h>
 
-/* Whether the data contains the magic number of zstd before 0.8. Nodes can read that format, but our libzstd may not. */
+/* Whether the data contains the magic number of zstd before 0.8. Nodes can read that format, but our libzstd may
+ * not. */
 static bool has_legacy_frame(text_t compressed)
 {
     for (unsigned at = 0; at + 4 <= compressed.size; at++) {

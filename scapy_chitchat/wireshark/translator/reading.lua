@@ -1,6 +1,7 @@
 -- SPDX-License-Identifier: GPL-2.0-or-later
 --
--- The runtime for dissectors that are generated from Scapy layers. The generated code is mostly calls to these functions.
+-- The runtime for dissectors that are generated from Scapy layers. The generated code is mostly calls to these
+-- functions.
 --
 -- Nearly all of them take a reader, `r`. They read one thing, add it to the tree, and advance the reader past it:
 --
@@ -11,12 +12,12 @@
 --   r.depth            how deeply the current layer is nested
 --   r.cut              whether the capture has only the first part of the message
 --
--- Always check the bounds before calling r.tvb(). Each Wireshark exception that passes through Lua leaks call depth, and
--- after about a hundred of them, Lua stops working.
+-- Always check the bounds before calling r.tvb(). Each Wireshark exception that passes through Lua leaks call depth,
+-- and after about a hundred of them, Lua stops working.
 --
--- To stop reading early, we throw one of two values. SHORT means that a field needs more bytes than are left. LOST means
--- that we have reached something that wasn't translated. within() catches both, so reading resumes after the nearest
--- payload or list whose size is known. As in Scapy, SHORT also ends any other list.
+-- To stop reading early, we throw one of two values. SHORT means that a field needs more bytes than are left. LOST
+-- means that we have reached something that wasn't translated. within() catches both, so reading resumes after the
+-- nearest payload or list whose size is known. As in Scapy, SHORT also ends any other list.
 
 local byte, find, floor = string.byte, string.find, math.floor
 local add, add_le, add_packet_field = TreeItem.add, TreeItem.add_le, TreeItem.add_packet_field
@@ -67,8 +68,8 @@ local function part(number, shift, width)
   return floor(number / 2 ^ shift) % 2 ^ width
 end
 
--- Lua 5.2 has no bit operators and Lua 5.4 has no bit32, so we go bit by bit. `is_set[n]` says whether a result bit is set
--- when n of the two input bits are. As in Python, a negative number has infinitely many leading ones.
+-- Lua 5.2 has no bit operators and Lua 5.4 has no bit32, so we go bit by bit. `is_set[n]` says whether a result bit is
+-- set when n of the two input bits are. As in Python, a negative number has infinitely many leading ones.
 local function bitwise(a, b, is_set)
   local result, bit = 0, 1
   while (a ~= 0 and a ~= -1) or (b ~= 0 and b ~= -1) do -- until only sign bits are left
@@ -245,8 +246,8 @@ local function span(r, field, size, encoding)
   end
 end
 
--- Reads a string up to and including the terminator `mark`, and `more` bytes after that. The terminator only counts at a
--- multiple of `char_size` bytes. If there is none, the string takes all remaining bytes.
+-- Reads a string up to and including the terminator `mark`, and `more` bytes after that. The terminator only counts at
+-- a multiple of `char_size` bytes. If there is none, the string takes all remaining bytes.
 local function until_mark(r, field, mark, char_size, more, encoding)
   local at = r.at
   local first, last = find(r.bytes, mark, at + 1, true)
@@ -277,8 +278,8 @@ local function branch(r, field, label, read, ...)
   end
 end
 
--- Returns the layer that starts here. `target` is either that layer or an entry of CHOICES, which picks one by a key in the
--- next bytes.
+-- Returns the layer that starts here. `target` is either that layer or an entry of CHOICES, which picks one by a key in
+-- the next bytes.
 local function layer_at(r, target)
   if not target.by_bytes then
     return target
@@ -312,8 +313,8 @@ local function read_layer(r, target, relation)
   end
 end
 
--- Calls read(r, …) with the reader limited to the next `size` bytes. If it throws SHORT or LOST, skips the rest of those
--- bytes and returns false.
+-- Calls read(r, …) with the reader limited to the next `size` bytes. If it throws SHORT or LOST, skips the rest of
+-- those bytes and returns false.
 local function within(r, size, read, ...)
   local stop = r.stop
   r.stop = r.at + size
@@ -341,7 +342,8 @@ local function read_each_item(r, count, read, ...)
   end
 end
 
--- Calls read(r, …) once per item, until `size` bytes or `count` items are used up. If both are nil, it reads to the end.
+-- Calls read(r, …) once per item, until `size` bytes or `count` items are used up. If both are nil, it reads to the
+-- end.
 local function items(r, count, size, read, ...)
   if size then
     return within(r, available(r, size), read_each_item, nil, read, ...)
