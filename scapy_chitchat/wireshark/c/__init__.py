@@ -12,7 +12,7 @@ functions are static. Each file can use whatever comes before it, in this order:
 - compat.h, protocol.c and types.h have the declarations.
 - text.c, runtime.c, lists.c, stream.c, zstd.c and layers.c read one message.
 - names.c, checks.c, computed.c, summary.c, pairing.c and conversation.c interpret it.
-- older.c, fragments.c and dissector.c are what Wireshark calls. Start reading at ``dissect()`` in dissector.c.
+- older.c, fragments.c and dissector.c are what Wireshark calls. Read ``dissect()`` in dissector.c first.
 
 How it runs
 -----------

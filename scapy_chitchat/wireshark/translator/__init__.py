@@ -39,6 +39,6 @@ holds the Wireshark fields. The functions that it calls are hand-written, in rea
 Where to start
 --------------
 
-dissector.py collects the layers and assembles the file. For each layer, layers.py writes the code for the fields, with
-help from fixed_fields.py and variable_fields.py, and payloads.py writes the code for whatever follows them.
+Read dissector.py first: it collects the layers and assembles the file. For each layer, layers.py writes the code for
+the fields, with help from fixed_fields.py and variable_fields.py, and payloads.py writes the code for what follows.
 """

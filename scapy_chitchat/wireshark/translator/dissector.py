@@ -68,7 +68,7 @@ def bound_ports(layer: type[Packet]) -> Ports:
 
 
 def _ports_on(transport: type[Packet], layer: type[Packet]) -> list[int]:
-    ports = set()
+    ports: set[object] = set()
     for values, payload in transport.payload_guess:
         if payload is layer:
             ports.update(values.values())

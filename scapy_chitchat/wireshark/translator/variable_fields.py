@@ -149,9 +149,9 @@ def _multiple_type(writer: FieldsWriter, field: MultipleTypeField) -> None:
 
     ambiguous = FieldValue(reason="is one of several fields")
     values = []
-    for alternative in writer.out.branches(cases, default):
+    for chosen in writer.out.branches(cases, default):
         writer.known.pop(field.name, None)
-        writer.write_fields([alternative])
+        writer.write_fields([chosen])
         values.append(writer.known.get(field.name, ambiguous))
 
     # Later fields can only use the value if it means the same in every branch.
