@@ -72,7 +72,7 @@ class _WatchedBytes(bytes):
         return len(self) > 0
 
 
-class _Probe(NamedTuple):
+class _ProbeResult(NamedTuple):
     """What a function did with one test message."""
 
     layer: type[Packet]
@@ -173,7 +173,7 @@ def _sample_messages() -> list[bytes]:
     return [bytes(PROBE_SIZE), *random_messages]
 
 
-def _probe(choose: Callable[[bytes], Any], data: bytes) -> _Probe:
+def _probe(choose: Callable[[bytes], Any], data: bytes) -> _ProbeResult:
     """Call ``choose`` with one test message. Raises UnreadableError if it doesn't come up with a layer."""
     watched = _WatchedBytes(data)
     try:
@@ -184,7 +184,7 @@ def _probe(choose: Callable[[bytes], Any], data: bytes) -> _Probe:
         raise UnreadableError(f"chooses a layer with a function that raises {type(error).__name__}") from None
     if not (isinstance(layer, type) and issubclass(layer, Packet)):
         raise UnreadableError("chooses a layer with a function that does not return one")
-    return _Probe(layer, watched.offsets_read)
+    return _ProbeResult(layer, watched.offsets_read)
 
 
 def _message_with(key: int, at: int, size: int) -> bytes:
