@@ -66,7 +66,7 @@ def take(layer: type[Packet], count: Count) -> StockDissector | None:
     """The dissector of one layer, without the layers around it; None where it is refused."""
     try:
         made = StockDissector(layer, "stock")
-        if layer in made.waiting:
+        if layer in made.layers:
             made.write_layer(layer)
     except UnreadableError as error:
         count.results["refused"] += 1

@@ -17,7 +17,7 @@ from typing import Any
 from scapy.fields import Field, FieldListField, _BitField, _FieldContainer
 from scapy.packet import Packet
 
-from scapy_chitchat.wireshark.translator.dissector import WIRESHARKS, StockDissector
+from scapy_chitchat.wireshark.translator.dissector import BUILTIN_DISSECTORS, StockDissector
 from scapy_chitchat.wireshark.translator.names import plain
 
 
@@ -193,7 +193,7 @@ def _leaves(tree: ElementTree.Element, protocol: str, forms: Mapping[str, str], 
 
 # --- both beside each other ---
 
-THEIRS = {layer.__name__ for layer in WIRESHARKS}
+THEIRS = {layer.__name__ for layer in BUILTIN_DISSECTORS}
 
 
 def differences(name: str, readings: list[Reading], leaves: list[Shown]) -> Iterator[str]:
